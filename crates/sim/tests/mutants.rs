@@ -224,9 +224,8 @@ fn a_log_that_may_be_cut_above_what_the_data_file_holds_is_found() {
 }
 
 #[test]
-#[ignore = "takes minutes: few seeds flush so much that one flush outlives its file"]
 fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
-    is_found_within(21..=100, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
+    is_found(Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
 }
 
 #[test]

@@ -7,6 +7,7 @@
 mod checked_keyspace;
 mod codec;
 mod data_file_storage;
+mod flushes;
 mod keyspace_checker;
 mod kv_clients;
 mod lease_audit;

@@ -1,16 +1,17 @@
 //! Runs a member's housekeeping as the etcd server does. Each task takes some simulated time.
 
 use super::data_file_storage::failure;
+use super::flushes::PendingFlush;
 use super::views::{View, ViewRead};
 use super::{Etcd, EtcdWorld};
 use crate::invariant::Invariant;
 use crate::member::{LogJob, Process};
 use crate::on_raft::Raft;
 use crate::system_under_test::SystemUnderTest;
-use consensus::{Instant, Position, SmallMap, Snapshot};
+use consensus::{Instant, Position, SmallMap};
 use etcd_member::{Driver, File, HashJob, Housekeeping, Options, Publisher, Task};
-use keyspace::{Flush, Keyspace, Page, PageRequest, StreamId, Values, WatchNews, WatchOptions, WatchResponse, Watches};
-use replica::{Event, Token};
+use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchNews, WatchOptions, WatchResponse, Watches};
+use replica::Token;
 use std::time::Duration;
 use storage::{DataFile, DurablePosition};
 
@@ -37,7 +38,7 @@ pub(super) enum EtcdEvent {
     /// A checksum is taken of a view.
     Hash { at: usize, incarnation: u64, file: File, job: Box<HashJob>, view: View },
     /// Changes are flushed to the data file.
-    Flush { at: usize, incarnation: u64, file: File, data: DataFile, flush: Box<Flush> },
+    Flush { at: usize, incarnation: u64, pending: PendingFlush },
     /// A response reaches a watch client.
     DeliverResponse { client: usize, stream: StreamId, response: WatchResponse },
 }
@@ -72,7 +73,7 @@ pub(super) struct SimEtcdServer {
     pub(super) view: Option<View>,
     options: Options,
     /// The number of the data file that the housekeeping knows.
-    file_number: u64,
+    pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
     pub(super) streams: SmallMap<StreamId, (usize, Instant)>,
     turn_scheduled: bool,
@@ -81,9 +82,12 @@ pub(super) struct SimEtcdServer {
     pub(super) synced: Option<u64>,
     /// Since when the member has known no leader.
     leaderless: Option<Instant>,
+    /// Whether flushes hang while this process lags behind the others.
+    pub(super) flushes_hang: bool,
+    pub(super) hung_flush: Option<PendingFlush>,
     /// With a known bug: changes that are written one flush too late.
     #[cfg(feature = "mutants")]
-    late_changes: Vec<(keyspace::Revision, keyspace::Change)>,
+    pub(super) late_changes: Vec<(keyspace::Revision, keyspace::Change)>,
 }
 
 /// Small buffers, so that many watchers fall behind.
@@ -115,6 +119,8 @@ impl SimEtcdServer {
             tick_at: Instant::NEVER,
             synced: None,
             leaderless: None,
+            flushes_hang: false,
+            hung_flush: None,
             #[cfg(feature = "mutants")]
             late_changes: Vec::new(),
         }
@@ -196,6 +202,7 @@ impl EtcdWorld {
         if new {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
             self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);
+            self.clients.servers[member].flushes_hang = self.clients.chance.one_in(1, 3);
         }
         let server = &mut self.clients.servers[member];
         if server.file_number != number {
@@ -237,6 +244,7 @@ impl EtcdWorld {
             self.carry_out_task(member, task, &data, were_synced);
         }
         if self.check_machine(member) {
+            self.resume_hung_flush(member, false);
             self.publish_view(member);
             self.end_leaderless_streams(member, now);
             self.schedule_tick(member);
@@ -258,13 +266,7 @@ impl EtcdWorld {
                 let pause = self.read_latency(5);
                 self.schedule(pause, EtcdEvent::ReadPage { at: member, incarnation, file, want });
             }
-            Task::Flush(file, flush) => {
-                let latency = self.sync_latency(member) + self.flush_latency();
-                self.schedule(
-                    latency,
-                    EtcdEvent::Flush { at: member, incarnation, file, data: data.clone(), flush: Box::new(flush) },
-                );
-            }
+            Task::Flush(file, flush) => self.begin_flush(member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) }),
             Task::Hash(file, job) => {
                 let (pause, view) = (self.read_latency(50), self.process(member).replica.machine().inner.read_view().into());
                 self.schedule(pause, EtcdEvent::Hash { at: member, incarnation, file, job: Box::new(job), view });
@@ -360,9 +362,7 @@ impl EtcdWorld {
             EtcdEvent::SupplyPage { at, incarnation, file, page } if self.is_running(at, incarnation) => {
                 self.on_page_read(at, file, page)
             }
-            EtcdEvent::Flush { at, incarnation, file, data, flush } if self.is_running(at, incarnation) => {
-                self.end_flush(at, file, &data, *flush)
-            }
+            EtcdEvent::Flush { at, incarnation, pending } if self.is_running(at, incarnation) => self.on_flush(at, pending),
             EtcdEvent::ReadView { at, incarnation, read } if self.is_running(at, incarnation) => self.on_view_read(at, *read),
             EtcdEvent::Hash { at, incarnation, file, mut job, view } if self.is_running(at, incarnation) => {
                 self.update_server(at);
@@ -380,14 +380,6 @@ impl EtcdWorld {
             | EtcdEvent::SupplyPage { .. }
             | EtcdEvent::Flush { .. } => {}
         }
-    }
-
-    /// How much longer a flush takes than a sync of the log: it writes pages all over the data file. Some take no longer, so that one
-    /// which does not wait for the log is noticed. Without this a busy member on a quick disk would flush after nearly every entry, and
-    /// much of a run would go into that.
-    fn flush_latency(&mut self) -> Duration {
-        let chance = &mut self.clients.chance;
-        if chance.one_in(1, 4) { Duration::ZERO } else { chance.between(Duration::from_millis(1), Duration::from_millis(20)) }
     }
 
     /// How long a read takes: up to `most` milliseconds during the chaos.
@@ -412,70 +404,6 @@ impl EtcdWorld {
         self.update_server(member);
         self.clients.servers[member].housekeeping.on_page(file, page);
         self.turn(member);
-    }
-
-    fn end_flush(&mut self, member: usize, file: File, data: &DataFile, flush: Flush) {
-        self.update_server(member);
-        let position = flush.applied;
-        let current = file.0 == self.clients.servers[member].file_number;
-        let synced = {
-            let checker = self.checker.borrow();
-            checker.histories.place(position).is_some_and(|place| place <= checker.members[member].synced)
-        };
-        if current && !synced {
-            let what = format!("member {} writes what it applied up to {position}, which its log has not synced", member + 1);
-            return self.violate(Invariant::SyncedBeforeSaid, what);
-        }
-        let flush = self.corrupt_flush(member, flush);
-        // The server releases space between two flushes, if much was removed.
-        let releases = !flush.removed.is_empty() && self.clients.chance.one_in(1, 40);
-        let released = if releases { data.release_space(&mut || false) } else { Ok(Ok(0)) };
-        if matches!(released, Ok(Ok(1..))) {
-            self.clients.keyspace_checker.borrow_mut().count("holes punched");
-        }
-        let durable = match released.and_then(|_| data.write(&flush)) {
-            Ok(durable) => durable,
-            Err(error) => return self.storage_failed(member, &failure(error)),
-        };
-        let housekeeping = &mut self.clients.servers[member].housekeeping;
-        let Some(Process { replica, store, .. }) = &mut self.members[member].process else { return };
-        let snapshot = housekeeping.on_flushed(file, position, durable, &mut replica.machine_mut().inner);
-        store.machine_storage.durable = housekeeping.newest();
-        if let Some(Snapshot { position: cut_to, .. }) = &snapshot
-            && *cut_to > position
-        {
-            let what = format!(
-                "member {} lets its log be cut up to {cut_to}, and its data file holds what came up to {position}",
-                member + 1
-            );
-            return self.violate(Invariant::SyncedBeforeSaid, what);
-        }
-        if current {
-            self.trace.note(self.now, (member as u64) << 8 | 22, || format!("m{} wrote its data up to {position}", member + 1));
-            self.checker.borrow_mut().snapshot_saved(member, position);
-            self.clients.keyspace_checker.borrow_mut().count("flushes");
-        }
-        if self.check_machine(member) {
-            match snapshot {
-                Some(snapshot) => self.feed(member, Event::Durable(snapshot)),
-                None => self.turn(member),
-            }
-        }
-    }
-
-    /// With a known bug, the applied index of a flush is ahead of its data.
-    fn corrupt_flush(&mut self, member: usize, flush: Flush) -> Flush {
-        #[cfg(feature = "mutants")]
-        if self.plan.mutant == Some(crate::options::Mutant::AppliedAheadOfData) {
-            let mut flush = flush;
-            let late_changes = &mut self.clients.servers[member].late_changes;
-            let mut changes = std::mem::take(late_changes);
-            changes.append(&mut flush.changes);
-            *late_changes = changes.split_off(changes.len() - changes.len().min(1));
-            return Flush { changes, ..flush };
-        }
-        let _ = member;
-        flush
     }
 
     /// Reports violations that the keyspace checker has found, and checks that the machine is intact. If its data file could not

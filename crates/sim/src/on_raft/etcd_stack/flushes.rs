@@ -1,0 +1,133 @@
+//! Flushes to the data file: how long they take, and what must hold when they end.
+
+use super::EtcdWorld;
+use super::data_file_storage::failure;
+use super::server::EtcdEvent;
+use crate::invariant::Invariant;
+use crate::member::Process;
+use consensus::{Snapshot, StateMachine};
+use etcd_member::File;
+use keyspace::Flush;
+use replica::Event;
+use std::time::Duration;
+use storage::DataFile;
+
+/// A flush that has begun.
+pub(super) struct PendingFlush {
+    pub(super) file: File,
+    pub(super) data: DataFile,
+    pub(super) flush: Box<Flush>,
+}
+
+impl EtcdWorld {
+    pub(super) fn begin_flush(&mut self, member: usize, pending: PendingFlush) {
+        self.resume_hung_flush(member, true);
+        let latency = self.sync_latency(member) + self.flush_latency();
+        self.schedule(latency, EtcdEvent::Flush { at: member, incarnation: self.members[member].incarnation, pending });
+    }
+
+    /// How much longer a flush takes than a sync of the log: it writes pages all over the data file. Some take no longer, so that one
+    /// which does not wait for the log is noticed. Without this a busy member on a quick disk would flush after nearly every entry, and
+    /// much of a run would go into that.
+    fn flush_latency(&mut self) -> Duration {
+        let chance = &mut self.clients.chance;
+        if chance.one_in(1, 4) { Duration::ZERO } else { chance.between(Duration::from_millis(1), Duration::from_millis(20)) }
+    }
+
+    /// The time of a flush is over. It ends, or it hangs because its member lags.
+    pub(super) fn on_flush(&mut self, member: usize, pending: PendingFlush) {
+        self.update_server(member);
+        if self.clients.servers[member].flushes_hang && self.is_stuck_at(member, &pending) && self.lags(member) {
+            self.clients.servers[member].hung_flush = Some(pending);
+            return;
+        }
+        self.end_flush(member, pending.file, &pending.data, *pending.flush);
+    }
+
+    /// A hung flush goes on when its member does. If a snapshot replaces its file, it ends at the worst moment: when the first flush
+    /// of the new file has begun (`next_begins`).
+    pub(super) fn resume_hung_flush(&mut self, member: usize, next_begins: bool) {
+        let Some(pending) = self.clients.servers[member].hung_flush.take() else { return };
+        let replaced = pending.file.0 != self.clients.servers[member].file_number;
+        if (replaced && !next_begins) || self.is_stuck_at(member, &pending) {
+            self.clients.servers[member].hung_flush = Some(pending);
+            return;
+        }
+        self.schedule(Duration::ZERO, EtcdEvent::Flush { at: member, incarnation: self.members[member].incarnation, pending });
+    }
+
+    /// Whether the chaos lasts, and the member has applied nothing since this flush began.
+    fn is_stuck_at(&mut self, member: usize, pending: &PendingFlush) -> bool {
+        self.clients.core.is_none() && self.process(member).replica.machine().applied() == pending.flush.applied
+    }
+
+    /// Whether another member has applied more.
+    fn lags(&mut self, member: usize) -> bool {
+        let applied = self.process(member).replica.machine().applied();
+        let mut processes = self.members.iter().filter_map(|other| other.process.as_ref());
+        processes.any(|other| other.replica.machine().applied().index > applied.index)
+    }
+
+    fn end_flush(&mut self, member: usize, file: File, data: &DataFile, flush: Flush) {
+        let position = flush.applied;
+        let current = file.0 == self.clients.servers[member].file_number;
+        let synced = {
+            let checker = self.checker.borrow();
+            checker.histories.place(position).is_some_and(|place| place <= checker.members[member].synced)
+        };
+        if current && !synced {
+            let what = format!("member {} writes what it applied up to {position}, which its log has not synced", member + 1);
+            return self.violate(Invariant::SyncedBeforeSaid, what);
+        }
+        let flush = self.corrupt_flush(member, flush);
+        // The server releases space between two flushes, if much was removed.
+        let releases = !flush.removed.is_empty() && self.clients.chance.one_in(1, 40);
+        let released = if releases { data.release_space(&mut || false) } else { Ok(Ok(0)) };
+        if matches!(released, Ok(Ok(1..))) {
+            self.clients.keyspace_checker.borrow_mut().count("holes punched");
+        }
+        let durable = match released.and_then(|_| data.write(&flush)) {
+            Ok(durable) => durable,
+            Err(error) => return self.storage_failed(member, &failure(error)),
+        };
+        let housekeeping = &mut self.clients.servers[member].housekeeping;
+        let Some(Process { replica, store, .. }) = &mut self.members[member].process else { return };
+        let snapshot = housekeeping.on_flushed(file, position, durable, &mut replica.machine_mut().inner);
+        store.machine_storage.durable = housekeeping.newest();
+        if let Some(Snapshot { position: cut_to, .. }) = &snapshot
+            && *cut_to > position
+        {
+            let what = format!(
+                "member {} lets its log be cut up to {cut_to}, and its data file holds what came up to {position}",
+                member + 1
+            );
+            return self.violate(Invariant::SyncedBeforeSaid, what);
+        }
+        if current {
+            self.trace.note(self.now, (member as u64) << 8 | 22, || format!("m{} wrote its data up to {position}", member + 1));
+            self.checker.borrow_mut().snapshot_saved(member, position);
+            self.clients.keyspace_checker.borrow_mut().count("flushes");
+        }
+        if self.check_machine(member) {
+            match snapshot {
+                Some(snapshot) => self.feed(member, Event::Durable(snapshot)),
+                None => self.turn(member),
+            }
+        }
+    }
+
+    /// With a known bug, the applied index of a flush is ahead of its data.
+    fn corrupt_flush(&mut self, member: usize, flush: Flush) -> Flush {
+        #[cfg(feature = "mutants")]
+        if self.plan.mutant == Some(crate::options::Mutant::AppliedAheadOfData) {
+            let mut flush = flush;
+            let late_changes = &mut self.clients.servers[member].late_changes;
+            let mut changes = std::mem::take(late_changes);
+            changes.append(&mut flush.changes);
+            *late_changes = changes.split_off(changes.len() - changes.len().min(1));
+            return Flush { changes, ..flush };
+        }
+        let _ = member;
+        flush
+    }
+}
