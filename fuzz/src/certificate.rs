@@ -8,11 +8,11 @@ mod reader;
 #[path = "../../crates/tls/src/der.rs"]
 mod der;
 
-use reader::{Certificate, Usage, revoked_serials};
+use reader::{Certificate, CertificateUsage, revoked_serials};
 
 pub(crate) fn run(data: &[u8]) {
     if let Some(certificate) = Certificate::parse(data) {
-        let _ = (certificate.common_name(), certificate.hosts(), certificate.is_for(Usage::Client));
+        let _ = (certificate.common_name(), certificate.hosts(), certificate.is_for(CertificateUsage::Client));
         assert!(certificate.signed.len() < data.len());
     }
     let _ = revoked_serials(data);

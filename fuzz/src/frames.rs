@@ -1,9 +1,9 @@
 //! The `message` stream: however its bytes are cut, the same messages come out, and nothing panics.
 
 use consensus::NodeId;
-use etcd::peer::{Received, frame::Decoder};
+use etcd::peer::{ReceivedMessage, frame::Decoder};
 
-fn decode(bytes: &[u8], size: usize) -> (Vec<Received>, bool) {
+fn decode(bytes: &[u8], size: usize) -> (Vec<ReceivedMessage>, bool) {
     let mut decoder = Decoder::new(NodeId(2));
     let mut all = Vec::new();
     for piece in bytes.chunks(size) {

@@ -2,15 +2,15 @@
 
 use bytes::BytesMut;
 use zookeeper::config::Ensemble;
-use zookeeper::election::{Greeting, encode, frame, notification};
+use zookeeper::election::{InitialMessage, encode, frame, notification};
 
 pub(crate) fn run(data: &[u8]) {
     let mut buffer = BytesMut::from(data);
-    if let Ok(Some(greeting)) = Greeting::decode(&mut buffer)
+    if let Ok(Some(greeting)) = InitialMessage::decode(&mut buffer)
         && !greeting.addresses.is_empty()
     {
         let mut again = BytesMut::from(&greeting.encode()[..]);
-        assert_eq!(Greeting::decode(&mut again), Ok(Some(greeting)));
+        assert_eq!(InitialMessage::decode(&mut again), Ok(Some(greeting)));
     }
     let mut buffer = BytesMut::from(data);
     while let Ok(Some(said)) = frame(&mut buffer) {

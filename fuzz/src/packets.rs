@@ -3,12 +3,12 @@
 use bytes::{Bytes, BytesMut};
 use zab::Packet;
 use zookeeper::quorum::snapshot::Scanner;
-use zookeeper::quorum::{PacketExtras, Received, SenderInfo, decode};
+use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
 use zookeeper::request;
 
 const LIMIT: usize = 1 << 16;
 
-fn all(bytes: &[u8], size: usize) -> (Vec<Received>, bool) {
+fn all(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
     let (mut buffer, mut all) = (BytesMut::new(), Vec::new());
     for piece in bytes.chunks(size) {
         buffer.extend_from_slice(piece);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use consensus::StateMachine;
 use keyspace::row::{decode_change, encode_change, encode_mark};
 use keyspace::varint::{put_varint, take_varint};
-use keyspace::{Builder, MemoryValues, Query, Revision};
+use keyspace::{KeyspaceBuilder, MemoryValues, Query, Revision};
 
 /// The next piece, after its length.
 fn piece<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -30,7 +30,7 @@ pub(crate) fn run(data: &[u8]) {
         assert!(again.len() <= data.len() - rest.len() && take_varint(&mut &again[..]) == Some(number));
     }
     let Some(head) = piece(&mut data) else { return };
-    let Ok(mut builder) = Builder::new(&Bytes::copy_from_slice(head)) else { return };
+    let Ok(mut builder) = KeyspaceBuilder::new(&Bytes::copy_from_slice(head)) else { return };
     let mut main = 0_i64;
     while let (Some(place), Some(row)) = (piece(&mut data), piece(&mut data)) {
         match place {

@@ -32,6 +32,6 @@ mod writer;
 
 pub use error::BoltError;
 pub use reader::{BoltFile, Bucket};
-pub use rows::{Row, Rows, Value};
-pub use source::Source;
+pub use rows::{Row, RowReader, Value};
+pub use source::ReadAt;
 pub use writer::{PAGE_BYTES, Writer};

@@ -8,7 +8,7 @@
 
 use crate::error::BoltError;
 use crate::page::{HEADER, Kind, u32_at, u64_at};
-use crate::source::Source;
+use crate::source::ReadAt;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
@@ -30,7 +30,7 @@ pub(crate) struct Meta {
 
 impl Meta {
     /// The newer one of the two that is whole.
-    pub(crate) fn find(source: &impl Source) -> Result<Meta, BoltError> {
+    pub(crate) fn find(source: &impl ReadAt) -> Result<Meta, BoltError> {
         let length = source.length()?;
         let read = |offset: u64| -> Result<Option<[u8; HEADER + LENGTH]>, BoltError> {
             let mut page = [0; HEADER + LENGTH];

@@ -3,8 +3,8 @@
 use crate::error::{BoltError, damaged};
 use crate::meta::Meta;
 use crate::page::{ELEMENT, HEADER, Header, Kind};
-use crate::rows::{Row, Rows, Value};
-use crate::source::Source;
+use crate::rows::{Row, RowReader, Value};
+use crate::source::ReadAt;
 use bytes::Bytes;
 
 /// How much is read of a page at first. Of longer ones, which hold a few large rows, the rest is read row by row.
@@ -49,7 +49,7 @@ pub(crate) struct Page {
     offset: u64,
 }
 
-impl<S: Source> BoltFile<S> {
+impl<S: ReadAt> BoltFile<S> {
     /// Finds out where everything is, and whether all of the file is there.
     pub fn open(source: S) -> Result<BoltFile<S>, BoltError> {
         let meta = Meta::find(&source)?;
@@ -78,8 +78,8 @@ impl<S: Source> BoltFile<S> {
     }
 
     /// The rows of a bucket, in order.
-    pub fn rows(&self, bucket: &Bucket) -> Rows<'_, S> {
-        Rows::new(self, bucket.clone())
+    pub fn rows(&self, bucket: &Bucket) -> RowReader<'_, S> {
+        RowReader::new(self, bucket.clone())
     }
 
     /// The last row of a bucket.

@@ -7,7 +7,7 @@
 use crate::error::{BoltError, damaged};
 use crate::page::{BUCKET, ELEMENT, HEADER, Kind, u32_at, u64_at};
 use crate::reader::{BoltFile, Bucket, Page, Root};
-use crate::source::Source;
+use crate::source::ReadAt;
 use bytes::Bytes;
 
 /// No tree is that high: each branch has at least two pages below it.
@@ -36,19 +36,19 @@ pub enum Value {
 
 /// Reads rows one by one.
 #[derive(Debug)]
-pub struct Rows<'a, S> {
+pub struct RowReader<'a, S> {
     file: &'a BoltFile<S>,
     /// The bucket, until it is begun.
     begin: Option<Root>,
     /// The pages from the root to where we are.
-    path: Vec<Level>,
+    path: Vec<PageCursor>,
     /// The key before the next row.
     last: Option<Bytes>,
 }
 
 /// A page on the way.
 #[derive(Debug)]
-struct Level {
+struct PageCursor {
     page: Page,
     elements: Bytes,
     /// The next element.
@@ -59,9 +59,9 @@ struct Level {
     until: Option<Bytes>,
 }
 
-impl<'a, S: Source> Rows<'a, S> {
-    pub(crate) fn new(file: &'a BoltFile<S>, bucket: Bucket) -> Rows<'a, S> {
-        Rows { file, begin: Some(bucket.root), path: Vec::new(), last: None }
+impl<'a, S: ReadAt> RowReader<'a, S> {
+    pub(crate) fn new(file: &'a BoltFile<S>, bucket: Bucket) -> RowReader<'a, S> {
+        RowReader { file, begin: Some(bucket.root), path: Vec::new(), last: None }
     }
 
     /// The next row; `None` after the last. After an error there is nothing more to be had.
@@ -152,7 +152,7 @@ impl<'a, S: Source> Rows<'a, S> {
             return Err(damaged(page.id, "is empty"));
         }
         let elements = self.file.bytes(&page, HEADER as u64, (page.count * ELEMENT) as u64)?;
-        let level = Level { page, elements, next: 0, last: None, until };
+        let level = PageCursor { page, elements, next: 0, last: None, until };
         if let Some(from) = from {
             let first = match level.page.kind {
                 Kind::Branch => level.branch_key(self.file, 0)?,
@@ -167,7 +167,7 @@ impl<'a, S: Source> Rows<'a, S> {
     }
 }
 
-impl Level {
+impl PageCursor {
     /// Where in the page an element's bytes are.
     fn place(&self, element: usize, relative: u32) -> Result<u64, BoltError> {
         let place = (HEADER + element) as u64 + u64::from(relative);
@@ -177,12 +177,12 @@ impl Level {
         Ok(place)
     }
 
-    fn branch_key<S: Source>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltError> {
+    fn branch_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltError> {
         let place = self.place(element, u32_at(&self.elements, element))?;
         file.bytes(&self.page, place, u64::from(u32_at(&self.elements, element + 4)))
     }
 
-    fn leaf_key<S: Source>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltError> {
+    fn leaf_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltError> {
         let place = self.place(element, u32_at(&self.elements, element + 4))?;
         file.bytes(&self.page, place, u64::from(u32_at(&self.elements, element + 8)))
     }

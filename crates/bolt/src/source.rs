@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 /// Bytes that can be read anywhere.
-pub trait Source {
+pub trait ReadAt {
     /// Fills the buffer with what is at `offset`; an error if there is less.
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
@@ -13,7 +13,7 @@ pub trait Source {
     fn length(&self) -> io::Result<u64>;
 }
 
-impl Source for File {
+impl ReadAt for File {
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         FileExt::read_exact_at(self, buffer, offset)
     }
@@ -23,7 +23,7 @@ impl Source for File {
     }
 }
 
-impl Source for &[u8] {
+impl ReadAt for &[u8] {
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let found = usize::try_from(offset).ok().and_then(|from| self.get(from..)?.get(..buffer.len()));
         buffer.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);

@@ -8,7 +8,7 @@
 //! each branch refers to two pages at least: the last full one is held back, to share with the one after it.
 
 use crate::page::{ELEMENT, HEADER, Kind};
-use crate::writer::{PAGE_BYTES, Pages};
+use crate::writer::{PAGE_BYTES, PageWriter};
 use std::io::{self, Seek, Write};
 
 /// A branch has so many pages below it before it is full, however long their keys are. It can give one away.
@@ -16,21 +16,21 @@ const MIN_CHILDREN: usize = 3;
 
 /// Rows of a page in the making.
 #[derive(Default)]
-pub(crate) struct Node {
-    items: Vec<Item>,
+pub(crate) struct PageBuilder {
+    items: Vec<PageItem>,
     data: Vec<u8>,
 }
 
-struct Item {
+struct PageItem {
     key_bytes: usize,
     value_bytes: usize,
     /// Of a row its flags, of a branch's element the page.
     tag: u64,
 }
 
-impl Node {
+impl PageBuilder {
     fn add(&mut self, key: &[u8], value: &[u8], tag: u64) {
-        self.items.push(Item { key_bytes: key.len(), value_bytes: value.len(), tag });
+        self.items.push(PageItem { key_bytes: key.len(), value_bytes: value.len(), tag });
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);
     }
@@ -56,7 +56,7 @@ impl Node {
 
     /// Puts an element before the others.
     fn unshift(&mut self, key: &[u8], tag: u64) {
-        self.items.insert(0, Item { key_bytes: key.len(), value_bytes: 0, tag });
+        self.items.insert(0, PageItem { key_bytes: key.len(), value_bytes: 0, tag });
         self.data.splice(..0, key.iter().copied());
     }
 
@@ -85,23 +85,29 @@ impl Node {
 
 /// A bucket in the making.
 #[derive(Default)]
-pub(crate) struct Tree {
-    leaf: Node,
+pub(crate) struct BucketBuilder {
+    leaf: PageBuilder,
     /// Branches, the lowest first.
-    levels: Vec<Level>,
+    levels: Vec<TreeLevel>,
     last: Vec<u8>,
 }
 
 #[derive(Default)]
-struct Level {
+struct TreeLevel {
     /// Full, and held back.
-    full: Option<Node>,
-    filling: Node,
+    full: Option<PageBuilder>,
+    filling: PageBuilder,
 }
 
-impl Tree {
+impl BucketBuilder {
     /// Adds a row.
-    pub(crate) fn add<W: Write + Seek>(&mut self, pages: &mut Pages<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
+    pub(crate) fn add<W: Write + Seek>(
+        &mut self,
+        pages: &mut PageWriter<W>,
+        key: &[u8],
+        value: &[u8],
+        flags: u32,
+    ) -> io::Result<()> {
         assert!(self.last[..] < *key, "rows come in order");
         self.last.clear();
         self.last.extend_from_slice(key);
@@ -119,14 +125,14 @@ impl Tree {
     }
 
     /// Writes what is left; returns the root.
-    pub(crate) fn end<W: Write + Seek>(mut self, pages: &mut Pages<W>) -> io::Result<u64> {
+    pub(crate) fn end<W: Write + Seek>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
         if self.levels.is_empty() {
             return pages.write(&self.leaf, Kind::Leaf);
         }
         self.end_leaf(pages)?;
         let mut depth = 0;
         loop {
-            let Level { full, mut filling } = std::mem::take(&mut self.levels[depth]);
+            let TreeLevel { full, mut filling } = std::mem::take(&mut self.levels[depth]);
             let Some(mut full) = full else {
                 // Nothing of this level went up, so it is the highest.
                 return if filling.items.len() == 1 { Ok(filling.items[0].tag) } else { pages.write(&filling, Kind::Branch) };
@@ -142,21 +148,21 @@ impl Tree {
         }
     }
 
-    fn end_leaf<W: Write + Seek>(&mut self, pages: &mut Pages<W>) -> io::Result<()> {
+    fn end_leaf<W: Write + Seek>(&mut self, pages: &mut PageWriter<W>) -> io::Result<()> {
         let leaf = std::mem::take(&mut self.leaf);
         let page = pages.write(&leaf, Kind::Leaf)?;
         self.refer(pages, leaf.first_key(), page, 0)
     }
 
-    fn end_branch<W: Write + Seek>(&mut self, pages: &mut Pages<W>, branch: &Node, depth: usize) -> io::Result<()> {
+    fn end_branch<W: Write + Seek>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {
         let page = pages.write(branch, Kind::Branch)?;
         self.refer(pages, branch.first_key(), page, depth + 1)
     }
 
     /// Lets a branch refer to a page.
-    fn refer<W: Write + Seek>(&mut self, pages: &mut Pages<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
+    fn refer<W: Write + Seek>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
         if self.levels.len() == depth {
-            self.levels.push(Level::default());
+            self.levels.push(TreeLevel::default());
         }
         let level = &mut self.levels[depth];
         let mut done = None;

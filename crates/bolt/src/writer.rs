@@ -2,7 +2,7 @@
 
 use crate::meta::Meta;
 use crate::page::{BUCKET, Kind};
-use crate::tree::{Node, Tree};
+use crate::tree::{BucketBuilder, PageBuilder};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
 /// The size of the pages that are written. Go takes the system's for its own files, and reads any.
@@ -19,13 +19,13 @@ const BUFFER_BYTES: usize = 256 << 10;
 ///
 /// Buckets come in order of name, and the rows of each in order of key: whoever gives them otherwise has a bug, and panics.
 pub struct Writer<W: Write + Seek> {
-    pages: Pages<W>,
-    root: Tree,
-    bucket: Option<(Vec<u8>, Tree)>,
+    pages: PageWriter<W>,
+    root: BucketBuilder,
+    bucket: Option<(Vec<u8>, BucketBuilder)>,
 }
 
 /// Pages on their way out.
-pub(crate) struct Pages<W: Write> {
+pub(crate) struct PageWriter<W: Write> {
     out: BufWriter<W>,
     next: u64,
 }
@@ -35,13 +35,13 @@ impl<W: Write + Seek> Writer<W> {
     pub fn new(out: W) -> io::Result<Writer<W>> {
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
         out.write_all(&[0; PAGE_BYTES * FIRST_FREE as usize])?;
-        Ok(Writer { pages: Pages { out, next: FIRST_FREE }, root: Tree::default(), bucket: None })
+        Ok(Writer { pages: PageWriter { out, next: FIRST_FREE }, root: BucketBuilder::default(), bucket: None })
     }
 
     /// Begins the next bucket.
     pub fn bucket(&mut self, name: &[u8]) -> io::Result<()> {
         self.end_bucket()?;
-        self.bucket = Some((name.to_vec(), Tree::default()));
+        self.bucket = Some((name.to_vec(), BucketBuilder::default()));
         Ok(())
     }
 
@@ -66,7 +66,7 @@ impl<W: Write + Seek> Writer<W> {
     pub fn finish(mut self) -> io::Result<W> {
         self.end_bucket()?;
         let root = self.root.end(&mut self.pages)?;
-        let Pages { mut out, next: end } = self.pages;
+        let PageWriter { mut out, next: end } = self.pages;
         out.seek(SeekFrom::Start(0))?;
         for transaction in 0..2 {
             out.write_all(&Meta { page_bytes: PAGE_BYTES as u32, root, freelist: FREELIST, end, transaction }.encode())?;
@@ -76,9 +76,9 @@ impl<W: Write + Seek> Writer<W> {
     }
 }
 
-impl<W: Write + Seek> Pages<W> {
+impl<W: Write + Seek> PageWriter<W> {
     /// Writes a page; returns its number.
-    pub(crate) fn write(&mut self, node: &Node, kind: Kind) -> io::Result<u64> {
+    pub(crate) fn write(&mut self, node: &PageBuilder, kind: Kind) -> io::Result<u64> {
         let id = self.next;
         let page = node.encode(kind, id);
         let pages = page.len().div_ceil(PAGE_BYTES);

@@ -51,7 +51,7 @@ pub struct Births(SmallMap<NodeId, Birth>);
 
 /// A member that two others know by different births: they belong to different foundings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Difference {
+pub struct BirthMismatch {
     /// Whom.
     pub member: NodeId,
     /// Its birth as it is known here.
@@ -95,12 +95,12 @@ impl Births {
     /// # Errors
     ///
     /// It belongs to another founding. Nothing may be taken from it, and nothing that it says is to be remembered.
-    pub fn meet(&self, theirs: &Births) -> Result<Births, Difference> {
+    pub fn meet(&self, theirs: &Births) -> Result<Births, BirthMismatch> {
         let mut both = self.clone();
         for (member, there) in theirs.iter() {
             let here = *both.0.get_or_insert_with(member, || there);
             if here != there {
-                return Err(Difference { member, here, there });
+                return Err(BirthMismatch { member, here, there });
             }
         }
         Ok(both)
@@ -150,8 +150,8 @@ mod tests {
         Births::parse(text).unwrap()
     }
 
-    fn difference(member: u64, here: u64, there: u64) -> Difference {
-        Difference { member: NodeId(member), here: Birth::new(here).unwrap(), there: Birth::new(there).unwrap() }
+    fn difference(member: u64, here: u64, there: u64) -> BirthMismatch {
+        BirthMismatch { member: NodeId(member), here: Birth::new(here).unwrap(), there: Birth::new(there).unwrap() }
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub enum Input<M> {
         /// Which of its links.
         link: Link,
         /// What is known about why.
-        how: How,
+        how: LinkLoss,
     },
 
     /// The replica has commands for the log. Only to a protocol whose `next()` is `Some`: they get that position and those after
@@ -109,7 +109,7 @@ pub enum Input<M> {
         /// Whom.
         to: NodeId,
         /// What.
-        note: Note,
+        note: SideMessage,
     },
 
     /// An operator wants another configuration. The bytes are the original system's own (raftpb.ConfChange). It goes into the log, or is answered by
@@ -143,7 +143,7 @@ pub enum Link {
 
 /// What is known about why a link is gone.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum How {
+pub enum LinkLoss {
     /// Time-outs, resets, errors of any other kind: the peer may live on.
     Lost,
     /// The stream ended by FIN or RST *and* a fresh connect to every address of the peer was refused: no process listens there.
@@ -152,7 +152,7 @@ pub enum How {
 
 /// What members tell each other beside the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Note {
+pub enum SideMessage {
     /// A client's write for the leader to prepare and propose. Raft: MsgProp, whose bytes are the command itself. Zab: REQUEST.
     Request(Vec<(EntryKind, Bytes)>),
     /// What members tell each other about clients' sessions. ZooKeeper only.

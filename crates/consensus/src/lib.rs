@@ -22,8 +22,10 @@
 
 extern crate alloc;
 
+mod address_probe;
 mod births;
 mod chance;
+mod former_names;
 mod input;
 mod log;
 mod machine;
@@ -31,18 +33,18 @@ mod output;
 mod quorum;
 mod small;
 mod time;
-mod voice;
 
-pub use births::{Birth, Births, Difference};
+pub use address_probe::AddressProbe;
+pub use births::{Birth, BirthMismatch, Births};
 pub use chance::Chance;
-pub use input::{How, Input, Link, Note, ReadId, SessionNote};
+pub use former_names::{Difference, Home, How, Note, Wall};
+pub use input::{Input, Link, LinkLoss, ReadId, SessionNote, SideMessage};
 pub use log::{Entry, EntryKind, Position, Promise, Snapshot};
-pub use machine::{LongQuery, Restore, RestoreError, StateMachine, Wall};
+pub use machine::{LongQuery, Restore, RestoreError, StateMachine, WallTime};
 pub use output::{Append, DropReason, Dropped, Fetch, Output, Persist, Reader, Role, Ticket};
 pub use quorum::{Configuration, Hierarchy, Tally};
 pub use small::{SmallMap, SmallSet};
 pub use time::Instant;
-pub use voice::Home;
 
 use alloc::vec::Vec;
 use core::fmt;

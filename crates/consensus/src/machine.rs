@@ -26,11 +26,11 @@ pub trait StateMachine: Sized {
     type Cursor;
 
     /// What the clocks say. Told before anything else that comes of an event; a machine that does not care need not listen.
-    fn tell_time(&mut self, _now: Instant, _wall: Wall) {}
+    fn tell_time(&mut self, _now: Instant, _wall: WallTime) {}
 
     /// Turns a request into the command that would stand at `next`. etcd: the identity. ZooKeeper: the transaction, against the tree
     /// plus what is outstanding. `from` is the member whose client asks. Leader only.
-    fn prepare(&mut self, next: Position, wall: Wall, from: NodeId, request: Self::Request) -> Self::Command;
+    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Self::Request) -> Self::Command;
 
     /// Leadership is lost: what was prepared and not applied is void.
     fn abandon(&mut self);
@@ -145,7 +145,7 @@ pub struct LongQuery(pub u64);
 
 /// Wall-clock time since 1970, of which only the leader's counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Wall(pub Duration);
+pub struct WallTime(pub Duration);
 
 /// A snapshot that cannot be understood.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,6 +1,6 @@
 //! What comes out at a protocol's one door.
 
-use crate::{Entry, How, Link, NodeId, Note, Position, Promise, ReadId, Snapshot};
+use crate::{Entry, Link, LinkLoss, NodeId, Position, Promise, ReadId, SideMessage, Snapshot};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -58,7 +58,7 @@ pub enum Output<M, D> {
         /// Which link.
         link: Link,
         /// Why, as the other side would see it.
-        why: How,
+        why: LinkLoss,
     },
 
     /// Send the newest snapshot (Zab: the one that the message names), its bytes with this message, then say
@@ -85,7 +85,7 @@ pub enum Output<M, D> {
         /// Who.
         from: NodeId,
         /// What.
-        note: Note,
+        note: SideMessage,
     },
 
     /// This member's role, its epoch, or the leader that it follows changed.

@@ -1,5 +1,5 @@
 //! The rules of an etcd member beside its replica: what it does after each turn, in which order, and which messages of a link count. No IO,
-//! no clock: a [`Driver`] carries out the [`Task`]s.
+//! no clock: a [`Driver`] carries out the [`HousekeepingTask`]s.
 //!
 //! ```text
 //!   events ──▶ Replica ──▶ a view is published for readers (Publisher) ──▶ effects, carried out
@@ -35,7 +35,7 @@ pub use mutant::Mutant;
 pub use options::Options;
 pub use peers::PeerKinds;
 pub use publisher::Publisher;
-pub use sweeper::{Checksum, HashJob};
+pub use sweeper::{ChecksumRequest, HashJob};
 pub use watchers::WatchStreamRequest;
 
 use alloc::vec::Vec;
@@ -71,29 +71,29 @@ impl<V: Values> Machine for Keyspace<V> {
 
 /// Something for the driver to do.
 #[derive(Debug)]
-pub enum Task {
+pub enum HousekeepingTask {
     /// Give a stream the answer to its oldest request that has none; some requests are answered with nothing.
     Reply(StreamId, Option<WatchResponse>),
     /// Tell a stream that something happened.
     Tell(StreamId, WatchResponse),
     /// Read a page of the history, and bring it to [`Housekeeping::on_page`].
-    Read(File, PageRequest),
+    Read(DataFileId, PageRequest),
     /// Write this into the data file, and tell [`Housekeeping::on_flushed`].
-    Flush(File, Flush),
+    Flush(DataFileId, Flush),
     /// Take a checksum of a view, and bring it to [`Housekeeping::on_hashed`].
-    Hash(File, HashJob),
+    Hash(DataFileId, HashJob),
     /// Answer a request.
     Answer(Token, Answer<Response>),
 }
 
 /// Which data file is meant: the first, or how many have taken its place since.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct File(pub u64);
+pub struct DataFileId(pub u64);
 
 /// Carries out tasks.
 pub trait Driver<V: Values> {
     /// Carries out a task, now or soon.
-    fn carry_out(&mut self, machine: &Keyspace<V>, task: Task);
+    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingTask);
 
     /// How many steps of work that can wait this turn has room for. `busy`: clients or peers were served since it last had any.
     fn budget(&mut self, busy: bool) -> usize;
@@ -107,7 +107,7 @@ pub trait Driver<V: Values> {
 
 /// The machine's data file cannot be read. The member stops: what it would say next may be wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Unreadable;
+pub struct UnreadableDataFile;
 
 /// Everything beside the replica. `Proof` stands for something that is durable in the data file.
 #[derive(Debug)]
@@ -117,7 +117,7 @@ pub struct Housekeeping<Proof> {
     flusher: Flusher<Proof>,
     /// Who waits until everything up to an index is in the data file.
     settling: Vec<(u64, Token)>,
-    file: File,
+    file: DataFileId,
     options: Options,
 }
 
@@ -129,7 +129,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
             sweeper: Sweeper::new(options.step),
             flusher: Flusher::new(applied, options.clone()),
             settling: Vec::new(),
-            file: File::default(),
+            file: DataFileId::default(),
             options,
         }
     }
@@ -141,7 +141,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
         busy: bool,
         replica: &mut Replica<C, M, K>,
         driver: &mut impl Driver<M::Values>,
-    ) -> Result<(), Unreadable> {
+    ) -> Result<(), UnreadableDataFile> {
         if self.options.is_bent(mutant::Mutant::SweepBeforeWatches) {
             while replica.machine_mut().keyspace_mut().sweep(1_000) && !replica.machine().keyspace().is_sweep_held() {}
         }
@@ -159,9 +159,9 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// What was answered from a file that cannot be read must not leave this member.
-    fn check_readable<V: Values>(&self, machine: &Keyspace<V>) -> Result<(), Unreadable> {
+    fn check_readable<V: Values>(&self, machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
         let fine = machine.values().is_whole() || self.options.is_bent(mutant::Mutant::TellsWhatCannotBeRead);
-        if fine { Ok(()) } else { Err(Unreadable) }
+        if fine { Ok(()) } else { Err(UnreadableDataFile) }
     }
 
     /// Hands over what the machine changed, when it is time, and answers who waited for that.
@@ -175,7 +175,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
         if self.flusher.is_due(now, replica.machine().keyspace(), hurry) {
             let standing = replica.standing();
             let flush = self.flusher.begin(standing, replica.machine_mut().keyspace_mut());
-            driver.carry_out(replica.machine().keyspace(), Task::Flush(self.file, flush));
+            driver.carry_out(replica.machine().keyspace(), HousekeepingTask::Flush(self.file, flush));
         }
         if !hurry {
             return;
@@ -184,7 +184,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
         let (applied, durable) = (machine.applied(), self.flusher.durable().index);
         self.sweeper.answer_swept(self.flusher.is_settled(machine), machine, driver);
         for (_, token) in self.settling.extract_if(.., |(index, _)| *index <= durable) {
-            driver.carry_out(machine, Task::Answer(token, done(applied)));
+            driver.carry_out(machine, HousekeepingTask::Answer(token, done(applied)));
         }
     }
 
@@ -204,12 +204,12 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// The page of the history that was to be read from a file.
-    pub fn on_page(&mut self, file: File, page: Page) {
+    pub fn on_page(&mut self, file: DataFileId, page: Page) {
         self.watchers.on_page((file == self.file).then_some(page));
     }
 
     /// The checksum that was to be taken of a file. The next turn tells it.
-    pub fn on_hashed<V: Values>(&mut self, file: File, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
+    pub fn on_hashed<V: Values>(&mut self, file: DataFileId, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
         if file == self.file {
             self.sweeper.on_hashed(job, hash, machine);
         }
@@ -219,7 +219,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     /// anything.
     pub fn on_flushed<V: Values>(
         &mut self,
-        file: File,
+        file: DataFileId,
         position: Position,
         proof: Proof,
         machine: &mut Keyspace<V>,
@@ -262,7 +262,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Answers with a checksum. False: too many are waited for.
-    pub fn checksum(&mut self, of: Checksum, token: Token) -> bool {
+    pub fn checksum(&mut self, of: ChecksumRequest, token: Token) -> bool {
         self.sweeper.checksum(of, token)
     }
 
@@ -285,22 +285,28 @@ fn done(applied: Position) -> Answer<Response> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Idle, LimitedDriver, Machine, NoLog, put};
+    use crate::testing::{IdleProtocol, LimitedDriver, Machine, NoLog, put};
     use alloc::vec;
     use consensus::{Configuration, NodeId};
     use keyspace::WatchRequest;
 
-    type Member = Replica<Idle, Machine, NoLog>;
+    type Member = Replica<IdleProtocol, Machine, NoLog>;
 
     fn member() -> (Member, Housekeeping<u32>) {
         let options = Options { patience: core::time::Duration::ZERO, ..Options::default() };
         let watches = Watches::new(1, keyspace::WatchOptions::default(), 1);
-        let replica =
-            Replica::new(NodeId(1), Idle, Machine::new(), NoLog, Configuration::of([NodeId(1)]), replica::Options::default());
+        let replica = Replica::new(
+            NodeId(1),
+            IdleProtocol,
+            Machine::new(),
+            NoLog,
+            Configuration::of([NodeId(1)]),
+            replica::Options::default(),
+        );
         (replica, Housekeeping::new(watches, Position::ZERO, options))
     }
 
-    fn turn(member: &mut Member, housekeeping: &mut Housekeeping<u32>) -> Result<Vec<Task>, Unreadable> {
+    fn turn(member: &mut Member, housekeeping: &mut Housekeeping<u32>) -> Result<Vec<HousekeepingTask>, UnreadableDataFile> {
         let mut driver = LimitedDriver { room: 10, ..LimitedDriver::default() };
         housekeeping.turn(Instant::ZERO, false, member, &mut driver).map(|()| driver.tasks)
     }
@@ -313,10 +319,10 @@ mod tests {
         let request = WatchRequest { key: b"key"[..].into(), start_revision: 2, ..WatchRequest::default() };
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Create(request));
         member.machine_mut().values_mut().unreadable = true;
-        assert_eq!(turn(&mut member, &mut housekeeping).unwrap_err(), Unreadable);
+        assert_eq!(turn(&mut member, &mut housekeeping).unwrap_err(), UnreadableDataFile);
         member.machine_mut().values_mut().unreadable = false;
         let tasks = turn(&mut member, &mut housekeeping).unwrap();
-        assert!(tasks.iter().any(|task| matches!(task, Task::Tell(StreamId(1), _))), "{tasks:?}");
+        assert!(tasks.iter().any(|task| matches!(task, HousekeepingTask::Tell(StreamId(1), _))), "{tasks:?}");
     }
 
     #[test]
@@ -325,18 +331,19 @@ mod tests {
         let flushed = |member: &mut Member, housekeeping: &mut Housekeeping<u32>| {
             put(member.machine_mut(), b"key", 1);
             let tasks = turn(member, housekeeping).unwrap();
-            let files = tasks.iter().filter_map(|task| if let Task::Flush(file, _) = task { Some(*file) } else { None });
+            let files =
+                tasks.iter().filter_map(|task| if let HousekeepingTask::Flush(file, _) = task { Some(*file) } else { None });
             files.collect::<Vec<_>>()
         };
-        assert_eq!(flushed(&mut member, &mut housekeeping), vec![File(0)]);
+        assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(0)]);
         let position = member.machine().applied();
         housekeeping.on_installed(position);
-        assert_eq!(flushed(&mut member, &mut housekeeping), vec![File(1)]);
-        housekeeping.on_flushed(File(0), position, 7, member.machine_mut());
+        assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(1)]);
+        housekeeping.on_flushed(DataFileId(0), position, 7, member.machine_mut());
         assert_eq!(housekeeping.newest(), None, "the log may not be cut for that");
         assert!(member.machine().values().unwritten_bytes() > 0, "nor may what is on its way to the new file leave memory");
         let position = member.machine().applied();
-        housekeeping.on_flushed(File(1), position, 8, member.machine_mut());
+        housekeeping.on_flushed(DataFileId(1), position, 8, member.machine_mut());
         assert_eq!(housekeeping.newest(), Some(8));
     }
 }

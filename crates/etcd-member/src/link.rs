@@ -3,7 +3,7 @@
 //! After a link was reported as lost nothing may come over it: a dead leader's heartbeat would bind its followers for another election
 //! timeout. What was sent before, and is handed in late, is void.
 
-use consensus::How;
+use consensus::LinkLoss;
 
 /// One end of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -34,8 +34,8 @@ impl LinkRecord {
     }
 
     /// The connection is lost: all that is still on its way over it is void.
-    pub fn lose(&mut self, how: How) {
-        self.state = if how == How::Refused { LinkState::Refused } else { LinkState::Lost };
+    pub fn lose(&mut self, how: LinkLoss) {
+        self.state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         self.generation += 1;
     }
 
@@ -83,10 +83,10 @@ mod tests {
         link.connect(7);
         let before = link.generation();
         assert!(link.accepts(before) && link.accepts_request(before, 7) && !link.accepts_request(before, 6));
-        link.lose(How::Lost);
+        link.lose(LinkLoss::Lost);
         assert!(!link.accepts(before) && !link.accepts_request(before, 7));
         assert!(link.accepts_request(link.generation(), 7), "its process may live");
-        link.lose(How::Refused);
+        link.lose(LinkLoss::Refused);
         assert!(!link.accepts_request(link.generation(), 7), "it does not");
         link.connect(8);
         assert!(link.is_up() && !link.accepts(before) && link.accepts_request(link.generation(), 8));

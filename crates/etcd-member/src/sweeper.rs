@@ -8,13 +8,13 @@
 //!   sweeper       ▓     ▓     ▓      ▓      little while anybody is served, and more else
 //! ```
 
-use crate::{Driver, File, Task, done};
+use crate::{DataFileId, Driver, HousekeepingTask, done};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Instant, StateMachine};
 use core::time::Duration;
 use etcd::buckets::{before_keys, behind_keys};
-use keyspace::{Answer, HashKv, Hashing, Keyspace, KeyspaceError, Query, ReadValues, ReadView, Response, Values};
+use keyspace::{Answer, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues, ReadView, Response, Values};
 use replica::Token;
 
 /// The pause between two turns.
@@ -28,7 +28,7 @@ const CHECKSUMS_MAX: usize = 64;
 
 /// Of what a checksum is wanted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Checksum {
+pub enum ChecksumRequest {
     /// The history up to a revision, as etcd's HashKV has it; 0: now.
     History(i64),
     /// Everything that etcd has in its file, as its Hash has it.
@@ -52,7 +52,7 @@ pub(crate) struct Sweeper {
     /// Steps that may be taken although the disk does not keep up.
     share: usize,
     /// Who waits for a checksum.
-    checksums: VecDeque<(Checksum, Token)>,
+    checksums: VecDeque<(ChecksumRequest, Token)>,
     /// Whether the first of those is being taken.
     is_hashing: bool,
     /// Checksums that were begun in this turn …
@@ -64,7 +64,7 @@ pub(crate) struct Sweeper {
 /// A checksum that is to be taken.
 #[derive(Debug)]
 pub struct HashJob {
-    hashing: Hashing,
+    hashing: HashInProgress,
     /// Who waits for it; `None`: a compaction.
     token: Option<Token>,
 }
@@ -85,7 +85,7 @@ impl Sweeper {
         self.sweeping.push(token);
     }
 
-    pub(crate) fn checksum(&mut self, of: Checksum, token: Token) -> bool {
+    pub(crate) fn checksum(&mut self, of: ChecksumRequest, token: Token) -> bool {
         let room = self.checksums.len() < CHECKSUMS_MAX;
         if room {
             self.checksums.push_back((of, token));
@@ -147,12 +147,12 @@ impl Sweeper {
     }
 
     /// Has checksums taken, and gives those that were to who asked.
-    pub(crate) fn hand_out<V: Values>(&mut self, file: File, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
+    pub(crate) fn hand_out<V: Values>(&mut self, file: DataFileId, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
         for job in self.begun.drain(..) {
-            driver.carry_out(machine, Task::Hash(file, job));
+            driver.carry_out(machine, HousekeepingTask::Hash(file, job));
         }
         for (token, response) in self.taken.drain(..) {
-            driver.carry_out(machine, Task::Answer(token, replica::Answer::Read(machine.applied(), response)));
+            driver.carry_out(machine, HousekeepingTask::Answer(token, replica::Answer::Read(machine.applied(), response)));
         }
     }
 
@@ -170,7 +170,7 @@ impl Sweeper {
     pub(crate) fn answer_swept<V: Values>(&mut self, settled: bool, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
         let flushes = self.flushes;
         for (_, token) in self.swept.extract_if(.., |(needed, _)| settled || *needed <= flushes) {
-            driver.carry_out(machine, Task::Answer(token, done(machine.applied())));
+            driver.carry_out(machine, HousekeepingTask::Answer(token, done(machine.applied())));
         }
     }
 
@@ -188,8 +188,8 @@ impl Sweeper {
         while let Some(&(of, token)) = self.checksums.front().filter(|_| !self.is_hashing) {
             let begun = match of {
                 _ if !driver.is_waited_for(token) => Err(Ok(Answer::Done)),
-                Checksum::History(revision) => machine.begin_hash(revision).map_err(Err),
-                Checksum::Everything => everything(machine).map_err(Err),
+                ChecksumRequest::History(revision) => machine.begin_hash(revision).map_err(Err),
+                ChecksumRequest::Everything => everything(machine).map_err(Err),
             };
             match begun {
                 Ok(hashing) => {
@@ -206,7 +206,7 @@ impl Sweeper {
 }
 
 /// Begins the checksum of what etcd would have in its file.
-fn everything<V: Values>(machine: &mut Keyspace<V>) -> Result<Hashing, KeyspaceError> {
+fn everything<V: Values>(machine: &mut Keyspace<V>) -> Result<HashInProgress, KeyspaceError> {
     let Answer::Members(members) = machine.read(Query::Members)? else { unreachable!("an answer of the query's kind") };
     let status = machine.status();
     let before = before_keys(&status.alarms, machine.auth(), status.cluster_version.as_deref());
@@ -225,9 +225,9 @@ mod tests {
     fn turn(sweeper: &mut Sweeper, machine: &mut Machine, driver: &mut LimitedDriver) -> Vec<HashJob> {
         sweeper.turn(NOW, false, true, machine, driver);
         assert!(driver.tasks.is_empty(), "what was read may be damaged, so nothing is told before it is handed out");
-        sweeper.hand_out(File(0), machine, driver);
-        let jobs = driver.tasks.extract_if(.., |task| matches!(task, Task::Hash(..)));
-        jobs.filter_map(|task| if let Task::Hash(_, job) = task { Some(job) } else { None }).collect()
+        sweeper.hand_out(DataFileId(0), machine, driver);
+        let jobs = driver.tasks.extract_if(.., |task| matches!(task, HousekeepingTask::Hash(..)));
+        jobs.filter_map(|task| if let HousekeepingTask::Hash(_, job) = task { Some(job) } else { None }).collect()
     }
 
     fn take(sweeper: &mut Sweeper, machine: &mut Machine, mut jobs: Vec<HashJob>) -> HashKv {
@@ -252,7 +252,7 @@ mod tests {
         let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
         put(&mut machine, b"key", 1);
         let wanted = machine.read(Query::HashKv { revision: 0 });
-        for (token, of) in (1..).zip([Checksum::History(0), Checksum::History(7), Checksum::Everything]) {
+        for (token, of) in (1..).zip([ChecksumRequest::History(0), ChecksumRequest::History(7), ChecksumRequest::Everything]) {
             assert!(sweeper.checksum(of, Token(token)));
         }
         let jobs = turn(&mut sweeper, &mut machine, &mut driver);
@@ -261,13 +261,16 @@ mod tests {
         assert_eq!(Ok(Answer::HashKv(take(&mut sweeper, &mut machine, jobs))), wanted);
         assert_eq!(turn(&mut sweeper, &mut machine, &mut driver).len(), 1);
         use replica::Answer::Read;
-        assert!(matches!(driver.tasks[..], [Task::Answer(Token(1), Read(_, Ok(_))), Task::Answer(Token(2), Read(_, Err(_)))]));
+        assert!(matches!(
+            driver.tasks[..],
+            [HousekeepingTask::Answer(Token(1), Read(_, Ok(_))), HousekeepingTask::Answer(Token(2), Read(_, Err(_)))]
+        ));
     }
 
     #[test]
     fn a_checksum_of_a_machine_that_was_replaced_is_begun_anew() {
         let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
-        sweeper.checksum(Checksum::History(0), Token(1));
+        sweeper.checksum(ChecksumRequest::History(0), Token(1));
         assert_eq!(turn(&mut sweeper, &mut machine, &mut driver).len(), 1);
         sweeper.begin_anew();
         assert_eq!(turn(&mut sweeper, &mut Machine::new(), &mut driver).len(), 1);
@@ -276,15 +279,15 @@ mod tests {
     #[test]
     fn nobody_takes_a_checksum_for_a_client_that_is_gone() {
         let (mut sweeper, mut driver) = (Sweeper::new(64), LimitedDriver { gone: true, ..LimitedDriver::default() });
-        sweeper.checksum(Checksum::History(0), Token(1));
+        sweeper.checksum(ChecksumRequest::History(0), Token(1));
         assert!(turn(&mut sweeper, &mut Machine::new(), &mut driver).is_empty() && sweeper.checksums.is_empty());
     }
 
     #[test]
     fn many_checksums_are_not_waited_for() {
         let mut sweeper = Sweeper::new(64);
-        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(Checksum::Everything, Token(token))));
-        assert!(!sweeper.checksum(Checksum::Everything, Token(99)));
+        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(ChecksumRequest::Everything, Token(token))));
+        assert!(!sweeper.checksum(ChecksumRequest::Everything, Token(99)));
     }
 
     #[test]
@@ -324,6 +327,6 @@ mod tests {
         assert!(driver.tasks.is_empty(), "that flush may have begun before");
         sweeper.on_flushed();
         sweeper.answer_swept(false, &machine, &mut driver);
-        assert!(matches!(driver.tasks[..], [Task::Answer(Token(1), _)]));
+        assert!(matches!(driver.tasks[..], [HousekeepingTask::Answer(Token(1), _)]));
     }
 }

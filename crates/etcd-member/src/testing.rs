@@ -1,24 +1,25 @@
 //! A machine whose values are written behind it, and a driver that writes down what it is to do.
 
-use crate::{Driver, Task};
+use crate::{Driver, HousekeepingTask};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Consensus, Entry, EntryKind, Input, Instant, Output, Position, StateMachine};
 use keyspace::{
-    Change, Command, CompactRequest, Keyspace, MemoryValues, PutRequest, ReadValues, Revision, SharedValues, Unwritten, Values,
+    Change, Command, CompactRequest, Keyspace, MemoryValues, PutRequest, ReadValues, Revision, SharedValues, UnwrittenChanges,
+    Values,
 };
-use replica::{Codec, Decoded, RequestId, Token, Undecodable};
+use replica::{Codec, DecodedEntry, RequestId, Token, Undecodable};
 
 /// Values in memory that count what a disk would still have to write.
 #[derive(Default)]
-pub(crate) struct Lagging {
+pub(crate) struct LaggingValues {
     values: MemoryValues,
     waiting: usize,
     leaving: usize,
     pub(crate) unreadable: bool,
 }
 
-impl ReadValues for Lagging {
+impl ReadValues for LaggingValues {
     fn get(&self, at: Revision) -> Option<Change> {
         self.values.get(at)
     }
@@ -32,7 +33,7 @@ impl ReadValues for Lagging {
     }
 }
 
-impl Values for Lagging {
+impl Values for LaggingValues {
     const WRITES_BEHIND: bool = true;
 
     fn put(&mut self, at: Revision, change: Change) {
@@ -50,9 +51,9 @@ impl Values for Lagging {
         self.values.bytes()
     }
 
-    fn take_unwritten(&mut self) -> Unwritten {
+    fn take_unwritten(&mut self) -> UnwrittenChanges {
         self.leaving = core::mem::take(&mut self.waiting);
-        Unwritten::default()
+        UnwrittenChanges::default()
     }
 
     fn written(&mut self) {
@@ -68,7 +69,7 @@ impl Values for Lagging {
     }
 }
 
-impl SharedValues for Lagging {
+impl SharedValues for LaggingValues {
     type Frozen = MemoryValues;
 
     fn freeze(&self) -> MemoryValues {
@@ -76,7 +77,7 @@ impl SharedValues for Lagging {
     }
 }
 
-pub(crate) type Machine = Keyspace<Lagging>;
+pub(crate) type Machine = Keyspace<LaggingValues>;
 
 pub(crate) fn put(machine: &mut Machine, key: &[u8], bytes: usize) {
     let put = PutRequest { key: Bytes::copy_from_slice(key), value: alloc::vec![0; bytes].into(), ..PutRequest::default() };
@@ -98,12 +99,12 @@ fn apply(machine: &mut Machine, command: Command) {
 pub(crate) struct LimitedDriver {
     pub(crate) room: usize,
     pub(crate) spent: usize,
-    pub(crate) tasks: Vec<Task>,
+    pub(crate) tasks: Vec<HousekeepingTask>,
     pub(crate) gone: bool,
 }
 
 impl<V: Values> Driver<V> for LimitedDriver {
-    fn carry_out(&mut self, _: &Keyspace<V>, task: Task) {
+    fn carry_out(&mut self, _: &Keyspace<V>, task: HousekeepingTask) {
         self.tasks.push(task);
     }
 
@@ -121,9 +122,9 @@ impl<V: Values> Driver<V> for LimitedDriver {
 }
 
 /// A protocol in which nothing ever happens.
-pub(crate) struct Idle;
+pub(crate) struct IdleProtocol;
 
-impl Consensus for Idle {
+impl Consensus for IdleProtocol {
     type Message = ();
     type Decision = &'static str;
 
@@ -168,7 +169,7 @@ impl Codec for NoLog {
         request
     }
 
-    fn decode(&self, _: &Entry) -> Result<Decoded<Command>, Undecodable> {
+    fn decode(&self, _: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
         Err(Undecodable("nothing is logged".into()))
     }
 }

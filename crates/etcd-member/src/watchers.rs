@@ -1,6 +1,6 @@
 //! All watches of the member, and what their streams asked for.
 
-use crate::{Driver, File, Task};
+use crate::{DataFileId, Driver, HousekeepingTask};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
@@ -11,7 +11,7 @@ use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchRefusal, Watc
 pub enum WatchStreamRequest {
     /// It is opened.
     Open,
-    /// A watch is to begin; answered by one [`Task::Reply`].
+    /// A watch is to begin; answered by one [`HousekeepingTask::Reply`].
     Create(WatchRequest),
     /// The same for a client, who may not be permitted to read those keys.
     CreateFor {
@@ -41,7 +41,7 @@ pub(crate) struct Watchers {
     /// A page that was to be read; `None` inside: from a file that is gone.
     page: Option<Option<Page>>,
     /// What this turn has to say.
-    told: Vec<Task>,
+    told: Vec<HousekeepingTask>,
     want: Option<PageRequest>,
 }
 
@@ -100,16 +100,16 @@ impl Watchers {
         }
         // These answer at once, with one response, or never.
         let answer = self.watches.responses().next().map(|(_, response)| response);
-        self.told.push(Task::Reply(stream, answer));
+        self.told.push(HousekeepingTask::Reply(stream, answer));
     }
 
     fn collect(&mut self) {
-        self.told.extend(self.watches.responses().map(|(stream, response)| Task::Tell(stream, response)));
+        self.told.extend(self.watches.responses().map(|(stream, response)| HousekeepingTask::Tell(stream, response)));
     }
 
-    pub(crate) fn hand_out<V: Values>(&mut self, file: File, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
+    pub(crate) fn hand_out<V: Values>(&mut self, file: DataFileId, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
         if let Some(want) = self.want.take() {
-            driver.carry_out(machine, Task::Read(file, want));
+            driver.carry_out(machine, HousekeepingTask::Read(file, want));
         }
         for task in self.told.drain(..) {
             driver.carry_out(machine, task);

@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use super::handle::{Operation, ReplicaHandle};
-use super::peer::Shared;
+use super::peer::TransportState;
 use super::peer::http::HttpClient;
 use super::status::StatusBoard;
 use consensus::{NodeId, Role};
@@ -41,7 +41,7 @@ pub(crate) async fn publish(handle: ReplicaHandle, me: NodeId, config: Arc<Confi
 }
 
 /// While this member leads: agrees with the others on the version of the cluster, which is the lowest of theirs.
-pub(crate) async fn keep_cluster_version(handle: ReplicaHandle, board: StatusBoard, shared: Arc<Shared>) {
+pub(crate) async fn keep_cluster_version(handle: ReplicaHandle, board: StatusBoard, shared: Arc<TransportState>) {
     let mut leadership: watch::Receiver<_> = board.leadership();
     loop {
         tokio::select! {
@@ -54,7 +54,7 @@ pub(crate) async fn keep_cluster_version(handle: ReplicaHandle, board: StatusBoa
     }
 }
 
-async fn agree(handle: &ReplicaHandle, shared: &Shared) {
+async fn agree(handle: &ReplicaHandle, shared: &TransportState) {
     let (Some(members), Some(status)) = (handle.members().await, handle.machine_status().await) else { return };
     let lowest = lowest(&shared.client, &members.members, shared.identity.me).await;
     let now = status.cluster_version.as_deref().and_then(Version::parse);

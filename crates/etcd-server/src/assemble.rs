@@ -18,14 +18,14 @@ pub(crate) const READ_BYTES: usize = 1 << 20;
 
 /// Who is in the cluster, as far as the disk says.
 #[derive(Clone)]
-pub(crate) struct Cluster {
+pub(crate) struct StoredCluster {
     members: SmallMap<u64, Member>,
 }
 
-impl Cluster {
+impl StoredCluster {
     /// A cluster of these members.
-    pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> Cluster {
-        Cluster { members: members.into_iter().map(|member| (member.id, member)).collect() }
+    pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> StoredCluster {
+        StoredCluster { members: members.into_iter().map(|member| (member.id, member)).collect() }
     }
 
     /// All members but `me`, and where they are found. A URL that is none is as good as a member that is down.
@@ -60,12 +60,12 @@ impl Cluster {
 }
 
 /// Who is in the cluster.
-pub(crate) fn recover(store: &KeyspaceStore) -> Result<Cluster, StopError> {
+pub(crate) fn recover(store: &KeyspaceStore) -> Result<StoredCluster, StopError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     if members.is_empty() {
         members = founders(store)?;
     }
-    Ok(Cluster { members })
+    Ok(StoredCluster { members })
 }
 
 /// Before anything is applied the log is whole, and begins with an entry for each founder.
@@ -106,7 +106,7 @@ pub(crate) fn replica(
     config: &Config,
     log: &Recovered,
     mut machine: Machine,
-    cluster: &Cluster,
+    cluster: &StoredCluster,
     codec: EtcdCodec,
     seed: u64,
     clock: Clock,

@@ -13,5 +13,5 @@ mod tokens;
 
 pub use jwt::JwtKeys;
 pub use options::{TokenError, TokenKind};
-pub(crate) use passwords::{PasswordError, Passwords};
+pub(crate) use passwords::{PasswordError, PasswordWorkers};
 pub(crate) use tokens::{Logins, TokenLookup};

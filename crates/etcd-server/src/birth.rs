@@ -5,7 +5,7 @@ use super::error::{StartError, StopError};
 use super::peer::http::HttpClient;
 use super::peer::known_members;
 use super::peer::{HAS_DATA, STARTING};
-use super::places::are_same;
+use super::same_urls::are_same;
 use consensus::NodeId;
 use etcd::bootstrap::{Bootstrap, bootstrap};
 use etcd::json::{self, Member};
@@ -13,7 +13,7 @@ use etcd::peer::http::{CLUSTER_ID, MEMBERS};
 use etcd::url::Url;
 use hyper::header::HeaderMap;
 use std::time::Duration;
-use storage::{Blank, DataOptions, Identity, KeyspaceStore};
+use storage::{BlankFolder, DataOptions, Identity, KeyspaceStore};
 use tracing::{info, warn};
 
 /// How long another member may take to say whether it knows this one. Of that it may wait 400 ms for a quorum.
@@ -22,7 +22,7 @@ const ASKING: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Makes a member in an empty folder.
-pub(crate) async fn found(blank: Blank, config: &Config, client: &HttpClient) -> Result<KeyspaceStore, StartError> {
+pub(crate) async fn found(blank: BlankFolder, config: &Config, client: &HttpClient) -> Result<KeyspaceStore, StartError> {
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
     let me = who_am_i(config, &bootstrap)?;
     let identity = Identity::of(bootstrap.cluster_id, me);

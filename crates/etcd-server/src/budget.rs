@@ -6,21 +6,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// So many bytes may be held in all. Clones are the same budget.
 #[derive(Clone, Debug)]
-pub(crate) struct Budget {
+pub(crate) struct ByteBudget {
     held: Arc<AtomicUsize>,
     most: usize,
 }
 
 /// A part of a budget; given back when dropped.
 #[derive(Debug)]
-pub(crate) struct Share {
-    budget: Budget,
+pub(crate) struct BudgetShare {
+    budget: ByteBudget,
     bytes: usize,
 }
 
-impl Budget {
-    pub(crate) fn new(most: usize) -> Budget {
-        Budget { held: Arc::default(), most }
+impl ByteBudget {
+    pub(crate) fn new(most: usize) -> ByteBudget {
+        ByteBudget { held: Arc::default(), most }
     }
 
     /// Whether all of it is in use.
@@ -34,19 +34,19 @@ impl Budget {
     }
 
     /// `bytes` of it, if there are so many left.
-    pub(crate) fn take(&self, bytes: usize) -> Option<Share> {
-        let mut share = Share { budget: self.clone(), bytes: 0 };
+    pub(crate) fn take(&self, bytes: usize) -> Option<BudgetShare> {
+        let mut share = BudgetShare { budget: self.clone(), bytes: 0 };
         share.grow(bytes).then_some(share)
     }
 
     /// `bytes` of it, whether there are so many left or not: for what is there already.
-    pub(crate) fn overdraw(&self, bytes: usize) -> Share {
+    pub(crate) fn overdraw(&self, bytes: usize) -> BudgetShare {
         self.held.fetch_add(bytes, Ordering::Relaxed);
-        Share { budget: self.clone(), bytes }
+        BudgetShare { budget: self.clone(), bytes }
     }
 }
 
-impl Share {
+impl BudgetShare {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -63,23 +63,23 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for BudgetShare {
     fn drop(&mut self) {
         self.budget.held.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
 /// Bytes that hold a share for as long as anybody holds them.
-pub(crate) fn shared(bytes: Bytes, share: Arc<Share>) -> Bytes {
-    Bytes::from_owner(Shared { bytes, _share: share })
+pub(crate) fn shared(bytes: Bytes, share: Arc<BudgetShare>) -> Bytes {
+    Bytes::from_owner(BudgetState { bytes, _share: share })
 }
 
-struct Shared {
+struct BudgetState {
     bytes: Bytes,
-    _share: Arc<Share>,
+    _share: Arc<BudgetShare>,
 }
 
-impl AsRef<[u8]> for Shared {
+impl AsRef<[u8]> for BudgetState {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn nobody_gets_more_than_there_is() {
-        let budget = Budget::new(100);
+        let budget = ByteBudget::new(100);
         let mut first = budget.take(60).expect("60 of 100");
         assert!(budget.take(60).is_none(), "40 are left");
         assert!(first.grow(40) && !first.grow(1));
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn bytes_hold_their_share_to_the_last_copy() {
-        let budget = Budget::new(10);
+        let budget = ByteBudget::new(10);
         let bytes = shared(Bytes::from_static(b"0123456789ab"), Arc::new(budget.overdraw(12)));
         let copy = bytes.slice(11..);
         drop(bytes);

@@ -7,7 +7,7 @@ use etcd::codec;
 use etcd::request_id::RequestIds;
 use keyspace::Command;
 use raft::{Body, Message};
-use replica::{Decoded, RequestId, Undecodable};
+use replica::{DecodedEntry, RequestId, Undecodable};
 use std::time::Duration;
 
 /// etcd's log entries.
@@ -47,10 +47,10 @@ impl replica::Codec for EtcdCodec {
         match decoded {
             // A Go member of 3.6 may ask through the log for what changes nothing, such as whether it could be downgraded:
             // the entry is that request as it came ([`Self::encode`]), and is passed over when it is applied.
-            codec::Decoded { id: Some(id), command } => {
+            codec::DecodedEntry { id: Some(id), command } => {
                 Ok((RequestId(id.into()), command.unwrap_or_else(|| Command::Unsupported("what changes nothing".to_owned()))))
             }
-            codec::Decoded { id: None, .. } => Err(Undecodable("a request without an id".to_owned())),
+            codec::DecodedEntry { id: None, .. } => Err(Undecodable("a request without an id".to_owned())),
         }
     }
 
@@ -59,9 +59,9 @@ impl replica::Codec for EtcdCodec {
         request
     }
 
-    fn decode(&self, entry: &Entry) -> Result<Decoded<Command>, Undecodable> {
-        let codec::Decoded { id, command } = applicable(entry)?;
-        Ok(Decoded { id: id.map(|id| RequestId(id.into())), command })
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
+        let codec::DecodedEntry { id, command } = applicable(entry)?;
+        Ok(DecodedEntry { id: id.map(|id| RequestId(id.into())), command })
     }
 }
 
@@ -75,6 +75,6 @@ pub(crate) fn check(message: &Message) -> Result<(), Undecodable> {
 }
 
 /// What an entry says, if it can be applied here.
-fn applicable(entry: &Entry) -> Result<codec::Decoded, Undecodable> {
+fn applicable(entry: &Entry) -> Result<codec::DecodedEntry, Undecodable> {
     codec::decode(entry).map_err(|why| Undecodable(why.to_string()))
 }

@@ -14,7 +14,7 @@
 
 use super::error::StartError;
 use super::handle::{Operation, ReplicaHandle};
-use super::peer::Shared;
+use super::peer::TransportState;
 use super::peer::hash::{self, NoHash};
 use super::status::StatusBoard;
 use consensus::{NodeId, Role, StateMachine};
@@ -73,14 +73,14 @@ struct PeerHash {
 }
 
 /// Checks for as long as the member lives.
-pub(crate) async fn watch(handle: ReplicaHandle, board: StatusBoard, shared: Arc<Shared>, pace: CheckSchedule) {
+pub(crate) async fn watch(handle: ReplicaHandle, board: StatusBoard, shared: Arc<TransportState>, pace: CheckSchedule) {
     let mut checked = CheckedCompactions::default();
     let mut whole_at = Instant::now() + pace.whole.unwrap_or(WHOLE_INTERVAL);
     let mut compactions_at = Instant::now() + pace.compactions;
     loop {
         tokio::time::sleep_until(compactions_at.min(whole_at)).await;
         let leads = board.status().role == Role::Leader;
-        let check = Check { handle: &handle, shared: &shared, patience: pace.patience };
+        let check = CorruptionCheck { handle: &handle, shared: &shared, patience: pace.patience };
         if compactions_at <= Instant::now() {
             compactions_at = Instant::now() + pace.compactions;
             if leads && check.compactions(&mut checked).await.is_none() {
@@ -98,13 +98,13 @@ pub(crate) async fn watch(handle: ReplicaHandle, board: StatusBoard, shared: Arc
     }
 }
 
-struct Check<'a> {
+struct CorruptionCheck<'a> {
     handle: &'a ReplicaHandle,
-    shared: &'a Arc<Shared>,
+    shared: &'a Arc<TransportState>,
     patience: Duration,
 }
 
-impl Check<'_> {
+impl CorruptionCheck<'_> {
     /// Compares the latest compaction that all members have a checksum of (etcd: CompactHashCheck). `None`: it could not be done.
     async fn compactions(&self, checked: &mut CheckedCompactions) -> Option<()> {
         let Ok(Ok(Answer::CompactionHashes(known))) = self.handle.ask(Operation::ReadHere(Query::CompactionHashes)).await else {
@@ -222,7 +222,7 @@ fn comparable(mine: &HashKv, answers: Vec<PeerHash>) -> Vec<(NodeId, HashKv)> {
 }
 
 /// Asks all other members at once.
-async fn ask(shared: &Arc<Shared>, members: &[Member], revision: i64, patience: Duration) -> Vec<PeerHash> {
+async fn ask(shared: &Arc<TransportState>, members: &[Member], revision: i64, patience: Duration) -> Vec<PeerHash> {
     let mut asked = JoinSet::new();
     for member in members.iter().filter(|member| member.id != shared.identity.me.0) {
         let urls: Vec<Url> = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
@@ -242,7 +242,7 @@ async fn ask(shared: &Arc<Shared>, members: &[Member], revision: i64, patience: 
 pub(crate) async fn check_at_start<V: Values>(
     machine: &Keyspace<V>,
     members: &[Member],
-    shared: &Arc<Shared>,
+    shared: &Arc<TransportState>,
     patience: Duration,
 ) -> Result<(), StartError> {
     let Ok(Answer::HashKv(mine)) = machine.read(Query::HashKv { revision: 0 }) else { return Ok(()) };

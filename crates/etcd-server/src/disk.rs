@@ -27,7 +27,7 @@ pub(crate) use transfer::SnapshotTransfers;
 use super::engine::Machine;
 use super::error::StopError;
 use consensus::{Entry, Reader, Snapshot, Ticket};
-use etcd_member::{File, HashJob};
+use etcd_member::{DataFileId, HashJob};
 use keyspace::{HashKv, Page};
 use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;
@@ -39,11 +39,11 @@ pub(crate) enum DiskEvent {
     /// Old entries.
     Fetched { reader: Reader, entries: Vec<Entry> },
     /// What was flushed is durable.
-    Flushed(File, DurablePosition),
+    Flushed(DataFileId, DurablePosition),
     /// A page of the history was read.
-    Page(File, Page),
+    Page(DataFileId, Page),
     /// A checksum was taken.
-    Hashed(File, Box<HashJob>, HashKv),
+    Hashed(DataFileId, Box<HashJob>, HashKv),
     /// The snapshot that arrived is in force, and this is the machine that it holds.
     Installed { snapshot: Snapshot, machine: Box<Machine> },
     /// The disk failed, or holds what cannot be understood: the member stops.

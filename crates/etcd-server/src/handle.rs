@@ -3,10 +3,10 @@
 //! Clients' threads may fill the queue faster than the replica empties it. So a request counts until the replica has taken it, also if its
 //! client has left. From then on the replica's own bounds apply.
 
-use super::budget::{Budget, Share};
+use super::budget::{BudgetShare, ByteBudget};
 use super::unread::AnswerSize;
 use consensus::{NodeId, StateMachine};
-use etcd_member::Checksum;
+use etcd_member::ChecksumRequest;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use keyspace::{Answer, Command, HashKv, Keyspace, KeyspaceError, MembersAnswer, Query, Response};
@@ -23,17 +23,17 @@ const READ_BYTES_MAX: usize = 128 << 20;
 const REQUEST_BYTES: usize = 1 << 10;
 
 /// What a request came to: where it was answered, and what.
-pub(crate) type Outcome = replica::Answer<Response>;
+pub(crate) type RequestOutcome = replica::Answer<Response>;
 
 /// A request with the way back.
 #[derive(Debug)]
 pub(crate) struct ReplicaRequest {
     pub(crate) what: Operation,
-    pub(crate) answer: oneshot::Sender<Outcome>,
+    pub(crate) answer: oneshot::Sender<RequestOutcome>,
     /// Where it is counted what the answer takes.
     pub(crate) held: AnswerSize,
     /// Its place in the queue.
-    pub(crate) place: Share,
+    pub(crate) place: BudgetShare,
 }
 
 /// A request.
@@ -54,7 +54,7 @@ pub(crate) enum Operation {
     /// Say when nothing is left here of what compactions made unreadable, in memory and in the data file.
     Swept,
     /// A checksum. It may take long; nobody else waits for it.
-    Checksum(Checksum),
+    Checksum(ChecksumRequest),
 }
 
 /// Why there is no answer of the machine's.
@@ -70,35 +70,35 @@ pub(crate) enum NoAnswer {
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaHandle {
     asks: mpsc::UnboundedSender<ReplicaRequest>,
-    queued: Budget,
-    reads: Budget,
-    confirmation: Arc<Mutex<Option<Confirmation>>>,
+    queued: ByteBudget,
+    reads: ByteBudget,
+    confirmation: Arc<Mutex<Option<SharedReadIndex>>>,
 }
 
 /// The latest question to the quorum.
 #[derive(Debug)]
-struct Confirmation {
+struct SharedReadIndex {
     is_taken: Arc<AtomicBool>,
-    outcome: Shared<oneshot::Receiver<Outcome>>,
+    outcome: Shared<oneshot::Receiver<RequestOutcome>>,
 }
 
 impl ReplicaHandle {
     pub(crate) fn new(asks: mpsc::UnboundedSender<ReplicaRequest>) -> ReplicaHandle {
         ReplicaHandle {
             asks,
-            queued: Budget::new(QUEUED_BYTES_MAX),
-            reads: Budget::new(READ_BYTES_MAX),
+            queued: ByteBudget::new(QUEUED_BYTES_MAX),
+            reads: ByteBudget::new(READ_BYTES_MAX),
             confirmation: Arc::default(),
         }
     }
 
     /// A place for something else that waits for the replica's thread, if there is room.
-    pub(crate) fn place(&self, bytes: usize) -> Result<Share, NoAnswer> {
+    pub(crate) fn place(&self, bytes: usize) -> Result<BudgetShare, NoAnswer> {
         self.queued.take(REQUEST_BYTES + bytes).ok_or(NoAnswer::Refused(Refusal::TooManyRequests))
     }
 
     /// A place for a read that waits, if there is room.
-    pub(crate) fn read_place(&self, bytes: usize) -> Result<Share, NoAnswer> {
+    pub(crate) fn read_place(&self, bytes: usize) -> Result<BudgetShare, NoAnswer> {
         self.reads.take(REQUEST_BYTES + bytes).ok_or(NoAnswer::Refused(Refusal::TooManyRequests))
     }
 
@@ -111,9 +111,9 @@ impl ReplicaHandle {
     pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(Response, AnswerSize), NoAnswer> {
         let held = AnswerSize::default();
         match self.held_outcome(what, held.clone()).await? {
-            Outcome::Applied(_, response) | Outcome::Read(_, response) => Ok((response, held)),
-            Outcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
-            Outcome::Transferred => Err(NoAnswer::Stopped),
+            RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok((response, held)),
+            RequestOutcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
+            RequestOutcome::Transferred => Err(NoAnswer::Stopped),
         }
     }
 
@@ -129,13 +129,13 @@ impl ReplicaHandle {
                 let (what, place) = (Operation::Confirm(is_taken.clone()), self.queued.overdraw(0));
                 // If the replica is gone, so is the way back.
                 let _ = self.asks.send(ReplicaRequest { what, answer, held: AnswerSize::default(), place });
-                Confirmation { is_taken, outcome: answered.shared() }
+                SharedReadIndex { is_taken, outcome: answered.shared() }
             });
             open.outcome.clone()
         };
         match outcome.await {
-            Ok(Outcome::Read(..)) => Ok(()),
-            Ok(Outcome::Refused(refusal)) => Err(NoAnswer::Refused(refusal)),
+            Ok(RequestOutcome::Read(..)) => Ok(()),
+            Ok(RequestOutcome::Refused(refusal)) => Err(NoAnswer::Refused(refusal)),
             _ => Err(NoAnswer::Stopped),
         }
     }
@@ -143,7 +143,7 @@ impl ReplicaHandle {
     /// Asks for the hand-over of leadership.
     pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), NoAnswer> {
         match self.outcome(Operation::Transfer(to)).await? {
-            Outcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
+            RequestOutcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
             _ => Ok(()),
         }
     }
@@ -168,7 +168,7 @@ impl ReplicaHandle {
 
     /// The checksum of the history here up to a revision; 0: now.
     pub(crate) async fn hash_kv(&self, revision: i64) -> Option<Result<HashKv, KeyspaceError>> {
-        match self.ask(Operation::Checksum(Checksum::History(revision))).await {
+        match self.ask(Operation::Checksum(ChecksumRequest::History(revision))).await {
             Ok(Ok(Answer::HashKv(hash))) => Some(Ok(hash)),
             Ok(Err(error)) => Some(Err(error)),
             _ => None,
@@ -198,11 +198,11 @@ impl ReplicaHandle {
     }
 
     /// Asks, and waits for what comes of it.
-    pub(crate) async fn outcome(&self, what: Operation) -> Result<Outcome, NoAnswer> {
+    pub(crate) async fn outcome(&self, what: Operation) -> Result<RequestOutcome, NoAnswer> {
         self.held_outcome(what, AnswerSize::default()).await
     }
 
-    async fn held_outcome(&self, what: Operation, held: AnswerSize) -> Result<Outcome, NoAnswer> {
+    async fn held_outcome(&self, what: Operation, held: AnswerSize) -> Result<RequestOutcome, NoAnswer> {
         let place = match &what {
             Operation::Write(command) => self.place(command.bytes())?,
             Operation::Read(query) | Operation::ReadHere(query) => self.place(<Keyspace>::query_bytes(query))?,
@@ -235,7 +235,7 @@ mod tests {
         assert!(queue.is_empty());
         is_taken.store(true, Ordering::SeqCst);
         let mut late = begin();
-        answer.send(Outcome::Read(consensus::Position::ZERO, Ok(Answer::Done))).unwrap();
+        answer.send(RequestOutcome::Read(consensus::Position::ZERO, Ok(Answer::Done))).unwrap();
         assert_eq!(early.map(FutureExt::now_or_never), [Some(Ok(())); 2]);
         assert_eq!(late.as_mut().now_or_never(), None);
         drop(queue);

@@ -2,20 +2,20 @@
 //!
 //! It was added before ([`super::membership`]), and asks the others for its id. Its log begins empty: the leader sends all of it, or a snapshot.
 
-use super::assemble::Cluster;
+use super::assemble::StoredCluster;
 use super::birth::already_bootstrapped;
 use super::config::Config;
 use super::error::{StartError, StopError};
 use super::peer::http::HttpClient;
 use super::peer::known_members;
-use super::places::are_same;
+use super::same_urls::are_same;
 use consensus::{NodeId, Promise};
 use etcd::json::{self, Member, Versions};
 use etcd::peer::http::{CLUSTER_ID, MEMBERS, VERSION, parse_id};
 use etcd::url::Url;
 use etcd::version::{MAX_CLUSTER, Version};
 use std::time::Duration;
-use storage::{Blank, DataOptions, Identity, KeyspaceStore};
+use storage::{BlankFolder, DataOptions, Identity, KeyspaceStore};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -26,7 +26,11 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Makes a member in an empty folder, and says who the others are.
-pub(crate) async fn join(blank: Blank, config: &Config, client: &HttpClient) -> Result<(KeyspaceStore, Cluster), StartError> {
+pub(crate) async fn join(
+    blank: BlankFolder,
+    config: &Config,
+    client: &HttpClient,
+) -> Result<(KeyspaceStore, StoredCluster), StartError> {
     let ClusterInfo { cluster, members, me } = ask(config, client).await?;
     let identity = Identity::of(cluster, me);
     info!(%identity, members = members.len(), "joining a cluster");
@@ -39,7 +43,7 @@ pub(crate) async fn join(blank: Blank, config: &Config, client: &HttpClient) -> 
         is_learner: member.is_learner,
         becomes_voter: false,
     });
-    Ok((created.map_err(StopError::from)?, Cluster::of(members)))
+    Ok((created.map_err(StopError::from)?, StoredCluster::of(members)))
 }
 
 /// What a member of the cluster says.

@@ -8,7 +8,7 @@
 //!
 //! Nothing of this goes through the log, but for one entry if a lease that was long silent is renewed: see [`Renewal::Renewed`].
 
-use super::handle::{NoAnswer, Operation, Outcome, ReplicaHandle};
+use super::handle::{NoAnswer, Operation, ReplicaHandle, RequestOutcome};
 use super::peer::{Transport, lease};
 use super::status::{Leadership, StatusBoard};
 use consensus::{NodeId, Position};
@@ -38,7 +38,7 @@ pub(crate) struct Lessor {
 
 /// What is asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum LeaseQuestion {
+pub(crate) enum LeaseQuery {
     /// A sign of life.
     Renew {
         /// For which lease.
@@ -77,7 +77,7 @@ pub(crate) enum LeaseUnavailable {
 
 /// Why nobody did.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Unknown {
+pub(crate) enum LeaseQueryError {
     /// Nobody led.
     NoLeader,
     /// Whoever led did not answer in time.
@@ -92,40 +92,40 @@ impl Lessor {
     }
 
     /// Asks whoever leads, again and again, and another as soon as another leads, until there is an answer or no more patience.
-    pub(crate) async fn ask(&self, question: LeaseQuestion) -> Result<LeaderReply, Unknown> {
+    pub(crate) async fn ask(&self, question: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
         let deadline = Instant::now() + self.patience;
         let mut leadership = self.board.leadership();
         loop {
             let Ok(known) = timeout_at(deadline, leadership.wait_for(|known| known.leader.is_some())).await else {
-                return Err(Unknown::NoLeader);
+                return Err(LeaseQueryError::NoLeader);
             };
-            let Ok(Some(leader)) = known.map(|known| known.leader) else { return Err(Unknown::Stopped) };
+            let Ok(Some(leader)) = known.map(|known| known.leader) else { return Err(LeaseQueryError::Stopped) };
             let answered = tokio::select! {
-                answered = timeout_at(deadline, self.ask_member(leader, question)) => answered.map_err(|_| Unknown::TimedOut)?,
+                answered = timeout_at(deadline, self.ask_member(leader, question)) => answered.map_err(|_| LeaseQueryError::TimedOut)?,
                 _ = led_by_another(&mut leadership, leader) => continue,
             };
             match answered {
                 // As in etcd, whoever is too late hears of it when the lease is gone and not before.
                 Ok(LeaderReply::Expired) => sleep(AGAIN_EXPIRED).await,
                 Ok(word) => return Ok(word),
-                Err(LeaseUnavailable::NoAnswer(NoAnswer::Stopped)) => return Err(Unknown::Stopped),
+                Err(LeaseUnavailable::NoAnswer(NoAnswer::Stopped)) => return Err(LeaseQueryError::Stopped),
                 Err(_) => sleep(AGAIN).await,
             }
             if Instant::now() >= deadline {
-                return Err(Unknown::TimedOut);
+                return Err(LeaseQueryError::TimedOut);
             }
         }
     }
 
     /// Asks this member, if it leads.
-    pub(crate) async fn ask_here(&self, question: LeaseQuestion) -> Result<LeaderReply, LeaseUnavailable> {
+    pub(crate) async fn ask_here(&self, question: LeaseQuery) -> Result<LeaderReply, LeaseUnavailable> {
         match question {
-            LeaseQuestion::Renew { id } => self.renew(id).await,
-            LeaseQuestion::Look { id, keys } => self.look(id, keys).await,
+            LeaseQuery::Renew { id } => self.renew(id).await,
+            LeaseQuery::Look { id, keys } => self.look(id, keys).await,
         }
     }
 
-    async fn ask_member(&self, leader: NodeId, question: LeaseQuestion) -> Result<LeaderReply, LeaseUnavailable> {
+    async fn ask_member(&self, leader: NodeId, question: LeaseQuery) -> Result<LeaderReply, LeaseUnavailable> {
         if leader == self.me() {
             return self.ask_here(question).await;
         }
@@ -151,8 +151,8 @@ impl Lessor {
                 let clear = Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
                 // If it was applied in another term, another leader's clock may run already, and not from now on.
                 match self.handle.outcome(Operation::Write(clear)).await.map_err(LeaseUnavailable::NoAnswer)? {
-                    Outcome::Applied(applied, _) if applied.epoch == position.epoch => Ok(LeaderReply::Renewed(ttl)),
-                    Outcome::Refused(refusal) => Err(LeaseUnavailable::NoAnswer(NoAnswer::Refused(refusal))),
+                    RequestOutcome::Applied(applied, _) if applied.epoch == position.epoch => Ok(LeaderReply::Renewed(ttl)),
+                    RequestOutcome::Refused(refusal) => Err(LeaseUnavailable::NoAnswer(NoAnswer::Refused(refusal))),
                     _ => Err(LeaseUnavailable::NotLeader),
                 }
             }
@@ -175,8 +175,8 @@ impl Lessor {
             return Err(LeaseUnavailable::NotLeader);
         }
         match self.handle.outcome(Operation::Read(query)).await.map_err(LeaseUnavailable::NoAnswer)? {
-            Outcome::Read(position, response) => Ok((position, response)),
-            Outcome::Refused(refusal) => Err(LeaseUnavailable::NoAnswer(NoAnswer::Refused(refusal))),
+            RequestOutcome::Read(position, response) => Ok((position, response)),
+            RequestOutcome::Refused(refusal) => Err(LeaseUnavailable::NoAnswer(NoAnswer::Refused(refusal))),
             _ => Err(LeaseUnavailable::NotLeader),
         }
     }

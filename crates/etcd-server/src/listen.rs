@@ -9,6 +9,7 @@
 //!                └─ anything else ────────────▶ http ──▶ /health, /livez, /readyz, /version, /metrics, /quorate/
 //! ```
 
+pub(crate) mod acceptor;
 mod access;
 mod auth;
 mod caller;
@@ -18,9 +19,9 @@ mod connection;
 mod context;
 pub(crate) mod descriptors;
 mod election;
-pub(crate) mod entrance;
 mod gateway;
 mod grpc;
+mod grpc_health;
 mod health;
 mod http;
 mod kv;
@@ -32,7 +33,6 @@ mod maintenance;
 mod messages;
 mod metered;
 mod page;
-mod question;
 mod range_stream;
 mod reads;
 mod router;
@@ -46,8 +46,8 @@ use super::address::{Listener, listen};
 use super::config::Config;
 use super::error::StartError;
 use super::peer::{self, PeerPort, StartGate};
+use acceptor::{PortAcceptor, Schemes, TlsEndpoints};
 use descriptors::ConnectionSlots;
-use entrance::{PortAcceptor, Schemes, TlsEndpoints};
 use etcd::url::Url;
 use grpc::Services;
 use server::panic_watch::PanicWatch;

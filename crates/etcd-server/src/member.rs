@@ -6,14 +6,14 @@
 //! ```
 
 use super::announce::{keep_cluster_version, publish};
-use super::assemble::{self, Cluster};
+use super::assemble::{self, StoredCluster};
 use super::auth::Logins;
 use super::birth::found;
 use super::codec::EtcdCodec;
 use super::compactor;
 use super::config::{ClusterState, Config};
 use super::corruption::{self, CheckSchedule};
-use super::diary::DecisionLog;
+use super::decision_log::DecisionLog;
 use super::disk::{self, SnapshotTransfers};
 use super::engine::Replica;
 use super::error::{StartError, StopError};
@@ -29,14 +29,14 @@ use super::metrics::Metrics;
 use super::peer::http::HttpClient;
 use super::peer::identity::Identity;
 use super::peer::known_members::KnownMembers;
-use super::peer::{PeerPort, Shared, Transport};
+use super::peer::{PeerPort, Transport, TransportState};
 use super::quota::{self, Quota};
+use super::rejected_peers::RejectedPeers;
 use super::replica_task::{Inputs, Outputs, ReplicaTask};
 use super::status::StatusBoard;
-use super::strangers::RejectedPeers;
 use super::unread::UnreadAnswers;
 use super::views::PublishedView;
-use super::watch::{Streams, WatchAsk, WatchHandle};
+use super::watch::{Streams, WatchCommand, WatchHandle};
 use super::workers::Workers;
 use consensus::{Birth, NodeId, Role, StateMachine};
 use etcd::bootstrap::FIRST_TERM;
@@ -71,7 +71,7 @@ const FLUSHING: Duration = Duration::from_secs(5);
 /// A running member. Dropping it stops it as `kill` does.
 #[derive(Debug)]
 pub struct Member {
-    orders: mpsc::UnboundedSender<Order>,
+    orders: mpsc::UnboundedSender<MemberCommand>,
     ready: watch::Receiver<bool>,
     ended: Option<oneshot::Receiver<Result<(), StopError>>>,
     thread: Option<JoinHandle<()>>,
@@ -81,7 +81,7 @@ pub struct Member {
 
 /// What a running member can be told.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Order {
+enum MemberCommand {
     Stop,
     Kill,
 }
@@ -144,14 +144,14 @@ impl Member {
 
     /// Hands leadership over, then stops.
     pub async fn stop(mut self) -> Result<(), StopError> {
-        let _ = self.orders.send(Order::Stop);
+        let _ = self.orders.send(MemberCommand::Stop);
         self.ended().await
     }
 
     /// Stops as if the process had been killed, as far as that can be done within it: sockets close without a word, what was not
     /// on its way to the disk is lost. For tests.
     pub async fn kill(mut self) {
-        let _ = self.orders.send(Order::Kill);
+        let _ = self.orders.send(MemberCommand::Kill);
         let _ = self.ended().await;
     }
 
@@ -164,7 +164,7 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        let _ = self.orders.send(Order::Kill);
+        let _ = self.orders.send(MemberCommand::Kill);
         self.join();
     }
 }
@@ -174,11 +174,11 @@ struct MemberThread {
     config: Arc<Config>,
     started: oneshot::Sender<Result<StartedMember, StartError>>,
     ready: watch::Sender<bool>,
-    orders: mpsc::UnboundedReceiver<Order>,
+    orders: mpsc::UnboundedReceiver<MemberCommand>,
 }
 
 /// The disk's threads, to be waited for.
-type Threads = Vec<JoinHandle<()>>;
+type DiskThreads = Vec<JoinHandle<()>>;
 
 impl MemberThread {
     /// Lives on a thread of its own. No `async fn`: those are compiled by whoever calls them, with all that they call.
@@ -199,12 +199,12 @@ impl MemberThread {
         })
     }
 
-    async fn live(self) -> (Result<(), StopError>, Threads) {
+    async fn live(self) -> (Result<(), StopError>, DiskThreads) {
         let MemberThread { config, mut started, ready, orders } = self;
         let begun = tokio::select! {
             begun = begin(&config) => begun,
             // Nobody waits for it any more.
-            () = started.closed() => return (Ok(()), Threads::new()),
+            () = started.closed() => return (Ok(()), DiskThreads::new()),
         };
         match begun {
             Ok(body) => {
@@ -214,7 +214,7 @@ impl MemberThread {
             Err(error) => {
                 note_refusal(&config, &error);
                 let _ = started.send(Err(error));
-                (Ok(()), Threads::new())
+                (Ok(()), DiskThreads::new())
             }
         }
     }
@@ -239,7 +239,7 @@ struct RunningMember {
     membership: Membership,
     watches: WatchHandle,
     listeners: Listeners,
-    threads: Threads,
+    threads: DiskThreads,
     quota: Arc<Quota>,
     diary: DecisionLog,
 }
@@ -292,7 +292,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
     let metrics = Arc::new(Metrics::new(me));
     let strangers = RejectedPeers::default();
     let (file, births) = BirthsFile::open(&disk, me, Birth::new(unforeseen()).expect("it is never 0"))?;
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(TransportState {
         identity: Identity::new(
             me,
             identity.cluster(),
@@ -332,10 +332,10 @@ struct MemberParts {
     disk: RecoveredMember,
     cluster_id: u64,
     replica: Replica,
-    cluster: Cluster,
+    cluster: StoredCluster,
     clock: Clock,
     board: StatusBoard,
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
 }
 
 /// What was found on the disk, beside the machine.
@@ -453,8 +453,8 @@ impl RunningMember {
         self,
         config: Arc<Config>,
         ready: watch::Sender<bool>,
-        mut orders: mpsc::UnboundedReceiver<Order>,
-    ) -> (Result<(), StopError>, Threads) {
+        mut orders: mpsc::UnboundedReceiver<MemberCommand>,
+    ) -> (Result<(), StopError>, DiskThreads) {
         let RunningMember { me, cluster, task, transport, board, handle, membership, watches, listeners, threads, quota, diary } =
             self;
         info!(member = %me, cluster = format_args!("{cluster:x}"), name = config.name, "started");
@@ -480,7 +480,7 @@ impl RunningMember {
             () = shared.removed.notified() => Err(StopError::Removed),
             () = panic_watch.panicked() => Err(StopError::Panicked),
             order = orders.recv() => match order {
-                Some(Order::Stop) => {
+                Some(MemberCommand::Stop) => {
                     diary.tell("was told to stop".to_owned());
                     announcing.abort();
                     tokio::select! {
@@ -489,7 +489,7 @@ impl RunningMember {
                         _ = killed(&mut orders) => Ok(()),
                     }
                 }
-                Some(Order::Kill) | None => Ok(()),
+                Some(MemberCommand::Kill) | None => Ok(()),
             },
         };
         replica.abort();
@@ -524,7 +524,7 @@ async fn farewell(handle: &ReplicaHandle, watches: &WatchHandle, board: &StatusB
     }
     listeners.close();
     // These would stay for as long as they are let.
-    watches.tell(WatchAsk::Stop);
+    watches.tell(WatchCommand::Stop);
     if tokio::time::timeout(DRAIN, listeners.drained()).await.is_err() {
         info!("some clients were still connected");
     }
@@ -546,9 +546,9 @@ async fn led_no_more(board: &StatusBoard) {
 }
 
 /// Returns when the order to kill comes, or nobody can give orders any more.
-async fn killed(orders: &mut mpsc::UnboundedReceiver<Order>) {
+async fn killed(orders: &mut mpsc::UnboundedReceiver<MemberCommand>) {
     while let Some(order) = orders.recv().await {
-        if order == Order::Kill {
+        if order == MemberCommand::Kill {
             return;
         }
     }

@@ -152,7 +152,7 @@ impl Membership {
             Some(member) if !member.is_learner => return Err(Known::MemberNotLearner.into()),
             Some(_) => {}
         }
-        let in_sync = |learner: &Learner| learner.id.0 == id && learner.matched * 100 >= learner.last * READY_PERCENT;
+        let in_sync = |learner: &LearnerProgress| learner.id.0 == id && learner.matched * 100 >= learner.last * READY_PERCENT;
         if !self.board.learners().iter().any(in_sync) {
             return Err(Known::LearnerNotReady.into());
         }
@@ -255,7 +255,7 @@ impl Membership {
 
 /// How far a leader's learner has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Learner {
+pub(crate) struct LearnerProgress {
     pub(crate) id: NodeId,
     /// The last entry that it is known to hold.
     pub(crate) matched: u64,
@@ -266,7 +266,7 @@ pub(crate) struct Learner {
 /// Makes voters of those that were added as such, once they hold all that the leader held a moment before. Without end.
 pub(crate) async fn keep_promoting(membership: Membership) {
     // What a learner has to reach.
-    let mut goal: Option<Learner> = None;
+    let mut goal: Option<LearnerProgress> = None;
     loop {
         sleep(PROMOTING).await;
         let Ok(members) = membership.members().await else { return };

@@ -94,7 +94,7 @@ impl Metrics {
         id.get_or_create(&Label("server_id", me.to_string())).set(1);
         let quota = QuotaBytes::default();
         r.register_collector(Box::new(quota.clone()));
-        r.register_collector(Box::new(process::Process));
+        r.register_collector(Box::new(process::ProcessCollector));
         Metrics {
             has_leader: metric(r, "etcd_server_has_leader", "Whether a leader exists"),
             is_leader: metric(r, "etcd_server_is_leader", "Whether this member is the leader"),
@@ -125,7 +125,7 @@ impl Metrics {
     pub(crate) fn before_start() -> String {
         let mut registry = Registry::default();
         let _: Number = metric(&mut registry, "etcd_server_has_leader", "Whether a leader exists");
-        registry.register_collector(Box::new(process::Process));
+        registry.register_collector(Box::new(process::ProcessCollector));
         let mut text = String::new();
         encode(&mut text, &registry).expect("a string takes everything");
         classic::classic(&text)

@@ -12,7 +12,6 @@
 //! ```
 
 mod address_check;
-mod apart;
 mod body;
 mod caller;
 mod cuttable;
@@ -23,11 +22,12 @@ pub(crate) mod http;
 pub(crate) mod identity;
 pub(crate) mod inbox;
 pub(crate) mod known_members;
+pub(crate) mod leader_probe;
 pub(crate) mod lease;
 mod link;
 mod listen;
-pub(crate) mod look;
 mod members;
+mod mismatch;
 mod outbox;
 mod post;
 mod probe;
@@ -40,7 +40,7 @@ mod watchdog;
 pub(crate) use listen::{HAS_DATA, PeerPort, STARTING, StartGate, serve};
 
 use super::metrics::Metrics;
-use super::strangers::RejectedPeers;
+use super::rejected_peers::RejectedPeers;
 use address_check::AddressCheck;
 use consensus::NodeId;
 use etcd::peer::http::{CLUSTER_ID, Stream};
@@ -50,7 +50,7 @@ use http::HttpClient;
 use hyper::header::HeaderMap;
 use identity::{Identity, PeerUrls};
 use inbox::{Inbox, PeerEvent};
-use known_members::{KnownMembers, Rejected};
+use known_members::{KnownMembers, PeerRejected};
 use link::Link;
 use members::PeerTable;
 use outbox::{Outbox, PushResult};
@@ -62,11 +62,11 @@ use std::sync::{Arc, OnceLock, RwLock};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
-use urls::Urls;
+use urls::UrlPicker;
 
 /// What every part of the transport knows.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct TransportState {
     pub(crate) identity: Identity,
     pub(crate) dial_timeout: Duration,
     pub(crate) election_timeout: Duration,
@@ -82,7 +82,7 @@ pub(crate) struct Shared {
     pub(crate) panic_watch: PanicWatch,
 }
 
-impl Shared {
+impl TransportState {
     /// For so long a member that was removed goes on, and is spoken to: it is to hear that its removal is committed, and others who have not
     /// heard of it may need its vote. An election timeout and a second.
     pub(crate) fn farewell(&self) -> Duration {
@@ -97,16 +97,16 @@ impl Shared {
 
     /// Whether anything may be taken from the member at the other end of `link`, which says this of itself: not if it belongs to another
     /// founding. Then what stands between the two ends, too: they may have learned only since what parts them.
-    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), Rejected> {
+    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerRejected> {
         let met = self.answered(link.peer(), headers).await;
-        if matches!(met, Err(Rejected::OtherHistory(_))) {
+        if matches!(met, Err(PeerRejected::OtherHistory(_))) {
             link.part();
         }
         met
     }
 
     /// Whether what `peer` answered with these headers may be used.
-    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), Rejected> {
+    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejected> {
         let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
         // Another cluster altogether is refused in other words.
         if cluster.is_some_and(|id| id != format!("{:x}", self.identity.cluster)) {
@@ -125,7 +125,7 @@ impl Shared {
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) id: NodeId,
-    pub(crate) urls: Arc<Urls>,
+    pub(crate) urls: Arc<UrlPicker>,
     pub(crate) link: Arc<Link>,
     /// What goes on for as long as it is a peer.
     tasks: OnceLock<Vec<AbortHandle>>,
@@ -153,7 +153,7 @@ impl Peer {
 /// All other members.
 #[derive(Debug)]
 pub(crate) struct Transport {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<TransportState>,
     known: RwLock<PeerTable>,
     events: mpsc::UnboundedSender<PeerEvent>,
 }
@@ -161,7 +161,7 @@ pub(crate) struct Transport {
 impl Transport {
     /// Starts to dial `peers`; what they say goes into `events`.
     pub(crate) fn start(
-        shared: Arc<Shared>,
+        shared: Arc<TransportState>,
         peers: impl IntoIterator<Item = (NodeId, Vec<Url>)>,
         events: &mpsc::UnboundedSender<PeerEvent>,
     ) -> Arc<Transport> {
@@ -194,8 +194,8 @@ impl Transport {
     }
 }
 
-fn start_peer(shared: &Arc<Shared>, id: NodeId, at: PeerUrls, events: &mpsc::UnboundedSender<PeerEvent>) -> Arc<Peer> {
-    let urls = Arc::new(Urls::new(at));
+fn start_peer(shared: &Arc<TransportState>, id: NodeId, at: PeerUrls, events: &mpsc::UnboundedSender<PeerEvent>) -> Arc<Peer> {
+    let urls = Arc::new(UrlPicker::new(at));
     let link = Link::new(id, urls.clone(), shared.dial_timeout, Inbox::new(events.clone()), shared.panic_watch.clone());
     shared.metrics.know_peer(id);
     let probing = spawn(shared.panic_watch.task(probe::keep_probing(shared.clone(), link.clone(), urls.clone())));

@@ -3,33 +3,33 @@
 //! Everything that is ready is handled before anything is carried out, so that what goes to one peer, and what goes to the log,
 //! goes together.
 
-use super::assemble::Cluster;
+use super::assemble::StoredCluster;
 use super::auth::Logins;
-use super::diary::DecisionLog;
+use super::decision_log::DecisionLog;
 use super::disk::{DataCommand, DiskEvent, LogCommand, ReadCommand, SnapshotTransfers};
 use super::engine::{Effect, Event, Machine, Replica};
 use super::error::StopError;
 use super::handle::{Operation, ReplicaRequest};
-use super::membership::Learner;
+use super::membership::LearnerProgress;
 use super::metrics::Metrics;
 use super::peer::Transport;
 use super::peer::inbox::PeerEvent;
-use super::peer::look::look;
+use super::peer::leader_probe::look;
 use super::peer::snapshot::{self, SnapshotPermit};
 use super::quota::Quota;
 use super::status::StatusBoard;
 use super::step_budget::StepBudget;
 use super::unread::UnreadAnswers;
 use super::views::PublishedView;
-use super::waiting::{AnswerSource, Waiting};
+use super::waiting::{AnswerSource, PendingRequests};
 use super::watch::{StreamMessage, Streams};
 use super::workers::Workers;
-use consensus::{How, Instant, Link, NodeId, Role, Snapshot, StateMachine, Wall};
-use etcd_member::{Driver, Housekeeping, PeerKinds, Publisher, Task};
-use keyspace::{Answer, MembersAnswer, Query, Right};
-use raft::{Decision, Why};
+use consensus::{Instant, Link, LinkLoss, NodeId, Role, Snapshot, StateMachine, WallTime};
+use etcd_member::{Driver, Housekeeping, HousekeepingTask, PeerKinds, Publisher};
+use keyspace::{Answer, MembersAnswer, Privilege, Query};
+use raft::{CampaignReason, Decision};
 use replica::{Refusal, Token};
-use server::clock::{Clock, WallWatch, wall};
+use server::clock::{Clock, ClockJumpDetector, wall};
 use server::task::spawn;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -85,18 +85,18 @@ pub(crate) struct ReplicaTask {
     clock: Clock,
     /// When this turn began.
     now: Instant,
-    wall: Wall,
+    wall: WallTime,
     inputs: Inputs,
     outputs: Outputs,
     /// Held until what the protocol says to a snapshot that arrived was carried out.
     arrived: Option<SnapshotPermit>,
     peer_kinds: PeerKinds,
     streams: Streams,
-    waiting: Waiting,
+    waiting: PendingRequests,
     step_budget: StepBudget,
     /// Who led when the log last said so.
     leader: Option<NodeId>,
-    wall_watch: WallWatch,
+    wall_watch: ClockJumpDetector,
     effects: Vec<Effect>,
     timer: Pin<Box<Sleep>>,
     timer_at: Instant,
@@ -135,11 +135,11 @@ impl ReplicaTask {
             arrived: None,
             peer_kinds,
             streams,
-            waiting: Waiting::new(outputs.unsent.clone(), outputs.metrics.clone()),
+            waiting: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
             outputs,
             step_budget: StepBudget::new(),
             leader: None,
-            wall_watch: WallWatch::new(clock),
+            wall_watch: ClockJumpDetector::new(clock),
             effects: Vec::new(),
             timer: Box::pin(sleep(Duration::ZERO)),
             timer_at: Instant::ZERO,
@@ -327,7 +327,7 @@ impl ReplicaTask {
             PeerEvent::Disconnected { peer, how } => {
                 info!("peer-id" = %peer, ?how, "peer became inactive");
                 self.outputs.metrics.peer_disconnected(me, peer);
-                if how == How::Refused {
+                if how == LinkLoss::Refused {
                     self.outputs.diary.tell_now_and_then(&format!("misses {peer}: no process listens there any more"));
                 }
                 self.handle(Event::Disconnected { peer, link: Link::Peer, how });
@@ -365,7 +365,7 @@ impl ReplicaTask {
                 Operation::Read(query) => reads.push((wait(AnswerSource::Quorum), query)),
                 Operation::Confirm(is_taken) => {
                     is_taken.store(true, Ordering::SeqCst);
-                    reads.push((wait(AnswerSource::Quorum), Query::May(Right::LoggedIn)));
+                    reads.push((wait(AnswerSource::Quorum), Query::May(Privilege::LoggedIn)));
                 }
                 Operation::ReadHere(query) => {
                     let token = wait(AnswerSource::Member);
@@ -497,7 +497,7 @@ impl ReplicaTask {
 
     fn explain(&self, decision: &raft::Decision) {
         self.outputs.diary.explain(decision);
-        if let Decision::Stood { why: Why::Silence { leader, .. }, .. } = *decision {
+        if let Decision::Stood { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
             let transport = self.outputs.transport.clone();
             let panic_watch = transport.shared.panic_watch.clone();
             spawn(panic_watch.task(look(transport, leader, self.outputs.peers.clone())));
@@ -524,7 +524,7 @@ impl ReplicaTask {
                 shared.removed.notify_one();
             });
         }
-        transport.keep(&Cluster::of(members), removed, machine.applied().index);
+        transport.keep(&StoredCluster::of(members), removed, machine.applied().index);
         self.peer_kinds.set_members(others);
         self.replica.machine_mut().keep_lease_checkpoints(self.peer_kinds.are_all_ours());
     }
@@ -536,7 +536,11 @@ impl ReplicaTask {
         if !learners.is_empty() || !self.outputs.board.learners().is_empty() {
             let last = raft.last().index;
             let followers = raft.progress().filter(|(id, _)| learners.contains(id));
-            self.outputs.board.note_learners(followers.map(|(id, progress)| Learner { id, matched: progress.matched(), last }));
+            self.outputs.board.note_learners(followers.map(|(id, progress)| LearnerProgress {
+                id,
+                matched: progress.matched(),
+                last,
+            }));
         }
     }
 
@@ -573,21 +577,21 @@ impl ReplicaTask {
 struct HousekeepingDriver<'a> {
     outputs: &'a Outputs,
     streams: &'a Streams,
-    waiting: &'a mut Waiting,
+    waiting: &'a mut PendingRequests,
     step_budget: &'a mut StepBudget,
 }
 
 impl Driver<DataValues> for HousekeepingDriver<'_> {
-    fn carry_out(&mut self, machine: &Machine, task: Task) {
+    fn carry_out(&mut self, machine: &Machine, task: HousekeepingTask) {
         // A disk thread that is gone has said why, or is about to.
         match task {
-            Task::Reply(stream, response) => self.streams.tell(stream, StreamMessage::Answer(response)),
-            Task::Tell(stream, response) => self.streams.tell(stream, StreamMessage::News(response)),
-            Task::Answer(token, answer) => self.waiting.answer(token, answer),
-            Task::Read(file, want) => {
+            HousekeepingTask::Reply(stream, response) => self.streams.tell(stream, StreamMessage::Answer(response)),
+            HousekeepingTask::Tell(stream, response) => self.streams.tell(stream, StreamMessage::News(response)),
+            HousekeepingTask::Answer(token, answer) => self.waiting.answer(token, answer),
+            HousekeepingTask::Read(file, want) => {
                 let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().pages(), want });
             }
-            Task::Hash(file, mut job) => {
+            HousekeepingTask::Hash(file, mut job) => {
                 let (view, events) = (machine.read_view(), self.outputs.disk.clone());
                 let hashed = self.outputs.workers.background.run(move || {
                     let hash = job.run(&view);
@@ -595,7 +599,7 @@ impl Driver<DataValues> for HousekeepingDriver<'_> {
                 });
                 spawn(self.outputs.transport.shared.panic_watch.task(hashed));
             }
-            Task::Flush(file, flush) => {
+            HousekeepingTask::Flush(file, flush) => {
                 let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush });
             }
         }

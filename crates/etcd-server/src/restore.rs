@@ -27,13 +27,13 @@ use super::config::Config;
 use super::engine::Machine;
 use super::error::StartError;
 use bytes::Bytes;
-use consensus::{Births, Difference, NodeId, Position, Promise, SmallSet, StateMachine};
+use consensus::{BirthMismatch, Births, NodeId, Position, Promise, SmallSet, StateMachine};
 use etcd::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd::codec;
 use etcd::url::Url;
 use go_file::{GoFile, checksum};
 use keyspace::{Member, Values};
-use scratch::Scratch;
+use scratch::TemporaryFolder;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use storage::{
@@ -48,7 +48,7 @@ const SWEEP: usize = 10_000;
 
 /// What is to be restored.
 #[derive(Debug)]
-pub struct Restore {
+pub struct RestoreOptions {
     /// Folders of stopped members of one cluster, and of their logs where those are apart. Or one snapshot file.
     pub copies: Vec<PathBuf>,
     /// Whether a snapshot file may lack its checksum, or have a wrong one.
@@ -152,7 +152,7 @@ pub enum RestoreFault {
     Clusters(Box<CopyInfo>, Box<CopyInfo>),
     /// Copies of two histories of one cluster.
     #[error("{} and {} are of two histories of one cluster, which was founded anew after disks were lost: the disk of member {} is {} as the first knows it, and {} as the second does; give copies of one history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
-    Histories(PathBuf, PathBuf, Difference),
+    Histories(PathBuf, PathBuf, BirthMismatch),
     /// An entry of the log is not understood.
     #[error("the log of {} cannot be applied: entry {position}: {why}", .copy.display())]
     Entry {
@@ -213,10 +213,10 @@ impl From<Fault> for RestoreFault {
 }
 
 /// Makes a member of a new cluster. The copies stay as they are.
-pub fn restore(order: &Restore) -> Result<RestoreReport, RestoreFault> {
+pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreFault> {
     // Before anything is copied: a wrong name is found at once.
     who_am_i(&order.member, &bootstrap(&order.member.initial_cluster, &order.member.initial_cluster_token))?;
-    let scratch = Scratch::within(&order.member.data_dir)?;
+    let scratch = TemporaryFolder::within(&order.member.data_dir)?;
     let OldCluster { mut machine, origin, from } = match &order.copies[..] {
         [file] if file.is_file() => OldCluster::of_snapshot(file, order.skip_hash_check, &scratch)?,
         copies => OldCluster::of_copies(copies, order.without_logs, &scratch)?,
@@ -256,7 +256,7 @@ struct OldCluster {
 }
 
 impl OldCluster {
-    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &Scratch) -> Result<OldCluster, RestoreFault> {
+    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &TemporaryFolder) -> Result<OldCluster, RestoreFault> {
         if let Some(file) = copies.iter().find(|copy| copy.is_file()) {
             return Err(RestoreFault::Mixed(file.clone()));
         }
@@ -269,7 +269,7 @@ impl OldCluster {
         Ok(OldCluster { machine, origin, from: RestoredFrom::Copies { found, taken, voters } })
     }
 
-    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &Scratch) -> Result<OldCluster, RestoreFault> {
+    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &TemporaryFolder) -> Result<OldCluster, RestoreFault> {
         let mut file = GoFile::open(path)?;
         file.keeps_raises = false;
         let sha256 = checksum(path, skip_hash_check)?;
@@ -300,7 +300,7 @@ fn open(folders: impl Into<Folders>) -> Result<OpenedKeyspace, OpenError> {
 fn furthest(
     copies: &[PathBuf],
     without_logs: bool,
-    scratch: &Scratch,
+    scratch: &TemporaryFolder,
 ) -> Result<(Vec<CopyInfo>, usize, KeyspaceStore), RestoreFault> {
     let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_log_folder(copy));
     let mut found: Vec<CopyInfo> = Vec::new();

@@ -1,8 +1,8 @@
 //! What a member knows about itself, for whoever looks.
 
-use super::membership::Learner;
+use super::membership::LearnerProgress;
 use consensus::{NodeId, SmallMap};
-use server::page::{Reign, Reigns, wall_ms};
+use server::page::{LeaderHistory, LeaderPeriod, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -17,7 +17,7 @@ const DECISIONS_KEPT: usize = 64;
 /// A blackboard: the replica writes, everybody else reads.
 #[derive(Clone, Debug)]
 pub(crate) struct StatusBoard {
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<StatusState>>,
     leadership: watch::Sender<Leadership>,
     /// Somebody wants to know how far the logs are.
     logs_wanted: Arc<AtomicBool>,
@@ -43,13 +43,13 @@ impl Leadership {
 }
 
 #[derive(Debug)]
-struct Inner {
+struct StatusState {
     status: Status,
     revision: i64,
     decisions: VecDeque<LoggedDecision>,
     /// While this member leads.
-    learners: Vec<Learner>,
-    reigns: Reigns,
+    learners: Vec<LearnerProgress>,
+    reigns: LeaderHistory,
     logs: SmallMap<NodeId, u64>,
 }
 
@@ -64,8 +64,8 @@ pub(crate) struct LoggedDecision {
 impl StatusBoard {
     pub(crate) fn new(status: Status, revision: i64) -> StatusBoard {
         let (leadership, _) = watch::channel(Leadership::of(&status, None));
-        let (reigns, logs) = (Reigns::default(), SmallMap::new());
-        let inner = Inner { status, revision, decisions: VecDeque::new(), learners: Vec::new(), reigns, logs };
+        let (reigns, logs) = (LeaderHistory::default(), SmallMap::new());
+        let inner = StatusState { status, revision, decisions: VecDeque::new(), learners: Vec::new(), reigns, logs };
         StatusBoard { inner: Arc::new(Mutex::new(inner)), leadership, logs_wanted: Arc::default() }
     }
 
@@ -90,14 +90,14 @@ impl StatusBoard {
     }
 
     /// Notes how far the learners have come.
-    pub(crate) fn note_learners(&self, learners: impl Iterator<Item = Learner>) {
+    pub(crate) fn note_learners(&self, learners: impl Iterator<Item = LearnerProgress>) {
         let noted = &mut self.inner().learners;
         noted.clear();
         noted.extend(learners);
     }
 
     /// How far the learners have come, if this member leads.
-    pub(crate) fn learners(&self) -> Vec<Learner> {
+    pub(crate) fn learners(&self) -> Vec<LearnerProgress> {
         self.inner().learners.clone()
     }
 
@@ -111,7 +111,7 @@ impl StatusBoard {
     }
 
     /// Who led in the last minutes, by their ids.
-    pub(crate) fn reigns(&self) -> Vec<Reign> {
+    pub(crate) fn reigns(&self) -> Vec<LeaderPeriod> {
         self.inner().reigns.all()
     }
 
@@ -148,7 +148,7 @@ impl StatusBoard {
         self.inner().decisions.iter().cloned().collect()
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, StatusState> {
         self.inner.lock().expect("nobody panics while holding it")
     }
 }

@@ -1,7 +1,7 @@
 //! Answers that were made and not taken yet: they count from when the replica has made them until their clients have them, and bound
 //! what is made.
 
-use super::budget::{Budget, Share};
+use super::budget::{BudgetShare, ByteBudget};
 use std::sync::{Arc, OnceLock};
 
 /// With so many bytes of answers on their way, no more large ones are made; with twice as many, none.
@@ -10,13 +10,13 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 /// All that were made. Clones are the same.
 #[derive(Clone, Debug)]
 pub(crate) struct UnreadAnswers {
-    budget: Budget,
+    budget: ByteBudget,
     most: usize,
 }
 
 impl UnreadAnswers {
     pub(crate) fn new(most: usize) -> UnreadAnswers {
-        UnreadAnswers { budget: Budget::new(most), most }
+        UnreadAnswers { budget: ByteBudget::new(most), most }
     }
 
     /// Whether there is room for large answers, too.
@@ -31,14 +31,14 @@ impl UnreadAnswers {
     }
 
     /// Counts an answer that is there.
-    pub(crate) fn hold(&self, bytes: usize) -> Share {
+    pub(crate) fn hold(&self, bytes: usize) -> BudgetShare {
         self.budget.overdraw(bytes)
     }
 }
 
 /// What an answer takes on its way from the replica to who asked. Goes with whoever has it last, also if nobody waits any more.
 #[derive(Clone, Debug)]
-pub(crate) struct AnswerSize(Option<Arc<OnceLock<Share>>>);
+pub(crate) struct AnswerSize(Option<Arc<OnceLock<BudgetShare>>>);
 
 impl Default for AnswerSize {
     /// Of an answer that is still to come.

@@ -1,6 +1,6 @@
 //! Who waits for an answer of the member.
 
-use super::handle::Outcome;
+use super::handle::RequestOutcome;
 use super::metrics::Metrics;
 use super::unread::{AnswerSize, UnreadAnswers};
 use keyspace::Answer;
@@ -11,17 +11,17 @@ use std::time::Instant;
 use tokio::sync::oneshot;
 
 /// Everybody who waits.
-pub(crate) struct Waiting {
-    requests: HashMap<Token, Request>,
+pub(crate) struct PendingRequests {
+    requests: HashMap<Token, PendingRequest>,
     /// Answers of this turn.
-    made: Vec<(oneshot::Sender<Outcome>, Outcome)>,
+    made: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
     last: u64,
     unsent: UnreadAnswers,
     metrics: Arc<Metrics>,
 }
 
-struct Request {
-    answer: oneshot::Sender<Outcome>,
+struct PendingRequest {
+    answer: oneshot::Sender<RequestOutcome>,
     held: AnswerSize,
     by: AnswerSource,
 }
@@ -39,16 +39,16 @@ pub(crate) enum AnswerSource {
     Checksum(Instant),
 }
 
-impl Waiting {
-    pub(crate) fn new(unsent: UnreadAnswers, metrics: Arc<Metrics>) -> Waiting {
-        Waiting { requests: HashMap::new(), made: Vec::new(), last: 0, unsent, metrics }
+impl PendingRequests {
+    pub(crate) fn new(unsent: UnreadAnswers, metrics: Arc<Metrics>) -> PendingRequests {
+        PendingRequests { requests: HashMap::new(), made: Vec::new(), last: 0, unsent, metrics }
     }
 
     /// Somebody waits. The token is nobody else's.
-    pub(crate) fn add(&mut self, answer: oneshot::Sender<Outcome>, held: AnswerSize, by: AnswerSource) -> Token {
+    pub(crate) fn add(&mut self, answer: oneshot::Sender<RequestOutcome>, held: AnswerSize, by: AnswerSource) -> Token {
         self.last += 1;
         let token = Token(self.last);
-        self.requests.insert(token, Request { answer, held, by });
+        self.requests.insert(token, PendingRequest { answer, held, by });
         token
     }
 
@@ -57,19 +57,21 @@ impl Waiting {
         self.requests.get(&token).is_some_and(|request| !request.answer.is_closed())
     }
 
-    /// The answer waits for [`Waiting::release`].
-    pub(crate) fn answer(&mut self, token: Token, outcome: Outcome) {
-        let Some(Request { answer, held, by }) = self.requests.remove(&token) else { return };
+    /// The answer waits for [`PendingRequests::release`].
+    pub(crate) fn answer(&mut self, token: Token, outcome: RequestOutcome) {
+        let Some(PendingRequest { answer, held, by }) = self.requests.remove(&token) else { return };
         match (&outcome, by) {
-            (Outcome::Refused(_), AnswerSource::Log) => self.metrics.proposal_failed(),
-            (Outcome::Refused(refusal), AnswerSource::Quorum) => {
+            (RequestOutcome::Refused(_), AnswerSource::Log) => self.metrics.proposal_failed(),
+            (RequestOutcome::Refused(refusal), AnswerSource::Quorum) => {
                 self.metrics.read_failed(matches!(refusal, Refusal::TimedOut | Refusal::ConnectionLost));
             }
-            (Outcome::Read(_, Ok(Answer::HashKv(_))), AnswerSource::Checksum(asked)) => self.metrics.hashed(asked.elapsed()),
+            (RequestOutcome::Read(_, Ok(Answer::HashKv(_))), AnswerSource::Checksum(asked)) => {
+                self.metrics.hashed(asked.elapsed())
+            }
             _ => {}
         }
         // It counts before the next ones are made.
-        if let Outcome::Applied(_, Ok(answer)) | Outcome::Read(_, Ok(answer)) = &outcome {
+        if let RequestOutcome::Applied(_, Ok(answer)) | RequestOutcome::Read(_, Ok(answer)) = &outcome {
             held.count(&self.unsent, answer.bytes());
         }
         self.made.push((answer, outcome));

@@ -15,7 +15,7 @@ mod streams;
 pub(crate) use metrics::WatchMetrics;
 pub(crate) use streams::Streams;
 
-use super::budget::Share;
+use super::budget::BudgetShare;
 use etcd::error::Known;
 use etcd_member::WatchStreamRequest;
 use keyspace::{StreamId, WatchResponse};
@@ -25,7 +25,7 @@ use tokio::sync::mpsc;
 
 /// What streams ask of the member.
 #[derive(Debug)]
-pub(crate) enum WatchAsk {
+pub(crate) enum WatchCommand {
     /// A client opened a stream.
     Open {
         /// Its id.
@@ -33,7 +33,7 @@ pub(crate) enum WatchAsk {
         /// Where it is told things.
         said: mpsc::UnboundedSender<StreamMessage>,
         /// Its place in the queue.
-        _place: Share,
+        _place: BudgetShare,
     },
     /// The client asks for something.
     Request(StreamId, WatchStreamRequest),
@@ -55,26 +55,26 @@ pub(crate) enum StreamMessage {
 /// Where streams ask.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchHandle {
-    asks: mpsc::UnboundedSender<WatchAsk>,
+    asks: mpsc::UnboundedSender<WatchCommand>,
     last: Arc<AtomicU64>,
 }
 
 impl WatchHandle {
-    pub(crate) fn new() -> (WatchHandle, mpsc::UnboundedReceiver<WatchAsk>) {
+    pub(crate) fn new() -> (WatchHandle, mpsc::UnboundedReceiver<WatchCommand>) {
         let (asks, received) = mpsc::unbounded_channel();
         (WatchHandle { asks, last: Arc::default() }, received)
     }
 
     /// Opens a stream.
-    pub(crate) fn open(&self, place: Share) -> (StreamId, mpsc::UnboundedReceiver<StreamMessage>) {
+    pub(crate) fn open(&self, place: BudgetShare) -> (StreamId, mpsc::UnboundedReceiver<StreamMessage>) {
         let stream = StreamId(self.last.fetch_add(1, Ordering::Relaxed) + 1);
         let (said, hears) = mpsc::unbounded_channel();
-        self.tell(WatchAsk::Open { stream, said, _place: place });
+        self.tell(WatchCommand::Open { stream, said, _place: place });
         (stream, hears)
     }
 
     /// Passes on what a stream asks. A member that is gone has ended all streams.
-    pub(crate) fn tell(&self, ask: WatchAsk) {
+    pub(crate) fn tell(&self, ask: WatchCommand) {
         let _ = self.asks.send(ask);
     }
 }

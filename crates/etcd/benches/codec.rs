@@ -5,7 +5,7 @@ use consensus::{Entry, EntryKind, NodeId, Position};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use etcd::codec;
 use etcd::pb::etcdserverpb as pb;
-use etcd::peer::{Envelope, Received, msgapp};
+use etcd::peer::{Envelope, ReceivedMessage, msgapp};
 use keyspace::{Command, PutRequest};
 use prost::Message as _;
 use raft::{Body, Message};
@@ -88,7 +88,7 @@ fn appends(criterion: &mut Criterion) {
     let started = || {
         let mut decoder = msgapp::Decoder::new(NodeId(2), NodeId(1));
         decoder.feed(&head);
-        assert!(matches!(decoder.next(), Ok(Some(Received::Message(_)))));
+        assert!(matches!(decoder.next(), Ok(Some(ReceivedMessage::Message(_)))));
         decoder
     };
     group.bench_function("decode", |bencher| {

@@ -20,11 +20,11 @@
 pub(crate) mod auth;
 mod contents;
 
-pub use contents::{Contents, UnknownRow, key_row};
+pub use contents::{BackendMetadata, UnknownRow, key_row};
 
 use crate::buckets::{ConfState, alarm, number};
 use crate::json::{self, Member};
-use keyspace::{Head, LeaseTerms};
+use keyspace::{LeaseTerms, SnapshotHead};
 
 /// The bucket of all keys and their history.
 pub const KEYS: &str = "key";
@@ -51,7 +51,7 @@ fn big(number: u64) -> Vec<u8> {
 }
 
 /// The buckets before the keys, in order.
-pub fn before_keys(head: &Head) -> [Bucket; 5] {
+pub fn before_keys(head: &SnapshotHead) -> [Bucket; 5] {
     let version = head.cluster_version.iter().map(|version| (b"clusterVersion".to_vec(), version.clone().into_bytes()));
     let [auth, roles, users] = auth::buckets(&head.auth);
     let alarms = Bucket::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
@@ -59,7 +59,7 @@ pub fn before_keys(head: &Head) -> [Bucket; 5] {
 }
 
 /// The buckets behind them, in order.
-pub fn behind_keys(head: &Head, leases: &[(i64, LeaseTerms)]) -> [Bucket; 4] {
+pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Bucket; 4] {
     let member = |member: &keyspace::Member| {
         (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
     };

@@ -25,7 +25,7 @@ use prost::Message as _;
 
 /// What an entry says.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Decoded {
+pub struct DecodedEntry {
     /// The id of the request that it came from, if it names one.
     pub id: Option<u64>,
     /// `None`: nothing that would change anything.
@@ -99,25 +99,25 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
 /// What an entry of the log says.
 ///
 /// An error is fatal for a member: who passes over an entry that others apply is no longer like them.
-pub fn decode(entry: &Entry) -> Result<Decoded, Malformed> {
+pub fn decode(entry: &Entry) -> Result<DecodedEntry, Malformed> {
     decode_data(entry.kind, &entry.data)
 }
 
 /// What an entry's data says; also what a follower forwards.
-pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<Decoded, Malformed> {
+pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<DecodedEntry, Malformed> {
     match kind {
-        EntryKind::Command if data.is_empty() => Ok(Decoded::default()),
+        EntryKind::Command if data.is_empty() => Ok(DecodedEntry::default()),
         EntryKind::Command => decode_request(data),
         EntryKind::Configuration => {
             let (id, change) = ConfChange::decode(data)?;
-            Ok(Decoded { id: named(id), command: change.map(Command::Member) })
+            Ok(DecodedEntry { id: named(id), command: change.map(Command::Member) })
         }
     }
 }
 
-fn decode_request(data: &Bytes) -> Result<Decoded, Malformed> {
+fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
     if let Some((id, caller, request)) = put::decode(data) {
-        return Ok(Decoded { id: named(id), command: Some(by(caller, Command::Put(request))) });
+        return Ok(DecodedEntry { id: named(id), command: Some(by(caller, Command::Put(request))) });
     }
     // As in etcd: what does not parse as the one is the other. A v2 request never parses as an InternalRaftRequest, see there.
     match InternalRaftRequest::decode(data.clone()) {
@@ -128,12 +128,12 @@ fn decode_request(data: &Bytes) -> Result<Decoded, Malformed> {
                 id => id,
             };
             let caller = auth::caller(request.header.as_ref());
-            Ok(Decoded { id: named(id), command: command(request)?.map(|command| by(caller, command)) })
+            Ok(DecodedEntry { id: named(id), command: command(request)?.map(|command| by(caller, command)) })
         }
         Err(source) => {
             if let Ok(Some((header, txn))) = deep::decode(data) {
                 let command = by(auth::caller(Some(&header)), Command::Txn(txn));
-                return Ok(Decoded { id: named(header.id), command: Some(command) });
+                return Ok(DecodedEntry { id: named(header.id), command: Some(command) });
             }
             match pb::Request::decode(data.clone()) {
                 Ok(request) => decode_v2(request),
@@ -143,8 +143,8 @@ fn decode_request(data: &Bytes) -> Result<Decoded, Malformed> {
     }
 }
 
-fn decode_v2(request: pb::Request) -> Result<Decoded, Malformed> {
-    Ok(Decoded { id: named(request.id()), command: v2::command(request)? })
+fn decode_v2(request: pb::Request) -> Result<DecodedEntry, Malformed> {
+    Ok(DecodedEntry { id: named(request.id()), command: v2::command(request)? })
 }
 
 /// No request has the id 0.

@@ -88,7 +88,7 @@ struct Context {
 
 /// The context of an addition. The second is Quorate's own; Go members pass over it.
 #[derive(Serialize)]
-struct Addition {
+struct AdditionContext {
     #[serde(flatten)]
     member: Member,
     #[serde(rename = "becomesVoter", skip_serializing_if = "std::ops::Not::not")]
@@ -109,7 +109,7 @@ impl Context {
 
 /// A promotion's context, which names no URLs.
 #[derive(Serialize)]
-struct Promotion {
+struct PromotionContext {
     id: u64,
     #[serde(rename = "peerURLs")]
     peer_urls: Option<()>,
@@ -120,9 +120,9 @@ struct Promotion {
 fn context(change: &MemberChange) -> String {
     match change {
         MemberChange::Add(member) => {
-            json::to_string(&Addition { becomes_voter: member.becomes_voter, member: member.clone().into() })
+            json::to_string(&AdditionContext { becomes_voter: member.becomes_voter, member: member.clone().into() })
         }
-        MemberChange::Promote { id } => json::to_string(&Promotion { id: *id, peer_urls: None, is_promote: true }),
+        MemberChange::Promote { id } => json::to_string(&PromotionContext { id: *id, peer_urls: None, is_promote: true }),
         MemberChange::Update { id, peer_urls, is_learner } => {
             json::to_string(&Member { id: *id, peer_urls: peer_urls.clone(), is_learner: *is_learner, ..Member::default() })
         }

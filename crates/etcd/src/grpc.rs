@@ -67,9 +67,9 @@ pub(crate) fn prefix(length: usize) -> Vec<u8> {
 }
 
 /// A message on its way out, of whatever type.
-pub struct Outgoing(Box<dyn Message>);
+pub struct OutgoingMessage(Box<dyn Message>);
 
-impl Outgoing {
+impl OutgoingMessage {
     /// Its bytes, behind their [`PREFIX_BYTES`].
     pub fn framed(&self) -> Vec<u8> {
         self.0.framed()
@@ -77,8 +77,8 @@ impl Outgoing {
 }
 
 /// A message, of whatever type.
-pub fn outgoing(message: impl Message) -> Outgoing {
-    Outgoing(Box::new(message))
+pub fn outgoing(message: impl Message) -> OutgoingMessage {
+    OutgoingMessage(Box::new(message))
 }
 
 fn read<T: Message>(bytes: Bytes) -> Result<T, Status> {
@@ -92,28 +92,28 @@ fn unreadable(error: &DecodeError) -> Status {
 
 /// What tonic is told of messages.
 #[derive(Clone, Copy, Default, Debug)]
-struct Wire;
+struct ProtobufCodec;
 
-impl Codec for Wire {
-    type Encode = Outgoing;
+impl Codec for ProtobufCodec {
+    type Encode = OutgoingMessage;
     type Decode = Bytes;
-    type Encoder = Wire;
-    type Decoder = Wire;
+    type Encoder = ProtobufCodec;
+    type Decoder = ProtobufCodec;
 
-    fn encoder(&mut self) -> Wire {
-        Wire
+    fn encoder(&mut self) -> ProtobufCodec {
+        ProtobufCodec
     }
 
-    fn decoder(&mut self) -> Wire {
-        Wire
+    fn decoder(&mut self) -> ProtobufCodec {
+        ProtobufCodec
     }
 }
 
-impl Encoder for Wire {
-    type Item = Outgoing;
+impl Encoder for ProtobufCodec {
+    type Item = OutgoingMessage;
     type Error = Status;
 
-    fn encode(&mut self, message: Outgoing, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, message: OutgoingMessage, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         buffer.put_slice(&message.framed()[PREFIX_BYTES..]);
         Ok(())
     }
@@ -123,7 +123,7 @@ impl Encoder for Wire {
     }
 }
 
-impl Decoder for Wire {
+impl Decoder for ProtobufCodec {
     type Item = Bytes;
     type Error = Status;
 

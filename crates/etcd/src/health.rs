@@ -31,7 +31,7 @@ pub struct Answer {
 
 /// How a check went.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Checked {
+pub struct CheckOutcome {
     /// Its name.
     pub name: &'static str,
     /// Why it failed; `None` if it did not.
@@ -46,9 +46,9 @@ pub fn health(health: &Health) -> Answer {
 }
 
 /// The answer to `/livez` and `/readyz`, or to one check of theirs. Checks are listed if `verbose`, and whenever one failed.
-pub fn report(checks: &[Checked], verbose: bool) -> Answer {
+pub fn report(checks: &[CheckOutcome], verbose: bool) -> Answer {
     let mut lines = String::new();
-    for Checked { name, failure } in checks {
+    for CheckOutcome { name, failure } in checks {
         let written = match failure {
             None => writeln!(lines, "[+]{name} ok"),
             Some(why) => writeln!(lines, "[-]{name} failed: {why}"),
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn checks_are_listed_when_asked_for_and_when_one_fails() {
         let mut checks =
-            vec![Checked { name: DATA_CORRUPTION, failure: None }, Checked { name: LINEARIZABLE_READ, failure: None }];
+            vec![CheckOutcome { name: DATA_CORRUPTION, failure: None }, CheckOutcome { name: LINEARIZABLE_READ, failure: None }];
         assert_eq!(report(&checks, false), Answer { status: 200, body: "ok\n".into() });
         let body = "[+]data_corruption ok\n[+]linearizable_read ok\nok\n".into();
         assert_eq!(report(&checks, true), Answer { status: 200, body });

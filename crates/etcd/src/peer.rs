@@ -16,4 +16,4 @@ pub mod message;
 pub mod msgapp;
 pub(crate) mod raftpb;
 
-pub use message::{Envelope, Received};
+pub use message::{Envelope, ReceivedMessage};

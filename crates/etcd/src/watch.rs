@@ -3,7 +3,7 @@
 use crate::kv::Header;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
-use keyspace::{Change, KeyValue, WatchEvent, WatchNews, WatchRequest, WatchResponse};
+use keyspace::{Change, KeyValue, WatchEvent, WatchPayload, WatchRequest, WatchResponse};
 use pb::watch_create_request::FilterType;
 use prost::Message;
 
@@ -28,20 +28,20 @@ pub fn watch_response(header: Header, response: &WatchResponse) -> pb::WatchResp
     let mut message =
         pb::WatchResponse { header: Some(header.at(response.revision)), watch_id: response.watch_id, ..Default::default() };
     match &response.what {
-        WatchNews::Created => message.created = true,
-        WatchNews::Refused(why) => {
+        WatchPayload::Created => message.created = true,
+        WatchPayload::Refused(why) => {
             (message.created, message.canceled) = (true, true);
             message.cancel_reason = why.reason().to_owned();
         }
-        WatchNews::Canceled => message.canceled = true,
-        WatchNews::Compacted { compact_revision } => {
+        WatchPayload::Canceled => message.canceled = true,
+        WatchPayload::Compacted { compact_revision } => {
             message.canceled = true;
             message.compact_revision = *compact_revision;
         }
-        WatchNews::Events { events, prev_kv, .. } => {
+        WatchPayload::Events { events, prev_kv, .. } => {
             message.events = events.iter().map(|event| watch_event(event, *prev_kv)).collect();
         }
-        WatchNews::Progress => {}
+        WatchPayload::Progress => {}
     }
     message
 }
@@ -108,24 +108,24 @@ mod tests {
         Arc::new(WatchEvent { revision: Revision::new(revision, 0), change: Change::Put(kv.clone()), prev_kv: Some(kv) })
     }
 
-    fn response(what: WatchNews) -> pb::WatchResponse {
+    fn response(what: WatchPayload) -> pb::WatchResponse {
         let header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
         watch_response(header, &WatchResponse { watch_id: 4, revision: 5, what })
     }
 
     #[test]
     fn each_kind_of_news_sets_the_fields_that_gos_server_sets() {
-        let created = response(WatchNews::Created);
+        let created = response(WatchPayload::Created);
         assert_eq!((created.created, created.canceled, created.watch_id), (true, false, 4));
         assert_eq!(created.header.unwrap().revision, 5);
-        let refused = response(WatchNews::Refused(WatchRefusal::EmptyRange));
+        let refused = response(WatchPayload::Refused(WatchRefusal::EmptyRange));
         assert_eq!((refused.created, refused.canceled, &refused.cancel_reason[..]), (true, true, "mvcc: watcher range is empty"));
-        let compacted = response(WatchNews::Compacted { compact_revision: 9 });
+        let compacted = response(WatchPayload::Compacted { compact_revision: 9 });
         assert_eq!((compacted.canceled, compacted.compact_revision, &compacted.cancel_reason[..]), (true, 9, ""));
-        let canceled = response(WatchNews::Canceled);
+        let canceled = response(WatchPayload::Canceled);
         assert_eq!((canceled.canceled, canceled.compact_revision), (true, 0));
         assert_eq!(
-            response(WatchNews::Progress),
+            response(WatchPayload::Progress),
             pb::WatchResponse { header: canceled.header, watch_id: 4, ..Default::default() }
         );
     }
@@ -134,18 +134,18 @@ mod tests {
     fn a_deletion_tells_its_key_and_revision_and_what_was_before_is_told_on_request() {
         let change = Change::Delete { key: Bytes::from_static(b"k") };
         let delete = Arc::new(WatchEvent { revision: Revision::new(7, 0), change, prev_kv: put(5, "v").prev_kv.clone() });
-        let events = response(WatchNews::Events { events: vec![delete.clone()], prev_kv: true, fragment: false }).events;
+        let events = response(WatchPayload::Events { events: vec![delete.clone()], prev_kv: true, fragment: false }).events;
         assert_eq!(events[0].r#type(), mvccpb::event::EventType::Delete);
         assert_eq!(events[0].kv.as_ref().map(|kv| (kv.mod_revision, kv.version)), Some((7, 0)));
         assert_eq!(events[0].prev_kv.as_ref().map(|kv| kv.mod_revision), Some(5));
-        let events = response(WatchNews::Events { events: vec![delete], prev_kv: false, fragment: false }).events;
+        let events = response(WatchPayload::Events { events: vec![delete], prev_kv: false, fragment: false }).events;
         assert_eq!(events[0].prev_kv, None);
     }
 
     #[test]
     fn fragments_are_smaller_than_the_limit_and_hold_everything() {
         let events: Vec<_> = (0..10).map(|revision| put(revision, "0123456789")).collect();
-        let whole = response(WatchNews::Events { events, prev_kv: false, fragment: true });
+        let whole = response(WatchPayload::Events { events, prev_kv: false, fragment: true });
         let size = whole.encoded_len();
         assert_eq!(fragments(whole.clone(), size + 1).collect::<Vec<_>>(), vec![whole.clone()]);
         for limit in [1, 40, 60, 100, size] {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use consensus::EntryKind;
-use etcd::codec::{self, Decoded};
+use etcd::codec::{self, DecodedEntry};
 use etcd::pb::authpb::UserAddOptions;
 use etcd::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
 use keyspace::{
@@ -65,7 +65,7 @@ proptest! {
         let by_somebody = !user.is_empty() || revision != 0;
         let command = if by_somebody { Command::By(Caller { user, revision }, Box::new(command)) } else { command };
         let decoded = codec::decode_data(EntryKind::Command, &codec::encode(id, &command));
-        prop_assert_eq!(decoded, Ok(Decoded { id: Some(id), command: Some(command) }));
+        prop_assert_eq!(decoded, Ok(DecodedEntry { id: Some(id), command: Some(command) }));
     }
 }
 

@@ -2,8 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, NodeId, Position};
-use etcd::codec::{self, Decoded};
-use etcd::peer::{Envelope, Received, frame, msgapp};
+use etcd::codec::{self, DecodedEntry};
+use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
 use keyspace::{
     Command, Compare, DeleteRangeRequest, LeaseGrantRequest, Op, Operand, PutRequest, RangeRequest, Relation, TxnRequest,
 };
@@ -15,26 +15,26 @@ const APPENDS: &[u8] = include_bytes!("captured/msgapp-3.5.16.bin");
 const GO: NodeId = NodeId(0x4395_d6f3_4d49_bbbf);
 const US: NodeId = NodeId(0x2dac_a86d_5cb2_bc1a);
 
-fn messages() -> Vec<Received> {
+fn messages() -> Vec<ReceivedMessage> {
     let mut decoder = frame::Decoder::new(GO);
     decoder.feed(MESSAGES);
     std::iter::from_fn(|| decoder.next().expect("a Go member said it")).collect()
 }
 
-fn appends() -> Vec<Received> {
+fn appends() -> Vec<ReceivedMessage> {
     let mut decoder = msgapp::Decoder::new(US, GO);
     decoder.feed(APPENDS);
     std::iter::from_fn(|| decoder.next().expect("a Go member said it")).collect()
 }
 
-fn bodies(received: Vec<Received>) -> Vec<(u64, Body)> {
+fn bodies(received: Vec<ReceivedMessage>) -> Vec<(u64, Body)> {
     let bodies = received.into_iter().filter_map(|received| match received {
-        Received::Message(Envelope { from, to, message }) => {
+        ReceivedMessage::Message(Envelope { from, to, message }) => {
             assert_eq!((from, to), (GO, US));
             Some((message.term, message.body))
         }
-        Received::LinkHeartbeat => None,
-        Received::Ignored { kind } => panic!("ignored type {kind}"),
+        ReceivedMessage::LinkHeartbeat => None,
+        ReceivedMessage::Ignored { kind } => panic!("ignored type {kind}"),
     });
     bodies.collect()
 }
@@ -93,7 +93,7 @@ fn appends_follow_each_other_without_a_gap() {
 
 #[test]
 fn entries_say_what_clients_did() {
-    let said: Vec<Decoded> = entries().iter().map(|entry| codec::decode(entry).unwrap()).collect();
+    let said: Vec<DecodedEntry> = entries().iter().map(|entry| codec::decode(entry).unwrap()).collect();
     let commands: Vec<Option<Command>> = said.iter().map(|decoded| decoded.command.clone()).collect();
     let put = |key, value| PutRequest { key: Bytes::from_static(key), value: Bytes::from_static(value), ..PutRequest::default() };
     let lease = match &commands[6] {
@@ -136,9 +136,9 @@ fn we_would_have_said_the_same() {
     let mut out = BytesMut::new();
     for received in messages() {
         match received {
-            Received::Message(envelope) => frame::encode(&envelope, &mut out),
-            Received::LinkHeartbeat => frame::encode_link_heartbeat(&mut out),
-            Received::Ignored { kind } => panic!("ignored type {kind}"),
+            ReceivedMessage::Message(envelope) => frame::encode(&envelope, &mut out),
+            ReceivedMessage::LinkHeartbeat => frame::encode_link_heartbeat(&mut out),
+            ReceivedMessage::Ignored { kind } => panic!("ignored type {kind}"),
         }
     }
     assert_eq!(out, MESSAGES);
@@ -147,15 +147,15 @@ fn we_would_have_said_the_same() {
     let mut encoder = msgapp::Encoder::new();
     for received in appends() {
         match received {
-            Received::Message(envelope) => encoder.encode(&envelope, &mut out),
-            Received::LinkHeartbeat => msgapp::Encoder::encode_link_heartbeat(&mut out),
-            Received::Ignored { kind } => panic!("ignored type {kind}"),
+            ReceivedMessage::Message(envelope) => encoder.encode(&envelope, &mut out),
+            ReceivedMessage::LinkHeartbeat => msgapp::Encoder::encode_link_heartbeat(&mut out),
+            ReceivedMessage::Ignored { kind } => panic!("ignored type {kind}"),
         }
     }
     assert_eq!(out, APPENDS);
 
     for entry in entries() {
-        let Decoded { id, command } = codec::decode(&entry).unwrap();
+        let DecodedEntry { id, command } = codec::decode(&entry).unwrap();
         if let (Some(id), Some(command)) = (id, command) {
             assert_eq!(codec::kind(&command), EntryKind::Command);
             assert_eq!(codec::encode(id, &command), entry.data, "{command:?}");

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
 use etcd::Malformed;
-use etcd::codec::{self, Decoded};
+use etcd::codec::{self, DecodedEntry};
 use etcd::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
 use etcd::pb::membershippb;
 use keyspace::{
@@ -136,7 +136,7 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-fn decode(data: Vec<u8>) -> Result<Decoded, Malformed> {
+fn decode(data: Vec<u8>) -> Result<DecodedEntry, Malformed> {
     codec::decode_data(EntryKind::Command, &data.into())
 }
 
@@ -149,7 +149,7 @@ proptest! {
     fn every_command_comes_back(id in 1..u64::MAX, command in command()) {
         let data = codec::encode(id, &command);
         let entry = Entry { position: Position::new(1, 1), kind: codec::kind(&command), data };
-        prop_assert_eq!(codec::decode(&entry), Ok(Decoded { id: Some(id), command: Some(command) }));
+        prop_assert_eq!(codec::decode(&entry), Ok(DecodedEntry { id: Some(id), command: Some(command) }));
     }
 
     #[test]
@@ -175,7 +175,7 @@ proptest! {
 
 #[test]
 fn an_empty_entry_says_nothing() {
-    assert_eq!(decode(Vec::new()), Ok(Decoded { id: None, command: None }));
+    assert_eq!(decode(Vec::new()), Ok(DecodedEntry { id: None, command: None }));
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn a_transaction_comes_back_from_any_depth_that_clients_may_send() {
         let command = Command::Txn(txn);
         let data = codec::encode(7, &command);
         let decoded = codec::decode_data(EntryKind::Command, &data);
-        assert!(decoded == Ok(Decoded { id: Some(7), command: Some(command) }), "{levels} levels");
+        assert!(decoded == Ok(DecodedEntry { id: Some(7), command: Some(command) }), "{levels} levels");
     }
 }
 

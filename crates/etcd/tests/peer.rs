@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::{Configuration, Entry, EntryKind, NodeId, Position, Snapshot};
 use etcd::Malformed;
 use etcd::pb::raftpb as pb;
-use etcd::peer::{Envelope, Received, frame, message, msgapp};
+use etcd::peer::{Envelope, ReceivedMessage, frame, message, msgapp};
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 use prost::Message as _;
@@ -92,7 +92,7 @@ proptest! {
         let mut out = Vec::new();
         message::encode(&envelope, &mut out);
         prop_assert_eq!(out.len(), message::encoded_len(&envelope));
-        prop_assert_eq!(message::decode(REMOTE, &out), Ok(Received::Message(envelope)));
+        prop_assert_eq!(message::decode(REMOTE, &out), Ok(ReceivedMessage::Message(envelope)));
     }
 
     /// What we write is what a generated encoder writes if every field is set, zero or not.
@@ -114,9 +114,9 @@ proptest! {
         if form.r#type() != 7 {
             form.snapshot = None;
         }
-        prop_assert_eq!(message::decode(REMOTE, &form.encode_to_vec()), Ok(Received::Message(envelope.clone())));
+        prop_assert_eq!(message::decode(REMOTE, &form.encode_to_vec()), Ok(ReceivedMessage::Message(envelope.clone())));
         let bare = without_zeros(form).encode_to_vec();
-        prop_assert_eq!(message::decode(REMOTE, &bare), Ok(Received::Message(envelope)));
+        prop_assert_eq!(message::decode(REMOTE, &bare), Ok(ReceivedMessage::Message(envelope)));
     }
 
     #[test]
@@ -130,7 +130,7 @@ proptest! {
         for envelope in envelopes {
             frame::encode(&envelope, &mut out);
             frame::encode_link_heartbeat(&mut out);
-            expected.extend([Received::Message(envelope), Received::LinkHeartbeat]);
+            expected.extend([ReceivedMessage::Message(envelope), ReceivedMessage::LinkHeartbeat]);
         }
         let mut decoder = frame::Decoder::new(REMOTE);
         let mut received = Vec::new();
@@ -150,7 +150,7 @@ proptest! {
             let envelope = from_remote(term, body);
             encoder.encode(&envelope, &mut out);
             msgapp::Encoder::encode_link_heartbeat(&mut out);
-            expected.extend([Received::Message(envelope), Received::LinkHeartbeat]);
+            expected.extend([ReceivedMessage::Message(envelope), ReceivedMessage::LinkHeartbeat]);
         }
         let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
         let mut received = Vec::new();
@@ -184,7 +184,7 @@ proptest! {
             let mut out = BytesMut::new();
             encoder.encode(&envelope, &mut out);
             decoder.feed(&out);
-            prop_assert_eq!(decoder.next(), Ok(Some(Received::Message(envelope))));
+            prop_assert_eq!(decoder.next(), Ok(Some(ReceivedMessage::Message(envelope))));
             prop_assert_eq!(decoder.next(), Ok(None));
         }
     }
@@ -294,7 +294,7 @@ fn link_heartbeats_are_known_by_their_fields() {
         [0x08, 0x08, 0x10, 0x00, 0x18, 0x00, 0x20, 0x00, 0x28, 0x00, 0x30, 0x00, 0x40, 0x00, 0x50, 0x00, 0x58, 0x00, 0x68, 0x00];
     let of_37 = [0x08, 0x08];
     for form in [&of_35[8..], &of_36, &of_37] {
-        assert_eq!(message::decode(REMOTE, form), Ok(Received::LinkHeartbeat));
+        assert_eq!(message::decode(REMOTE, form), Ok(ReceivedMessage::LinkHeartbeat));
     }
 }
 
@@ -304,7 +304,7 @@ fn a_transfer_names_the_transferee_where_others_name_the_sender() {
     let mut out = Vec::new();
     message::encode(&envelope, &mut out);
     assert_eq!(pb::Message::decode(&out[..]).unwrap().from(), 9);
-    assert_eq!(message::decode(REMOTE, &out), Ok(Received::Message(envelope)));
+    assert_eq!(message::decode(REMOTE, &out), Ok(ReceivedMessage::Message(envelope)));
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn proposals_and_reads_go_beside_the_terms() {
 fn local_and_unknown_types_are_ignored() {
     for kind in [0, 1, 10, 11, 12, 19, 20, 21, 22, 23, 24, 4_000_000_000] {
         let message = pb::Message { r#type: Some(kind), from: Some(2), to: Some(1), ..pb::Message::default() };
-        assert_eq!(message::decode(REMOTE, &message.encode_to_vec()), Ok(Received::Ignored { kind }));
+        assert_eq!(message::decode(REMOTE, &message.encode_to_vec()), Ok(ReceivedMessage::Ignored { kind }));
     }
 }
 
@@ -442,6 +442,6 @@ fn a_snapshots_bytes_follow_its_message() {
     body.extend_from_slice(b"the snapshot");
     let mut decoder = frame::Decoder::new(REMOTE);
     decoder.feed(&body);
-    assert_eq!(decoder.next(), Ok(Some(Received::Message(envelope))));
+    assert_eq!(decoder.next(), Ok(Some(ReceivedMessage::Message(envelope))));
     assert_eq!(decoder.buffer()[..], b"the snapshot"[..]);
 }

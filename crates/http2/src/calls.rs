@@ -9,21 +9,21 @@ use std::task::{Context, Poll, Wake, Waker};
 use tokio::task::coop::has_budget_remaining;
 
 /// What a connection's task shares with its calls. Both locks are nearly always taken by that task.
-pub(crate) struct Shared {
+pub(crate) struct SharedConnection {
     state: Mutex<State>,
-    woken: Mutex<Woken>,
+    woken: Mutex<WokenCalls>,
 }
 
 #[derive(Default)]
-struct Woken {
+struct WokenCalls {
     streams: VecDeque<u32>,
     /// The connection's task, while it sleeps.
     task: Option<Waker>,
 }
 
-impl Shared {
-    pub(crate) fn new(state: State) -> Shared {
-        Shared { state: Mutex::new(state), woken: Mutex::default() }
+impl SharedConnection {
+    pub(crate) fn new(state: State) -> SharedConnection {
+        SharedConnection { state: Mutex::new(state), woken: Mutex::default() }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -52,13 +52,13 @@ impl Shared {
         }
     }
 
-    fn woken(&self) -> MutexGuard<'_, Woken> {
+    fn woken(&self) -> MutexGuard<'_, WokenCalls> {
         self.woken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 struct CallWaker {
-    shared: Arc<Shared>,
+    shared: Arc<SharedConnection>,
     stream: u32,
 }
 
@@ -73,8 +73,8 @@ impl Wake for CallWaker {
 }
 
 /// The calls that are not finished.
-pub(crate) struct Calls {
-    shared: Arc<Shared>,
+pub(crate) struct OpenCalls {
+    shared: Arc<SharedConnection>,
     running: ByStream<(Call, Waker)>,
     /// Those that were never polled.
     new: VecDeque<u32>,
@@ -82,9 +82,9 @@ pub(crate) struct Calls {
     ready: VecDeque<u32>,
 }
 
-impl Calls {
-    pub(crate) fn new(shared: Arc<Shared>) -> Calls {
-        Calls { shared, running: ByStream::default(), new: VecDeque::new(), ready: VecDeque::new() }
+impl OpenCalls {
+    pub(crate) fn new(shared: Arc<SharedConnection>) -> OpenCalls {
+        OpenCalls { shared, running: ByStream::default(), new: VecDeque::new(), ready: VecDeque::new() }
     }
 
     pub(crate) fn add(&mut self, stream: u32, call: Call) {

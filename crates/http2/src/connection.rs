@@ -1,7 +1,7 @@
 //! The task of a connection: read, run calls, write.
 
-use crate::calls::{Calls, Shared};
-use crate::frame::Violation;
+use crate::calls::{OpenCalls, SharedConnection};
+use crate::frame::ConnectionError;
 use crate::state::{Event, Phase, State};
 use crate::{Call, Head, RequestBody, Responder, Settings};
 use std::cell::RefCell;
@@ -47,8 +47,8 @@ pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> Call + Send>;
 pub struct Connection {
     socket: Box<dyn Socket>,
     service: Service,
-    shared: Arc<Shared>,
-    calls: Calls,
+    shared: Arc<SharedConnection>,
+    calls: OpenCalls,
     /// The beginning of a frame.
     partial: Vec<u8>,
     /// Written, and perhaps still in a buffer of TLS.
@@ -64,11 +64,11 @@ pub struct Connection {
 impl Connection {
     /// Serves a client whose [`PREFACE`](crate::PREFACE) has been read from `socket`.
     pub fn new(socket: Box<dyn Socket>, settings: Settings, service: Service) -> Connection {
-        let shared = Arc::new(Shared::new(State::new(settings)));
+        let shared = Arc::new(SharedConnection::new(State::new(settings)));
         Connection {
             socket,
             service,
-            calls: Calls::new(shared.clone()),
+            calls: OpenCalls::new(shared.clone()),
             shared,
             partial: Vec::new(),
             unflushed: false,
@@ -138,7 +138,7 @@ impl Connection {
         Poll::Ready(Ok(()))
     }
 
-    fn receive(&mut self, bytes: &[u8]) -> std::result::Result<(), Violation> {
+    fn receive(&mut self, bytes: &[u8]) -> std::result::Result<(), ConnectionError> {
         self.heard = Instant::now();
         if std::mem::take(&mut self.pinged) {
             // `keep_alive` sets it for the next ping.
@@ -210,7 +210,7 @@ impl Connection {
 
     fn end(&mut self, how: Result<()>) {
         self.shared.state().close_all();
-        self.calls = Calls::new(self.shared.clone());
+        self.calls = OpenCalls::new(self.shared.clone());
         self.ending = Some(how);
         self.timer = Some(Box::pin(sleep(CLOSE_TIMEOUT)));
     }

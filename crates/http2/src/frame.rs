@@ -42,7 +42,7 @@ pub(crate) const MAX_HEADER_LIST_SIZE: u16 = 6;
 
 /// Why a stream or a connection ends (§7).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Code {
+pub(crate) enum ErrorCode {
     NoError = 0,
     Protocol = 1,
     Internal = 2,
@@ -56,7 +56,7 @@ pub(crate) enum Code {
 
 /// A client's mistake that ends the connection (§5.4.1). The client gets the code and the sentence.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Violation(pub(crate) Code, pub(crate) &'static str);
+pub(crate) struct ConnectionError(pub(crate) ErrorCode, pub(crate) &'static str);
 
 /// A frame that has arrived.
 pub(crate) struct Frame<'a> {
@@ -68,13 +68,13 @@ pub(crate) struct Frame<'a> {
 
 impl<'a> Frame<'a> {
     /// The frame with which `bytes` begin; `None` if it is not whole yet.
-    pub(crate) fn read(bytes: &'a [u8]) -> Result<Option<Frame<'a>>, Violation> {
+    pub(crate) fn read(bytes: &'a [u8]) -> Result<Option<Frame<'a>>, ConnectionError> {
         let Some((&[a, b, c, kind, flags, ref stream @ ..], rest)) = bytes.split_first_chunk::<HEAD_BYTES>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes([0, a, b, c]) as usize;
         if length > PAYLOAD_MAX {
-            return Err(Violation(Code::FrameSize, "a frame is longer than 16,384 bytes"));
+            return Err(ConnectionError(ErrorCode::FrameSize, "a frame is longer than 16,384 bytes"));
         }
         let stream = u32::from_be_bytes(*stream) & NUMBER_MAX;
         Ok(rest.get(..length).map(|payload| Frame { kind, flags, stream, payload }))
@@ -85,18 +85,18 @@ impl<'a> Frame<'a> {
     }
 
     /// The payload of DATA or HEADERS, without padding and priority (§6.1, §6.2).
-    pub(crate) fn content(&self) -> Result<&'a [u8], Violation> {
+    pub(crate) fn content(&self) -> Result<&'a [u8], ConnectionError> {
         let content = || {
             let (padding, rest) = if self.has(PADDED) { self.payload.split_first()? } else { (&0, self.payload) };
             let rest = if self.kind == HEADERS && self.has(HAS_PRIORITY) { rest.get(5..)? } else { rest };
             rest.get(..rest.len().checked_sub(usize::from(*padding))?)
         };
-        content().ok_or(Violation(Code::Protocol, "a frame is shorter than its padding"))
+        content().ok_or(ConnectionError(ErrorCode::Protocol, "a frame is shorter than its padding"))
     }
 
     /// The payload of a kind that has a fixed length.
-    pub(crate) fn fixed<const N: usize>(&self) -> Result<[u8; N], Violation> {
-        self.payload.try_into().map_err(|_| Violation(Code::FrameSize, "a frame does not have the length of its kind"))
+    pub(crate) fn fixed<const N: usize>(&self) -> Result<[u8; N], ConnectionError> {
+        self.payload.try_into().map_err(|_| ConnectionError(ErrorCode::FrameSize, "a frame does not have the length of its kind"))
     }
 }
 

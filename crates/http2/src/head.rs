@@ -16,7 +16,7 @@ const FIELDS_MAX: usize = 256;
 /// A header, judged once, when it was first sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Header {
-    pub(crate) name: Name,
+    pub(crate) name: ClassifiedName,
     /// `None`: it has bytes that no value may have.
     value: Option<HeaderValue>,
     value_bytes: usize,
@@ -24,13 +24,13 @@ pub(crate) struct Header {
 
 /// The name of a header.
 #[derive(Clone, Debug)]
-pub(crate) struct Name {
-    kind: Kind,
+pub(crate) struct ClassifiedName {
+    kind: HeaderKind,
     bytes: usize,
 }
 
 #[derive(Clone, Debug)]
-enum Kind {
+enum HeaderKind {
     Method,
     Path,
     Authority,
@@ -41,29 +41,33 @@ enum Kind {
     Refused,
 }
 
-impl Name {
-    pub(crate) fn new(name: &[u8]) -> Name {
+impl ClassifiedName {
+    pub(crate) fn new(name: &[u8]) -> ClassifiedName {
         let kind = match name {
-            b":method" => Kind::Method,
-            b":path" => Kind::Path,
-            b":authority" => Kind::Authority,
-            b":scheme" | b"te" | b"content-length" => Kind::Ignored,
-            b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => Kind::Ignored,
-            b"connection" => Kind::Refused,
-            _ => HeaderName::from_lowercase(name).map_or(Kind::Refused, Kind::Field),
+            b":method" => HeaderKind::Method,
+            b":path" => HeaderKind::Path,
+            b":authority" => HeaderKind::Authority,
+            b":scheme" | b"te" | b"content-length" => HeaderKind::Ignored,
+            b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => HeaderKind::Ignored,
+            b"connection" => HeaderKind::Refused,
+            _ => HeaderName::from_lowercase(name).map_or(HeaderKind::Refused, HeaderKind::Field),
         };
-        Name { kind, bytes: name.len() }
+        ClassifiedName { kind, bytes: name.len() }
     }
 }
 
 impl Header {
-    pub(crate) fn new(name: Name, value: &[u8]) -> Header {
+    pub(crate) fn new(name: ClassifiedName, value: &[u8]) -> Header {
         Header { name, value: HeaderValue::from_bytes(value).ok(), value_bytes: value.len() }
     }
 
     /// One of the static table: its copies share no counter between threads.
     pub(crate) fn fixed(name: &'static str, value: &'static str) -> Header {
-        Header { name: Name::new(name.as_bytes()), value: Some(HeaderValue::from_static(value)), value_bytes: value.len() }
+        Header {
+            name: ClassifiedName::new(name.as_bytes()),
+            value: Some(HeaderValue::from_static(value)),
+            value_bytes: value.len(),
+        }
     }
 
     /// What it counts in tables and lists.
@@ -133,14 +137,16 @@ impl HeadBuilder {
             return;
         }
         match (&header.name.kind, &header.value) {
-            (Kind::Ignored, _) => {}
-            (Kind::Authority, value) => self.authority.clone_from(value),
-            (Kind::Method, Some(value)) if self.method.is_none() => match Method::from_bytes(value.as_bytes()) {
+            (HeaderKind::Ignored, _) => {}
+            (HeaderKind::Authority, value) => self.authority.clone_from(value),
+            (HeaderKind::Method, Some(value)) if self.method.is_none() => match Method::from_bytes(value.as_bytes()) {
                 Ok(method) => self.method = Some(method),
                 Err(_) => self.room = None,
             },
-            (Kind::Path, Some(value)) if self.path.is_none() => self.path = Some(value.clone()),
-            (Kind::Field(name), Some(value)) if self.fields.len() < FIELDS_MAX => self.fields.push((name.clone(), value.clone())),
+            (HeaderKind::Path, Some(value)) if self.path.is_none() => self.path = Some(value.clone()),
+            (HeaderKind::Field(name), Some(value)) if self.fields.len() < FIELDS_MAX => {
+                self.fields.push((name.clone(), value.clone()))
+            }
             _ => self.room = None,
         }
     }

@@ -1,6 +1,6 @@
 //! Reads blocks of headers as HTTP/2 compresses them (RFC 7541), and writes them uncompressed.
 
-use crate::head::{Header, Name};
+use crate::head::{ClassifiedName, Header};
 use httlib_huffman::{DecoderSpeed, decode};
 use http::{HeaderMap, StatusCode};
 use std::borrow::Cow;
@@ -88,19 +88,19 @@ static STATIC_HEADERS: LazyLock<Vec<Header>> =
 
 /// What a server remembers of the headers that a client has sent (§2.3.2): the newest first.
 #[derive(Debug)]
-pub(crate) struct Table {
+pub(crate) struct DynamicTable {
     headers: VecDeque<Header>,
     bytes: usize,
     bytes_max: usize,
 }
 
-impl Default for Table {
-    fn default() -> Table {
-        Table { headers: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES }
+impl Default for DynamicTable {
+    fn default() -> DynamicTable {
+        DynamicTable { headers: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES }
     }
 }
 
-impl Table {
+impl DynamicTable {
     /// Reads a whole block. `None` if it is malformed.
     pub(crate) fn read(&mut self, block: &[u8], mut found: impl FnMut(&Header)) -> Option<()> {
         let mut rest = Reader(block);
@@ -130,7 +130,7 @@ impl Table {
 
     fn literal(&self, rest: &mut Reader<'_>, prefix: u32) -> Option<Header> {
         let name = match rest.integer(prefix)? {
-            0 => Name::new(&rest.string()?),
+            0 => ClassifiedName::new(&rest.string()?),
             index => self.get(index)?.name.clone(),
         };
         Some(Header::new(name, &rest.string()?))
@@ -251,7 +251,7 @@ mod tests {
         digits.chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
     }
 
-    fn request(table: &mut Table, block: &[u8]) -> http::Request<()> {
+    fn request(table: &mut DynamicTable, block: &[u8]) -> http::Request<()> {
         let mut head = HeadBuilder::new(usize::MAX);
         table.read(block, |header| head.add(header)).unwrap();
         head.finish().unwrap().into_request().unwrap()
@@ -271,7 +271,7 @@ mod tests {
             "8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf",
         ];
         for blocks in [plain, coded] {
-            let mut table = Table::default();
+            let mut table = DynamicTable::default();
             let [_, _, third] = blocks.map(|block| request(&mut table, &bytes(block)));
             assert_eq!((third.method().as_str(), third.uri().path()), ("GET", "/index.html"));
             assert_eq!(format!("{:?}", third.headers()), r#"{"custom-key": "custom-value", "host": "www.example.com"}"#);
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn the_oldest_headers_are_forgotten() {
-        let mut table = Table::default();
+        let mut table = DynamicTable::default();
         let header = |value: u8| [&[0x40, 1, b'a', 0x7f, 0x81, 0x06][..], &[value; 896]].concat(); // 896 = 127 + 1 + 6 * 128
         for value in *b"12345" {
             table.read(&header(value), |_| {}).unwrap();
@@ -301,7 +301,7 @@ mod tests {
         for length in [0, 1, 126, 127, 128, 254, 255, 300, 20_000] {
             let mut block = HeaderBlock(vec![0x82, 0x84]);
             block.add(b"name", &vec![b'v'; length]);
-            let mut table = Table::default();
+            let mut table = DynamicTable::default();
             assert_eq!(request(&mut table, &block.0).headers()["name"].as_bytes(), vec![b'v'; length]);
             assert_eq!(table.headers.len(), 0);
         }

@@ -48,12 +48,12 @@ pub struct Settings {
     /// The most bytes of a request's headers.
     pub head_bytes_max: u32,
     /// How a dead client is noticed.
-    pub pings: Option<Pings>,
+    pub pings: Option<KeepAlive>,
 }
 
 /// A client that is silent for `interval` gets a ping. If it is then silent for `timeout`, the connection ends.
 #[derive(Clone, Copy, Debug)]
-pub struct Pings {
+pub struct KeepAlive {
     /// Before the ping.
     pub interval: Duration,
     /// After the ping.

@@ -1,21 +1,21 @@
 //! What a client's frames do (RFC 9113 §6).
 
 use crate::frame::{
-    self, ACK, CONTINUATION, Code, DATA, ENABLE_PUSH, END_HEADERS, END_STREAM, Frame, GOAWAY, HEAD_BYTES, HEADER_TABLE_SIZE,
-    HEADERS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, PRIORITY, PUSH_PROMISE, RST_STREAM, SETTINGS,
-    Violation, WINDOW_UPDATE,
+    self, ACK, CONTINUATION, ConnectionError, DATA, ENABLE_PUSH, END_HEADERS, END_STREAM, ErrorCode, Frame, GOAWAY, HEAD_BYTES,
+    HEADER_TABLE_SIZE, HEADERS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, PRIORITY, PUSH_PROMISE,
+    RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
 use crate::head::HeadBuilder;
 use crate::send::WARNING_PING;
 use crate::state::{Event, Phase, State, Stream, UnfinishedHead, wake};
 
-const fn wrong(why: &'static str) -> Violation {
-    Violation(Code::Protocol, why)
+const fn wrong(why: &'static str) -> ConnectionError {
+    ConnectionError(ErrorCode::Protocol, why)
 }
 
 impl State {
     /// Takes the whole frames with which `bytes` begin. Returns how many bytes those are.
-    pub(crate) fn receive(&mut self, bytes: &[u8]) -> Result<usize, Violation> {
+    pub(crate) fn receive(&mut self, bytes: &[u8]) -> Result<usize, ConnectionError> {
         let (mut taken, send_window) = (0, self.initial_send_window);
         while let Some(frame) = Frame::read(&bytes[taken..])? {
             taken += HEAD_BYTES + frame.payload.len();
@@ -27,7 +27,7 @@ impl State {
         Ok(taken)
     }
 
-    fn on_frame(&mut self, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_frame(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         if self.phase == Phase::Greeting {
             if frame.kind != SETTINGS {
                 return Err(wrong("the first frame is not SETTINGS"));
@@ -55,19 +55,19 @@ impl State {
         }
     }
 
-    fn on_data(&mut self, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_data(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         // Padding counts, too (§6.9.1).
         let (id, counted, content) = (frame.stream, frame.payload.len(), frame.content()?);
         if !self.window.admit(counted) {
-            return Err(Violation(Code::FlowControl, "more data than the connection's window allows"));
+            return Err(ConnectionError(ErrorCode::FlowControl, "more data than the connection's window allows"));
         }
         let mut dropped = counted;
         // On a stream that we have closed, data may have been on its way (§5.1).
         if let Some(stream) = self.streams.get_mut(&id) {
             if stream.ended {
-                self.reset(id, Code::StreamClosed);
+                self.reset(id, ErrorCode::StreamClosed);
             } else if !stream.window.admit(counted) {
-                self.reset(id, Code::FlowControl);
+                self.reset(id, ErrorCode::FlowControl);
             } else {
                 dropped -= content.len();
                 stream.unread.extend_from_slice(content);
@@ -80,7 +80,7 @@ impl State {
         Ok(())
     }
 
-    fn on_headers(&mut self, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_headers(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         let (stream, ends_stream, block) = (frame.stream, frame.has(END_STREAM), frame.content()?);
         if stream.is_multiple_of(2) {
             return Err(wrong("a client's streams have odd numbers"));
@@ -92,12 +92,15 @@ impl State {
         Ok(())
     }
 
-    fn on_continuation(&mut self, mut head: UnfinishedHead, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_continuation(&mut self, mut head: UnfinishedHead, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         if (frame.kind, frame.stream) != (CONTINUATION, head.stream) {
             return Err(wrong("another frame stands between those of one block of headers"));
         }
         if head.block.len() + frame.payload.len() > self.settings.head_bytes_max as usize {
-            return Err(Violation(Code::EnhanceYourCalm, "a block of headers is longer than SETTINGS_MAX_HEADER_LIST_SIZE"));
+            return Err(ConnectionError(
+                ErrorCode::EnhanceYourCalm,
+                "a block of headers is longer than SETTINGS_MAX_HEADER_LIST_SIZE",
+            ));
         }
         head.block.extend_from_slice(frame.payload);
         if frame.has(END_HEADERS) {
@@ -108,20 +111,20 @@ impl State {
     }
 
     /// A block is read even if its call is refused: later ones refer to it (§4.3).
-    fn on_block(&mut self, id: u32, ends_stream: bool, block: &[u8]) -> Result<(), Violation> {
+    fn on_block(&mut self, id: u32, ends_stream: bool, block: &[u8]) -> Result<(), ConnectionError> {
         let mut head = HeadBuilder::new(self.settings.head_bytes_max as usize);
         let read = self.table.read(block, |header| head.add(header));
-        read.ok_or(Violation(Code::Compression, "a block of headers cannot be read"))?;
+        read.ok_or(ConnectionError(ErrorCode::Compression, "a block of headers cannot be read"))?;
         if id <= self.last_stream {
             self.on_trailers(id, ends_stream);
             return Ok(());
         }
         self.last_stream = id;
         match head.finish() {
-            None => self.reset(id, Code::Protocol),
+            None => self.reset(id, ErrorCode::Protocol),
             // The client may try such a call again (§8.7).
             Some(_) if self.phase == Phase::Draining || self.streams.len() >= self.settings.streams_max as usize => {
-                self.reset(id, Code::RefusedStream);
+                self.reset(id, ErrorCode::RefusedStream);
             }
             Some(head) => {
                 self.streams.insert(id, Stream::new(self.settings.stream_window, ends_stream));
@@ -135,8 +138,8 @@ impl State {
     fn on_trailers(&mut self, id: u32, ends_stream: bool) {
         match self.streams.get_mut(&id) {
             None => {}
-            Some(stream) if stream.ended => self.reset(id, Code::StreamClosed),
-            Some(_) if !ends_stream => self.reset(id, Code::Protocol),
+            Some(stream) if stream.ended => self.reset(id, ErrorCode::StreamClosed),
+            Some(_) if !ends_stream => self.reset(id, ErrorCode::Protocol),
             Some(stream) => {
                 stream.ended = true;
                 wake(&mut stream.reader);
@@ -144,19 +147,19 @@ impl State {
         }
     }
 
-    fn on_settings(&mut self, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_settings(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         if frame.has(ACK) {
             return frame.fixed::<0>().map(drop);
         }
         let (settings, []) = frame.payload.as_chunks::<6>() else {
-            return Err(Violation(Code::FrameSize, "a setting does not have six bytes"));
+            return Err(ConnectionError(ErrorCode::FrameSize, "a setting does not have six bytes"));
         };
         for &[a, b, ref value @ ..] in settings {
             match (u16::from_be_bytes([a, b]), u32::from_be_bytes(*value)) {
                 (HEADER_TABLE_SIZE, _) => self.owes_table_size = true,
                 (ENABLE_PUSH, 2..) => return Err(wrong("SETTINGS_ENABLE_PUSH is neither 0 nor 1")),
                 (INITIAL_WINDOW_SIZE, size) if size > NUMBER_MAX => {
-                    return Err(Violation(Code::FlowControl, "SETTINGS_INITIAL_WINDOW_SIZE is 2^31 or more"));
+                    return Err(ConnectionError(ErrorCode::FlowControl, "SETTINGS_INITIAL_WINDOW_SIZE is 2^31 or more"));
                 }
                 // It changes the windows of open streams, too (§6.9.2).
                 (INITIAL_WINDOW_SIZE, size) => self.initial_send_window = size.into(),
@@ -170,7 +173,7 @@ impl State {
         Ok(())
     }
 
-    fn on_ping(&mut self, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_ping(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         let payload = frame.fixed::<8>()?;
         if !frame.has(ACK) {
             frame::write(&mut self.out, PING, ACK, 0, &payload);
@@ -180,21 +183,23 @@ impl State {
         Ok(())
     }
 
-    fn on_window_update(&mut self, frame: &Frame<'_>) -> Result<(), Violation> {
+    fn on_window_update(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         let (id, more) = (frame.stream, i64::from(u32::from_be_bytes(frame.fixed()?) & NUMBER_MAX));
         if id == 0 {
             self.send_window += more;
             return match more {
                 0 => Err(wrong("a window grows by nothing")),
-                _ if self.send_window > NUMBER_MAX.into() => Err(Violation(Code::FlowControl, "a window grows to 2^31 or more")),
+                _ if self.send_window > NUMBER_MAX.into() => {
+                    Err(ConnectionError(ErrorCode::FlowControl, "a window grows to 2^31 or more"))
+                }
                 _ => Ok(()),
             };
         }
         let Some(stream) = self.streams.get_mut(&id) else { return Ok(()) };
         stream.send_window += more;
         match more {
-            0 => self.reset(id, Code::Protocol),
-            _ if stream.send_window + self.initial_send_window > NUMBER_MAX.into() => self.reset(id, Code::FlowControl),
+            0 => self.reset(id, ErrorCode::Protocol),
+            _ if stream.send_window + self.initial_send_window > NUMBER_MAX.into() => self.reset(id, ErrorCode::FlowControl),
             _ => wake(&mut stream.writer),
         }
         Ok(())

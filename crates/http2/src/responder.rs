@@ -1,7 +1,7 @@
 //! How a call answers.
 
-use crate::calls::Shared;
-use crate::frame::Code;
+use crate::calls::SharedConnection;
+use crate::frame::ErrorCode;
 use crate::hpack::HeaderBlock;
 use bytes::Bytes;
 use http::Response;
@@ -15,13 +15,13 @@ use tokio::task::coop::consume_budget;
 
 /// The way back to a client. If it is dropped before the answer has ended, the client is told of an internal error.
 pub struct Responder {
-    shared: Arc<Shared>,
+    shared: Arc<SharedConnection>,
     stream: u32,
     ended: bool,
 }
 
 impl Responder {
-    pub(crate) fn new(shared: Arc<Shared>, stream: u32) -> Responder {
+    pub(crate) fn new(shared: Arc<SharedConnection>, stream: u32) -> Responder {
         Responder { shared, stream, ended: false }
     }
 
@@ -84,7 +84,7 @@ impl Drop for Responder {
         if !self.ended {
             self.shared.change(|state| {
                 if state.streams.contains_key(&self.stream) {
-                    state.reset(self.stream, Code::Internal);
+                    state.reset(self.stream, ErrorCode::Internal);
                 }
             });
         }

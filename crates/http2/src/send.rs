@@ -1,8 +1,8 @@
 //! The frames that a server sends.
 
 use crate::frame::{
-    self, CONTINUATION, Code, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE, MAX_CONCURRENT_STREAMS,
-    MAX_HEADER_LIST_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, RST_STREAM, SETTINGS, Violation, WINDOW_UPDATE,
+    self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
+    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
 use crate::hpack::{EMPTY_TABLE, HeaderBlock};
 use crate::state::{FIRST_WINDOW, Phase, State, wake};
@@ -100,7 +100,7 @@ impl State {
     /// A client that has not sent all of its request is told that it need not (§8.1).
     fn answered(&mut self, id: u32) {
         if self.close(id) == Some(false) {
-            frame::write(&mut self.out, RST_STREAM, 0, id, &(Code::NoError as u32).to_be_bytes());
+            frame::write(&mut self.out, RST_STREAM, 0, id, &(ErrorCode::NoError as u32).to_be_bytes());
         }
     }
 
@@ -132,7 +132,7 @@ impl State {
     pub(crate) fn begin_shutdown(&mut self) {
         if matches!(self.phase, Phase::Greeting | Phase::Open) {
             self.phase = Phase::Warned;
-            self.go_away(NUMBER_MAX, Code::NoError, "");
+            self.go_away(NUMBER_MAX, ErrorCode::NoError, "");
             frame::write(&mut self.out, PING, 0, 0, &WARNING_PING);
         }
     }
@@ -140,15 +140,15 @@ impl State {
     /// The second step.
     pub(crate) fn drain(&mut self) {
         self.phase = Phase::Draining;
-        self.go_away(self.last_stream, Code::NoError, "");
+        self.go_away(self.last_stream, ErrorCode::NoError, "");
     }
 
     /// The last words to a client that broke a rule.
-    pub(crate) fn refuse(&mut self, Violation(code, why): Violation) {
+    pub(crate) fn refuse(&mut self, ConnectionError(code, why): ConnectionError) {
         self.go_away(self.last_stream, code, why);
     }
 
-    fn go_away(&mut self, last: u32, code: Code, why: &str) {
+    fn go_away(&mut self, last: u32, code: ErrorCode, why: &str) {
         let payload = [&last.to_be_bytes(), &(code as u32).to_be_bytes(), why.as_bytes()].concat();
         frame::write(&mut self.out, GOAWAY, 0, 0, &payload);
     }

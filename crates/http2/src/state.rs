@@ -1,9 +1,9 @@
 //! What is known of a connection and its streams. `receive` and `send` change it.
 
 use crate::Settings;
-use crate::frame::{self, Code, RST_STREAM, WINDOW_UPDATE};
+use crate::frame::{self, ErrorCode, RST_STREAM, WINDOW_UPDATE};
 use crate::head::Head;
-use crate::hpack::Table;
+use crate::hpack::DynamicTable;
 use bytes::{Bytes, BytesMut};
 use std::collections::{HashMap, VecDeque};
 use std::task::{Poll, Waker};
@@ -23,7 +23,7 @@ pub(crate) struct State {
     pub(crate) streams: ByStream<Stream>,
     /// The newest stream that the client has opened.
     pub(crate) last_stream: u32,
-    pub(crate) table: Table,
+    pub(crate) table: DynamicTable,
     /// Headers whose last frame has not arrived.
     pub(crate) unfinished: Option<UnfinishedHead>,
     /// What the calls' owner has not been told yet.
@@ -129,7 +129,7 @@ impl State {
             phase: Phase::Greeting,
             streams: ByStream::default(),
             last_stream: 0,
-            table: Table::default(),
+            table: DynamicTable::default(),
             unfinished: None,
             events: Vec::new(),
             window: Window::new(settings.connection_window),
@@ -165,7 +165,7 @@ impl State {
     }
 
     /// Ends a stream, and tells the client why (§5.4.2).
-    pub(crate) fn reset(&mut self, id: u32, code: Code) {
+    pub(crate) fn reset(&mut self, id: u32, code: ErrorCode) {
         frame::write(&mut self.out, RST_STREAM, 0, id, &(code as u32).to_be_bytes());
         self.cancel(id);
     }

@@ -1,7 +1,7 @@
 //! The rules of RFC 9113, and where Go's server does not keep them.
 
 use crate::support::*;
-use http2::{Pings, Settings};
+use http2::{KeepAlive, Settings};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -205,7 +205,7 @@ async fn a_connection_that_is_shut_down_answers_what_was_on_its_way() {
 
 #[tokio::test]
 async fn a_client_stays_while_it_answers_pings_and_no_longer() {
-    let pings = Pings { interval: Duration::from_millis(10), timeout: Duration::from_secs(1) };
+    let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(1) };
     let (mut client, server) = Client::connect(Settings { pings: Some(pings), ..USUAL }).await;
     let began = std::time::Instant::now();
     for _ in 0..5 {

@@ -1,6 +1,6 @@
 //! The side that is called (RFC 4752 §3.2; Java: `GssKrb5Server`). It needs keys, and no KDC.
 
-use crate::library::{Context, Library, Usage};
+use crate::library::{Context, CredentialUsage, Library};
 use crate::{Fault, Keytab, NO_LAYER, TOKEN_BYTES_MAX, behind_layers};
 
 /// Takes tickets for one principal.
@@ -56,7 +56,7 @@ impl Acceptor {
         let (library, principal) = (Library::get()?, self.0.principal());
         let own = library
             .name(principal)
-            .and_then(|name| library.credential(Some(&name), Usage::Accept, &[(c"keytab", &self.0.keytab())]));
+            .and_then(|name| library.credential(Some(&name), CredentialUsage::Accept, &[(c"keytab", &self.0.keytab())]));
         let (own, _) = own.map_err(Fault::refused(format!("this server has no key of {principal}")))?;
         let mut context = library.context();
         let refused = || Fault::refused(format!("it shows no good ticket for {principal}"));

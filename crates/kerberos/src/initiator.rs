@@ -1,6 +1,6 @@
 //! The side that calls (RFC 4752 §3.1; Java: `GssKrb5Client`).
 
-use crate::library::{Context, Credential, Library, Name, Usage};
+use crate::library::{Context, Credential, CredentialUsage, Library, Name};
 use crate::names::whole;
 use crate::{Fault, Keytab, NO_LAYER, behind_layers};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -90,7 +90,7 @@ impl Cache {
         let refused = || Fault::refused(format!("kinit should keep a ticket in {}", place.unwrap_or("the default ticket cache")));
         let name = self.principal.as_ref().map(|principal| library.name(principal)).transpose().map_err(refused())?;
         let store = place.map(|place| (c"ccache", place));
-        match library.credential(name.as_ref(), Usage::Initiate, store.as_slice()).map_err(refused())? {
+        match library.credential(name.as_ref(), CredentialUsage::Initiate, store.as_slice()).map_err(refused())? {
             (_, 0) => Err(refused()("its ticket has expired".to_owned())),
             (own, _) => Ok(own),
         }
@@ -102,13 +102,14 @@ fn by_keys(library: Library, keys: &Keytab, memory: &mut String) -> Result<Crede
     let refused = || Fault::refused(format!("{} gets no ticket with its keytab", keys.principal()));
     let name = library.name(keys.principal()).map_err(refused())?;
     // With keys at hand the library would ask the KDC after half of a ticket's time, and wait for it. With none named it takes the user's.
-    if let Ok((own, 1..)) = library.credential(Some(&name), Usage::Initiate, &[(c"client_keytab", NO_KEYS), (c"ccache", memory)])
+    if let Ok((own, 1..)) =
+        library.credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", NO_KEYS), (c"ccache", memory)])
     {
         return Ok(own);
     }
     let acquire = |memory: &str| {
         library
-            .credential(Some(&name), Usage::Initiate, &[(c"client_keytab", &keys.keytab()), (c"ccache", memory)])
+            .credential(Some(&name), CredentialUsage::Initiate, &[(c"client_keytab", &keys.keytab()), (c"ccache", memory)])
             .map_err(refused())
     };
     match acquire(memory)? {

@@ -24,7 +24,7 @@ pub use acceptor::{Acceptor, Authenticated, HandshakeStep, ServerHandshake};
 pub use fault::Fault;
 pub use initiator::{ClientHandshake, Initiator};
 pub use keytab::Keytab;
-pub use names::{Principal, Rules, default_realm};
+pub use names::{NameRules, Principal, default_realm};
 
 /// The longest token. A ticket of Active Directory names all groups of its user, in at most 64 KiB.
 pub const TOKEN_BYTES_MAX: usize = 96 << 10;

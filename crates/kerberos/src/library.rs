@@ -4,14 +4,14 @@
 //!
 //! - A handle is null or was made by the library. One value owns it, and releases it when it is dropped.
 //! - The library only reads what it is lent, and keeps no pointer to it after the call.
-//! - What the library writes into an [`Output`] is its own memory, which is copied and then given back.
+//! - What the library writes into an [`GssOutputBuffer`] is its own memory, which is copied and then given back.
 //!
 //! Refusals are the library's own sentences.
 
 mod functions;
 
 use crate::Fault;
-use functions::{Buffer, Entry, Functions, Handle, Minor, Oid, OidSet, Store};
+use functions::{Buffer, CredentialStore, Functions, Handle, KeyValueElement, MinorStatus, Oid, OidSet};
 use std::ffi::{CStr, CString, c_int};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
@@ -37,7 +37,7 @@ pub(crate) struct Credential(Library, Handle);
 /// What two sides have agreed on.
 pub(crate) struct Context(Library, Handle);
 /// Bytes that the library has made.
-struct Output(Library, Buffer);
+struct GssOutputBuffer(Library, Buffer);
 
 // SAFETY: the library binds no handle to a thread. Two threads must not use one at a time, and none of these is `Sync`.
 unsafe impl Send for Name {}
@@ -46,7 +46,7 @@ unsafe impl Send for Context {}
 
 /// What a credential is for: `gss_cred_usage_t`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Usage {
+pub(crate) enum CredentialUsage {
     Initiate = 1,
     Accept = 2,
 }
@@ -72,14 +72,15 @@ impl Library {
     pub(crate) fn credential(
         self,
         name: Option<&Name>,
-        usage: Usage,
+        usage: CredentialUsage,
         store: &[(&CStr, &str)],
     ) -> Result<(Credential, u32), String> {
         let values: Result<Vec<CString>, _> = store.iter().map(|(_, value)| CString::new(*value)).collect();
         let values = values.map_err(|_| "the name of a file has a zero in it")?;
-        let entries = store.iter().zip(&values).map(|((key, _), value)| Entry { key: key.as_ptr(), value: value.as_ptr() });
-        let entries: Vec<Entry> = entries.collect();
-        let store = Store { count: entries.len() as u32, elements: entries.as_ptr() };
+        let entries =
+            store.iter().zip(&values).map(|((key, _), value)| KeyValueElement { key: key.as_ptr(), value: value.as_ptr() });
+        let entries: Vec<KeyValueElement> = entries.collect();
+        let store = CredentialStore { count: entries.len() as u32, elements: entries.as_ptr() };
         let store = if entries.is_empty() { null() } else { &raw const store };
         let mechanism = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &mechanism };
@@ -98,7 +99,7 @@ impl Library {
     }
 
     /// Calls a function. True: it is complete. False: it wants another token.
-    fn call(self, function: impl FnOnce(Minor) -> u32) -> Result<bool, String> {
+    fn call(self, function: impl FnOnce(MinorStatus) -> u32) -> Result<bool, String> {
         const MAJOR: c_int = 1;
         const MINOR: c_int = 2;
         let mut minor = 0;
@@ -120,8 +121,8 @@ impl Library {
         (status != 0 && major == COMPLETE && !["Success", "Unknown code 0"].contains(&text.as_str())).then_some(text)
     }
 
-    fn output(self) -> Output {
-        Output(self, Buffer { length: 0, value: null() })
+    fn output(self) -> GssOutputBuffer {
+        GssOutputBuffer(self, Buffer { length: 0, value: null() })
     }
 }
 
@@ -184,7 +185,7 @@ impl Context {
     }
 }
 
-impl Output {
+impl GssOutputBuffer {
     fn bytes(&self) -> Vec<u8> {
         if self.1.value.is_null() {
             return Vec::new();
@@ -222,7 +223,7 @@ impl Drop for Context {
     }
 }
 
-impl Drop for Output {
+impl Drop for GssOutputBuffer {
     fn drop(&mut self) {
         unsafe { (self.0.0.gss_release_buffer)(&mut 0, &mut self.1) };
     }

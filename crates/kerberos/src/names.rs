@@ -22,20 +22,20 @@ pub struct Principal<'a> {
 
 /// Rules, of which the first that fits counts.
 #[derive(Clone, Debug)]
-pub struct Rules {
-    rules: Vec<Rule>,
+pub struct NameRules {
+    rules: Vec<NameRule>,
     default_realm: String,
 }
 
 #[derive(Clone, Debug)]
-enum Rule {
+enum NameRule {
     Default,
-    Written { parts: usize, form: String, only: Option<Regex>, change: Option<Change> },
+    Written { parts: usize, form: String, only: Option<Regex>, change: Option<Substitution> },
 }
 
 /// `s/from/to/g`.
 #[derive(Clone, Debug)]
-struct Change {
+struct Substitution {
     from: Regex,
     to: String,
     everywhere: bool,
@@ -63,16 +63,16 @@ impl<'a> Principal<'a> {
     }
 }
 
-impl Rules {
+impl NameRules {
     /// Reads rules, or says what should be different.
-    pub fn parse(text: &str, default_realm: String) -> Result<Rules, String> {
+    pub fn parse(text: &str, default_realm: String) -> Result<NameRules, String> {
         let (mut rest, mut rules) = (text.trim(), Vec::new());
         while !rest.is_empty() {
-            let (rule, others) = Rule::parse(rest)?;
+            let (rule, others) = NameRule::parse(rest)?;
             rules.push(rule);
             rest = others.trim_start();
         }
-        Ok(Rules { rules, default_realm })
+        Ok(NameRules { rules, default_realm })
     }
 
     /// `None`: no rule fits, or the first one that does leaves a `/` or a `@` (Java: `KerberosName.getShortName`).
@@ -82,11 +82,11 @@ impl Rules {
     }
 }
 
-impl Rule {
+impl NameRule {
     /// The first rule of a text, and what follows it.
-    fn parse(text: &str) -> Result<(Rule, &str), String> {
+    fn parse(text: &str) -> Result<(NameRule, &str), String> {
         if let Some(rest) = text.strip_prefix("DEFAULT") {
-            return Ok((Rule::Default, rest));
+            return Ok((NameRule::Default, rest));
         }
         let no_rule = || format!("should have DEFAULT or a rule like RULE:[1:$1@$0](.*@REALM)s/@.*// where it has {text}");
         let pattern = |pattern: &str| {
@@ -105,14 +105,14 @@ impl Rule {
         }
         if let Some((from, others)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
             let (to, others) = others.split_once('/').ok_or_else(no_rule)?;
-            change = Some(Change { from: pattern(from)?, to: to.to_owned(), everywhere: others.starts_with('g') });
+            change = Some(Substitution { from: pattern(from)?, to: to.to_owned(), everywhere: others.starts_with('g') });
             rest = others.strip_prefix('g').unwrap_or(others);
         }
-        Ok((Rule::Written { parts, form: form.to_owned(), only, change }, rest))
+        Ok((NameRule::Written { parts, form: form.to_owned(), only, change }, rest))
     }
 
     fn apply(&self, principal: Principal<'_>, default_realm: &str) -> Option<String> {
-        let Rule::Written { parts, form, only, change } = self else {
+        let NameRule::Written { parts, form, only, change } = self else {
             return (principal.realm == default_realm).then(|| principal.service.to_owned());
         };
         let values: Vec<&str> = [principal.realm, principal.service].into_iter().chain(principal.host).collect();
@@ -120,7 +120,7 @@ impl Rule {
         if only.as_ref().is_some_and(|only| !only.is_match(&name)) {
             return None;
         }
-        let Some(Change { from, to, everywhere }) = change else { return Some(name) };
+        let Some(Substitution { from, to, everywhere }) = change else { return Some(name) };
         Some(from.replacen(&name, if *everywhere { 0 } else { 1 }, |found: &Captures<'_>| replacement(to, found)).into_owned())
     }
 }
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn the_first_rule_that_fits_shortens_a_name() {
         let rules = "RULE:[1:$1@$0](.*@OTHER)s/@.*// RULE:[2:$1;$2](.*;admin)s/(.*);.*/$1_\\$/\nRULE:[2:$2](a.a)s/a/o/gRULE:[1:$1@$0](odd@.*) DEFAULT";
-        let rules = Rules::parse(rules, "HOME".to_owned()).expect("rules");
+        let rules = NameRules::parse(rules, "HOME".to_owned()).expect("rules");
         for (name, short) in [
             ("bob@HOME", Some("bob")),
             ("zk/host@HOME", Some("zk")),
@@ -185,7 +185,7 @@ mod tests {
             ("RULE:[1:$1](*)", "a regular expression where it has *"),
             ("RULE:[1:$1]s/a/b", "where it has RULE:[1:$1]s/a/b"),
         ] {
-            let why = Rules::parse(text, String::new()).expect_err(text);
+            let why = NameRules::parse(text, String::new()).expect_err(text);
             assert!(why.contains(right), "{text}: {why}");
         }
     }

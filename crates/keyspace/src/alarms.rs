@@ -9,12 +9,12 @@ use consensus::SmallSet;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Alarms {
     raised: SmallSet<Alarm>,
-    guard: Guard,
+    guard: AlarmRestriction,
 }
 
 /// What is forbidden.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Guard {
+pub(crate) enum AlarmRestriction {
     /// Nothing.
     #[default]
     Open,
@@ -24,22 +24,22 @@ pub(crate) enum Guard {
     Corrupt,
 }
 
-impl Guard {
+impl AlarmRestriction {
     /// What a Go member forbids once it has read these alarms: it does not know any more which came first (etcd's restoreAlarms).
-    pub(crate) fn after_a_start(raised: &SmallSet<Alarm>) -> Guard {
+    pub(crate) fn after_a_start(raised: &SmallSet<Alarm>) -> AlarmRestriction {
         let is_raised = |kind| raised.iter().any(|raised| raised.alarm == kind);
         if is_raised(AlarmKind::Corrupt) {
-            Guard::Corrupt
+            AlarmRestriction::Corrupt
         } else if is_raised(AlarmKind::NoSpace) {
-            Guard::Capped
+            AlarmRestriction::Capped
         } else {
-            Guard::Open
+            AlarmRestriction::Open
         }
     }
 }
 
 impl Alarms {
-    pub(crate) fn from_parts(raised: SmallSet<Alarm>, guard: Guard) -> Alarms {
+    pub(crate) fn from_parts(raised: SmallSet<Alarm>, guard: AlarmRestriction) -> Alarms {
         Alarms { raised, guard }
     }
 
@@ -47,7 +47,7 @@ impl Alarms {
         self.raised.iter()
     }
 
-    pub(crate) fn guard(&self) -> Guard {
+    pub(crate) fn guard(&self) -> AlarmRestriction {
         self.guard
     }
 
@@ -63,8 +63,8 @@ impl Alarms {
             AlarmAction::Activate => {
                 let guard = match alarm {
                     AlarmKind::None => return Vec::new(),
-                    AlarmKind::NoSpace => Guard::Capped,
-                    AlarmKind::Corrupt => Guard::Corrupt,
+                    AlarmKind::NoSpace => AlarmRestriction::Capped,
+                    AlarmKind::Corrupt => AlarmRestriction::Corrupt,
                 };
                 if !self.is_raised(alarm) {
                     self.guard = guard;
@@ -77,7 +77,7 @@ impl Alarms {
                     return Vec::new();
                 }
                 if !self.is_raised(alarm) {
-                    self.guard = Guard::Open;
+                    self.guard = AlarmRestriction::Open;
                 }
                 vec![asked]
             }
@@ -88,15 +88,15 @@ impl Alarms {
     /// look into nested ones.
     pub(crate) fn refuse(&self, command: &Command) -> Option<KeyspaceError> {
         match (self.guard, command) {
-            (Guard::Open, _) => None,
-            (Guard::Capped, Command::Put(_) | Command::LeaseGrant(_)) => Some(KeyspaceError::NoSpace),
-            (Guard::Capped, Command::Txn(txn)) => {
+            (AlarmRestriction::Open, _) => None,
+            (AlarmRestriction::Capped, Command::Put(_) | Command::LeaseGrant(_)) => Some(KeyspaceError::NoSpace),
+            (AlarmRestriction::Capped, Command::Txn(txn)) => {
                 let puts = txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_)));
                 puts.then_some(KeyspaceError::NoSpace)
             }
-            (Guard::Capped, _) => None,
+            (AlarmRestriction::Capped, _) => None,
             (
-                Guard::Corrupt,
+                AlarmRestriction::Corrupt,
                 Command::Put(_)
                 | Command::Range(_)
                 | Command::DeleteRange(_)
@@ -105,7 +105,7 @@ impl Alarms {
                 | Command::LeaseGrant(_)
                 | Command::LeaseRevoke { .. },
             ) => Some(KeyspaceError::Corrupt),
-            (Guard::Corrupt, _) => None,
+            (AlarmRestriction::Corrupt, _) => None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! What comes back.
 
 use crate::{
-    Alarm, AuthAnswer, Credentials, Downgrade, KeyspaceError, LeaseTally, Member, RangeRequest, Renewal, Right, TxnRequest,
+    Alarm, AuthAnswer, Credentials, Downgrade, KeyspaceError, LeaseCounts, Member, Privilege, RangeRequest, Renewal, TxnRequest,
 };
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -51,7 +51,7 @@ pub enum Query {
     /// What a user's password is to be compared with.
     Credentials(Bytes),
     /// Whether who asks has a right. Only within [`Query::By`]: otherwise everybody has it.
-    May(Right),
+    May(Privilege),
     /// What somebody asks: it is judged at the moment at which it is answered. Never one of these within another.
     By {
         /// Who; empty: he did not say.
@@ -135,9 +135,9 @@ pub enum Answer {
     /// To `Query::LeaseRenew`; a lease that does not exist is [`KeyspaceError::LeaseNotFound`].
     LeaseRenewal(Renewal),
     /// To `Query::LeaseTally`.
-    LeaseTally(Box<LeaseTally>),
+    LeaseTally(Box<LeaseCounts>),
     /// To `Query::KeyTally`.
-    KeyTally(KeyTally),
+    KeyTally(KeyCounts),
     /// To `Query::Leases`: by what they have left if this member leads, else by id.
     Leases {
         /// The revision now.
@@ -255,7 +255,7 @@ pub struct LeaseAnswer {
 
 /// What commands have done since this machine was made: not a part of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct KeyTally {
+pub struct KeyCounts {
     /// Ranges that transactions read.
     pub ranges: u64,
     /// Puts, also of transactions.

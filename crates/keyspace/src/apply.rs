@@ -5,8 +5,8 @@
 //! everybody reads as of that. So nobody sees a command half done. (Whoever asks a lease for its keys does: as in etcd, it loses them one by
 //! one.)
 
-use crate::txn::Walk;
-use crate::write::{Deletion, Write};
+use crate::txn::TxnCursor;
+use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
     Answer, Caller, Command, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseCheckpoint, LeaseGrantRequest, Response, Revision,
     Values,
@@ -17,7 +17,7 @@ use consensus::{Instant, Position};
 pub(crate) const KEYS_PER_PART: usize = 4_096;
 
 /// A command that is applied in parts.
-pub(crate) struct Unfinished {
+pub(crate) struct UnfinishedCommand {
     position: Position,
     /// How many keys there were before it.
     pub(crate) keys: u64,
@@ -25,15 +25,15 @@ pub(crate) struct Unfinished {
     began: Instant,
     /// The next change.
     at: Revision,
-    work: Work,
+    work: RemainingWork,
 }
 
 /// What is left to do once a command was looked at.
-enum Work {
+enum RemainingWork {
     /// Nothing.
     Done(Answer),
-    DeleteRange(DeleteRangeRequest, Deletion),
-    Txn(Walk),
+    DeleteRange(DeleteRangeRequest, DeletionProgress),
+    Txn(TxnCursor),
     /// To end this lease.
     Revoke(i64),
 }
@@ -56,13 +56,13 @@ impl<V: Values> Keyspace<V> {
             command => (None, command),
         };
         match self.carry_out(position, caller.as_ref(), command) {
-            Ok(Work::Done(answer)) => {
+            Ok(RemainingWork::Done(answer)) => {
                 self.applied = position;
                 Some(Ok(answer))
             }
             Ok(work) => {
                 let (keys, at) = (self.index.alive(), Revision::new(self.revision + 1, 0));
-                self.go_on(Unfinished { position, keys, began: self.expiry.now(), at, work })
+                self.go_on(UnfinishedCommand { position, keys, began: self.expiry.now(), at, work })
             }
             Err(refusal) => {
                 self.applied = position;
@@ -78,21 +78,21 @@ impl<V: Values> Keyspace<V> {
     }
 
     /// Does what is left of a command, as far as one part goes.
-    fn go_on(&mut self, Unfinished { position, keys, began, at, mut work }: Unfinished) -> Option<Response> {
-        let mut write = Write::resume(self, at);
+    fn go_on(&mut self, UnfinishedCommand { position, keys, began, at, mut work }: UnfinishedCommand) -> Option<Response> {
+        let mut write = WriteInProgress::resume(self, at);
         let answer = match &mut work {
-            Work::Done(_) => unreachable!("there was more to do"),
-            Work::DeleteRange(request, so_far) => write.delete_range(request, so_far).map(Answer::DeleteRange),
-            Work::Txn(walk) => write.walk(walk).map(Answer::Txn),
-            Work::Revoke(id) => write.delete_keys_of(*id).then(|| Answer::LeaseRevoke { revision: write.revision() }),
+            RemainingWork::Done(_) => unreachable!("there was more to do"),
+            RemainingWork::DeleteRange(request, so_far) => write.delete_range(request, so_far).map(Answer::DeleteRange),
+            RemainingWork::Txn(walk) => write.walk(walk).map(Answer::Txn),
+            RemainingWork::Revoke(id) => write.delete_keys_of(*id).then(|| Answer::LeaseRevoke { revision: write.revision() }),
         };
         let Some(answer) = answer else {
             let at = write.at();
-            self.unfinished = Some(Unfinished { position, keys, began, at, work });
+            self.unfinished = Some(UnfinishedCommand { position, keys, began, at, work });
             return None;
         };
         write.finish();
-        if let Work::Revoke(id) = work {
+        if let RemainingWork::Revoke(id) = work {
             self.leases.end(id);
             self.expiry.ended(id);
         }
@@ -101,7 +101,12 @@ impl<V: Values> Keyspace<V> {
         Some(Ok(answer))
     }
 
-    fn carry_out(&mut self, position: Position, caller: Option<&Caller>, command: Command) -> Result<Work, KeyspaceError> {
+    fn carry_out(
+        &mut self,
+        position: Position,
+        caller: Option<&Caller>,
+        command: Command,
+    ) -> Result<RemainingWork, KeyspaceError> {
         if let Command::LeaseRevoke { id } = command {
             self.expiry.ending(id, position.index);
         }
@@ -115,13 +120,13 @@ impl<V: Values> Keyspace<V> {
         let answer = match command {
             Command::Put(request) => {
                 self.check_put(&request)?;
-                let mut write = Write::begin(self);
+                let mut write = WriteInProgress::begin(self);
                 let answer = write.put(&request);
                 write.finish();
                 Answer::Put(answer)
             }
-            Command::DeleteRange(request) => return Ok(Work::DeleteRange(request, Deletion::default())),
-            Command::Txn(request) => return self.decide(request).map(Work::Txn),
+            Command::DeleteRange(request) => return Ok(RemainingWork::DeleteRange(request, DeletionProgress::default())),
+            Command::Txn(request) => return self.decide(request).map(RemainingWork::Txn),
             Command::Range(request) => Answer::Range(self.view().range(&request)?),
             Command::Compact(request) => {
                 self.compact(request)?;
@@ -132,7 +137,7 @@ impl<V: Values> Keyspace<V> {
                 self.expiry.granted(id, ttl);
                 Answer::LeaseGrant { revision: self.revision, id, ttl }
             }
-            Command::LeaseRevoke { id } if self.leases.contains(id) => return Ok(Work::Revoke(id)),
+            Command::LeaseRevoke { id } if self.leases.contains(id) => return Ok(RemainingWork::Revoke(id)),
             Command::LeaseRevoke { .. } => return Err(KeyspaceError::LeaseNotFound),
             Command::LeaseCheckpoint(checkpoints) => {
                 for LeaseCheckpoint { id, remaining_ttl } in checkpoints {
@@ -164,6 +169,6 @@ impl<V: Values> Keyspace<V> {
             Command::By(..) => return Err(KeyspaceError::Unsupported("a command by two callers".into())),
             Command::Unsupported(name) => return Err(KeyspaceError::Unsupported(name)),
         };
-        Ok(Work::Done(answer))
+        Ok(RemainingWork::Done(answer))
     }
 }

@@ -1,7 +1,7 @@
 //! Users, roles and what they may do.
 //!
 //! A *role* permits to read or write keys and ranges; a *user* has roles. Who has the role `root` may do everything, and nobody else may
-//! change users and roles. All of that is replicated, and is judged where an entry is applied ([`judge`]): by who asked for it, and by the
+//! change users and roles. All of that is replicated, and is judged where an entry is applied ([`authorize`]): by who asked for it, and by the
 //! *auth revision* at which he was known, which each change of users and roles makes one larger.
 //!
 //! ```text
@@ -10,32 +10,32 @@
 //! ```
 //!
 //! Passwords come here as hashes, and are compared elsewhere. Who has logged in is no part of the state: each log-in is told to whoever
-//! keeps account of them ([`LoginNews`]).
+//! keeps account of them ([`LoginEvent`]).
 //!
 //! Source: `server/auth/store.go` of etcd 3.5.33, whose order of checks this is.
 
 mod answer;
-mod backwards;
+mod authorize;
 mod error;
 pub(crate) mod frames;
-mod judge;
-mod news;
+mod login_event;
 mod request;
+mod reversed_range;
 mod role;
 mod spans;
 
 pub use answer::{AuthAnswer, Credentials};
+pub(crate) use authorize::root;
 pub use error::AuthError;
-pub(crate) use judge::root;
-pub use news::LoginNews;
-pub use request::{AuthRequest, Caller, PasswordHash, Right};
+pub use login_event::LoginEvent;
+pub use request::{AuthRequest, Caller, PasswordHash, Privilege};
 pub use role::{Permission, PermissionKind, Role};
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Position, SmallMap};
-use news::LoginAccount;
+use login_event::LoginAccount;
 
 /// The user and the role that may do everything.
 pub const ROOT: &[u8] = b"root";
@@ -108,7 +108,7 @@ impl Auth {
         if let AuthRequest::Authenticate { user, token } = request {
             // It changes nothing in the store, which is therefore not copied.
             self.store.check_login(&user)?;
-            self.account.note(LoginNews::In { user, token });
+            self.account.note(LoginEvent::In { user, token });
             // A token ends with the number of the last entry that its member had applied when it was given.
             return Ok(AuthAnswer::LoggedIn { revision: self.store.revision, after: at.index.saturating_sub(1) });
         }
@@ -119,7 +119,7 @@ impl Auth {
                 if store.is_enabled() {
                     store.switch = Some(false);
                     store.changed();
-                    account.note(LoginNews::AllOut);
+                    account.note(LoginEvent::AllOut);
                 }
                 Ok(AuthAnswer::Done)
             }
@@ -128,12 +128,12 @@ impl Auth {
             AuthRequest::UserAdd { name, password, no_password } => store.add_user(name, password, no_password),
             AuthRequest::UserDelete { name } => {
                 store.delete_user(&name)?;
-                account.note(LoginNews::Out { user: name });
+                account.note(LoginEvent::Out { user: name });
                 Ok(AuthAnswer::Done)
             }
             AuthRequest::UserChangePassword { name, password } => {
                 store.change_password(&name, password)?;
-                account.note(LoginNews::Out { user: name });
+                account.note(LoginEvent::Out { user: name });
                 Ok(AuthAnswer::Done)
             }
             AuthRequest::UserGrantRole { user, role } => store.grant_role(&user, role),

@@ -3,8 +3,8 @@
 //! A file may hold ten million keys, so the index is not filled one by one: marks are gathered as they come, by revision, sorted by
 //! key, and then become a map whose nodes are full. No value is read.
 
-use crate::history::{History, Mark};
-use crate::restore::{Head, MAX_COUNT};
+use crate::history::{KeyHistory, KeyRevision};
+use crate::restore::{MAX_COUNT, SnapshotHead};
 use crate::row::{decode_lease, decode_mark};
 use crate::sweep::Sweep;
 use crate::{Keyspace, Revision, Values};
@@ -43,8 +43,8 @@ impl From<RestoreError> for RowError {
 
 /// A machine in the making.
 #[derive(Debug)]
-pub struct Builder {
-    head: Head,
+pub struct KeyspaceBuilder {
+    head: SnapshotHead,
     leases: Vec<(i64, Bytes)>,
     /// All keys, one behind the other.
     keys: Vec<u8>,
@@ -55,14 +55,14 @@ pub struct Builder {
 struct Row {
     key: usize,
     length: usize,
-    mark: Mark,
+    mark: KeyRevision,
     lease: i64,
 }
 
-impl Builder {
+impl KeyspaceBuilder {
     /// Begins with the head.
-    pub fn new(head: &Bytes) -> Result<Builder, RowError> {
-        Ok(Builder { head: Head::decode(head)?, leases: Vec::new(), keys: Vec::new(), marks: Vec::new() })
+    pub fn new(head: &Bytes) -> Result<KeyspaceBuilder, RowError> {
+        Ok(KeyspaceBuilder { head: SnapshotHead::decode(head)?, leases: Vec::new(), keys: Vec::new(), marks: Vec::new() })
     }
 
     /// Adds a lease.
@@ -88,7 +88,7 @@ impl Builder {
 
     /// The machine, over the values that these were the marks of.
     pub fn finish<V: Values>(self, values: V) -> Result<Keyspace<V>, RowError> {
-        let Builder { head, leases, keys, marks } = self;
+        let KeyspaceBuilder { head, leases, keys, marks } = self;
         let compacted = head.compacted;
         let mut keyspace = Keyspace::with(values);
         head.put_into(&mut keyspace);
@@ -97,7 +97,7 @@ impl Builder {
             keyspace.leases.restore(id, terms);
         }
         let order = sorted(&keys, &marks);
-        let mut current: Option<(&[u8], History)> = None;
+        let mut current: Option<(&[u8], KeyHistory)> = None;
         for number in order {
             let Row { key, length, mark, lease } = marks[number as usize];
             let key = &keys[key..key + length];
@@ -110,10 +110,10 @@ impl Builder {
                     history.lease = lease;
                 }
                 _ => {
-                    if !History::can_begin(mark, compacted) {
+                    if !KeyHistory::can_begin(mark, compacted) {
                         return Err(RowError { at: Some(mark.at), expected: "the beginning of its key's history".into() });
                     }
-                    let mut history = History::new(mark);
+                    let mut history = KeyHistory::new(mark);
                     history.lease = lease;
                     if let Some((key, history)) = current.replace((key, history)) {
                         keyspace.index.add(key, history);

@@ -70,19 +70,19 @@ fn check_txn_requests(request: &TxnRequest, max_ops: usize) -> Result<(), Keyspa
 
 /// What a list of steps may change.
 #[derive(Default)]
-struct Changes<'a> {
+struct TxnWriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,
-    deletes: Deletes<'a>,
+    deletes: DeletedSpans<'a>,
 }
 
 /// The keys that deletes cover: single ones, and disjoint spans from their first key to before their end.
 #[derive(Default)]
-struct Deletes<'a> {
+struct DeletedSpans<'a> {
     single: BTreeSet<&'a [u8]>,
     spans: BTreeMap<&'a [u8], &'a [u8]>,
 }
 
-impl<'a> Deletes<'a> {
+impl<'a> DeletedSpans<'a> {
     /// etcd takes the range end as it is spelled here: a delete of "all from a" (`"\0"`) ends before it begins and covers nothing. A
     /// quirk, but a client that relies on it must find it.
     fn add(&mut self, request: &'a DeleteRangeRequest) {
@@ -106,7 +106,7 @@ impl<'a> Deletes<'a> {
         self.spans.insert(first, end);
     }
 
-    fn union(&mut self, other: Deletes<'a>) {
+    fn union(&mut self, other: DeletedSpans<'a>) {
         self.single.extend(other.single);
         for (first, end) in other.spans {
             self.add_span(first, end);
@@ -127,8 +127,8 @@ impl<'a> Deletes<'a> {
 /// What these steps may change, unless two of them may change one key: a key may be put once, and not where a delete may reach.
 /// Deletes may overlap. The two branches of one nested transaction exclude each other, so both may put the same key. A put in an
 /// earlier nested transaction is not held against a delete in a later one, as in etcd.
-fn changes_of(ops: &[Op]) -> Result<Changes<'_>, KeyspaceError> {
-    let mut changes = Changes::default();
+fn changes_of(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
+    let mut changes = TxnWriteSet::default();
     for op in ops {
         if let Op::DeleteRange(delete) = op {
             changes.deletes.add(delete);
@@ -158,7 +158,7 @@ fn changes_of(ops: &[Op]) -> Result<Changes<'_>, KeyspaceError> {
 }
 
 /// Refuses to put a key that is deleted a few steps earlier, by a delete of all keys "from here on": of those etcd's own check knows nothing
-/// ([`Deletes::add`]). Its members take such a transaction, and pay for it. If the put is to keep the old value or lease, all of them
+/// ([`DeletedSpans::add`]). Its members take such a transaction, and pay for it. If the put is to keep the old value or lease, all of them
 /// stop at it, again at each start. If a compaction comes at just that revision, they lose the new value, and stop when it is read.
 ///
 /// `gone` is the first key from which on all are deleted already. Returns the same after these steps.

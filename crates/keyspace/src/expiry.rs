@@ -14,7 +14,7 @@
 //!
 //! What is decided here is a command of this leader in this term: the replica proposes it, or forgets it with the term.
 
-use crate::leases::{Leases, Terms};
+use crate::leases::{LeaseTtl, Leases};
 use crate::{Command, LeaseCheckpoint};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -81,7 +81,7 @@ pub enum Renewal {
 
 /// What happened to leases here, since this member started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct LeaseTally {
+pub struct LeaseCounts {
     /// Granted.
     pub granted: u64,
     /// Ended, for whatever reason.
@@ -99,7 +99,7 @@ pub struct LeaseTally {
 /// etcd's buckets for TTLs: 2^0 to 2^23 seconds, which is three months.
 pub const TTL_BUCKETS: usize = 24;
 
-impl LeaseTally {
+impl LeaseCounts {
     fn grant(&mut self, ttl: i64) {
         let ttl = ttl.max(0).unsigned_abs();
         let bucket = ttl.next_power_of_two().trailing_zeros() as usize;
@@ -111,19 +111,19 @@ impl LeaseTally {
 
 /// The clocks, and what goes with them.
 #[derive(Debug, Default)]
-pub(crate) struct Expiry {
+pub(crate) struct LeaseExpiry {
     pub(crate) settings: LeaseSettings,
-    pub(crate) tally: LeaseTally,
+    pub(crate) tally: LeaseCounts,
     now: Instant,
-    leading: Option<Clocks>,
+    leading: Option<LeaseTimers>,
     #[cfg(feature = "mutants")]
     pub(crate) begins_whole: bool,
 }
 
 /// A leader's clocks: one for each lease.
 #[derive(Debug, Default)]
-struct Clocks {
-    clocks: BTreeMap<i64, Clock>,
+struct LeaseTimers {
+    clocks: BTreeMap<i64, LeaseTimer>,
     /// When to look at which lease again: once for each whose end has not been decided.
     agenda: BTreeSet<(Instant, i64)>,
     /// Leases whose end this leader has put into the log, whoever wanted it, and where.
@@ -133,7 +133,7 @@ struct Clocks {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Clock {
+struct LeaseTimer {
     ends: Instant,
     /// Its place in the agenda; `None` if its end is on its way.
     look: Option<Instant>,
@@ -143,7 +143,7 @@ struct Clock {
     expired: bool,
 }
 
-impl Expiry {
+impl LeaseExpiry {
     pub(crate) fn tell_time(&mut self, now: Instant) {
         self.now = now;
     }
@@ -169,14 +169,14 @@ impl Expiry {
     pub(crate) fn lead(&mut self, now: Instant, leases: &Leases) {
         self.now = now;
         let settings = self.settings;
-        let left = |terms: Terms| if self.begins_whole() { terms.ttl } else { terms.left() };
+        let left = |terms: LeaseTtl| if self.begins_whole() { terms.ttl } else { terms.left() };
         let mut ends: Vec<(Instant, i64)> =
             leases.terms().map(|(id, terms)| (now + seconds(left(terms).max(1)) + settings.extension, id)).collect();
         ends.sort_unstable();
         for later in ENDING_A_SECOND..ends.len() {
             ends[later].0 = ends[later].0.max(ends[later - ENDING_A_SECOND].0 + Duration::from_secs(1));
         }
-        let mut clocks = Clocks::default();
+        let mut clocks = LeaseTimers::default();
         for (ends, id) in ends {
             clocks.set(id, ends, now, settings.checkpoints);
         }
@@ -252,7 +252,7 @@ impl Expiry {
     }
 
     /// A sign of life, to be asked for only once it is certain that this member leads. `applied` is the last entry applied.
-    pub(crate) fn renew(&mut self, id: i64, terms: Terms, applied: u64) -> Renewal {
+    pub(crate) fn renew(&mut self, id: i64, terms: LeaseTtl, applied: u64) -> Renewal {
         let Some(clocks) = &mut self.leading else { return Renewal::NotLeader };
         let Some(&clock) = clocks.clocks.get(&id) else { return Renewal::NotLeader };
         // etcd's Renew waits for the end of a lease that has run out, whether that is decided already or about to be.
@@ -322,10 +322,10 @@ impl Expiry {
     }
 }
 
-impl Clocks {
+impl LeaseTimers {
     fn set(&mut self, id: i64, ends: Instant, now: Instant, checkpoints: bool) {
         let look = next_look(now, ends, checkpoints);
-        self.clocks.insert(id, Clock { ends, look: Some(look), noted: 0, expired: false });
+        self.clocks.insert(id, LeaseTimer { ends, look: Some(look), noted: 0, expired: false });
         self.agenda.insert((look, id));
     }
 
@@ -364,7 +364,7 @@ impl Clocks {
         }
     }
 
-    fn remove(&mut self, id: i64) -> Option<Clock> {
+    fn remove(&mut self, id: i64) -> Option<LeaseTimer> {
         self.look_no_more(id);
         self.clocks.remove(&id)
     }
@@ -391,7 +391,7 @@ mod tests {
 
     #[test]
     fn grants_are_counted_by_how_long_they_are() {
-        let mut tally = LeaseTally::default();
+        let mut tally = LeaseCounts::default();
         for ttl in [1, 2, 3, 4, 1 << 23, (1 << 23) + 1, 9_000_000_000] {
             tally.grant(ttl);
         }

@@ -8,7 +8,7 @@
 //! flushes holds the machine of some position, and the log says what came after it. The next flush waits until the last one is
 //! durable.
 
-use crate::{Change, Keyspace, Revision, Unwritten, Values};
+use crate::{Change, Keyspace, Revision, UnwrittenChanges, Values};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
@@ -34,7 +34,7 @@ impl<V: Values> Keyspace<V> {
     /// Of machines whose values write behind it, alone: what has no place to be kept has no account of what is new.
     pub fn flush(&mut self) -> Flush {
         assert!(!self.is_unfinished(), "what is flushed stands for one moment, and not for the middle of a command");
-        let Unwritten { changes, removed } = self.values.take_unwritten();
+        let UnwrittenChanges { changes, removed } = self.values.take_unwritten();
         Flush { applied: self.applied, head: self.head().into(), leases: self.leases.take_touched(), changes, removed }
     }
 

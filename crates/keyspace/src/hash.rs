@@ -5,7 +5,7 @@
 //! changes that are not the newest of their key at the revision asked for (unless no key exists there), and deletions exactly at
 //! the compaction, which members before 3.5.16 do not keep.
 //!
-//! It reads the whole history, so it is taken in steps: a [`Hashing`] remembers where it is, and while it lasts nothing is swept
+//! It reads the whole history, so it is taken in steps: a [`HashInProgress`] remembers where it is, and while it lasts nothing is swept
 //! up that it counts.
 //!
 //! ```text
@@ -35,7 +35,7 @@ const ROW_BYTES: usize = 1024;
 
 /// A checksum in progress.
 #[derive(Debug)]
-pub struct Hashing {
+pub struct HashInProgress {
     /// Names it among what holds the sweep back; `None` if it is taken in one go.
     pin: Option<u64>,
     /// The newest revision when it began.
@@ -83,7 +83,7 @@ enum Stage {
 
 impl<V: Values> Keyspace<V> {
     /// Begins to take the checksum of the history up to a revision; 0: now. To be ended by [`Keyspace::end_hash`].
-    pub fn begin_hash(&mut self, asked: i64) -> Result<Hashing, KeyspaceError> {
+    pub fn begin_hash(&mut self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
         let mut hashing = match self.hashes.iter().find(|known| known.hash.hash_revision == asked) {
             Some(known) => self.known(known.hash),
             None => self.hashing(asked)?,
@@ -94,11 +94,11 @@ impl<V: Values> Keyspace<V> {
 
     /// Begins to take the checksum of everything as of now: of `before`, of all rows that the last compaction leaves, of `behind`. To be
     /// ended by [`Keyspace::end_hash`].
-    pub fn begin_whole_hash(&mut self, before: &[u8], behind: Vec<u8>) -> Hashing {
+    pub fn begin_whole_hash(&mut self, before: &[u8], behind: Vec<u8>) -> HashInProgress {
         let mut checksum = Checksum::new();
         checksum.update(before);
         checksum.update(b"key");
-        Hashing {
+        HashInProgress {
             pin: Some(self.pin(self.compacted)),
             revision: self.revision,
             compacted: self.compacted,
@@ -111,7 +111,7 @@ impl<V: Values> Keyspace<V> {
     }
 
     /// Ends what [`Keyspace::begin_hash`] began, complete or not.
-    pub fn end_hash(&mut self, hashing: Hashing) {
+    pub fn end_hash(&mut self, hashing: HashInProgress) {
         if let Some(pin) = hashing.pin {
             self.pins.remove(&pin);
         }
@@ -126,7 +126,7 @@ impl<V: Values> Keyspace<V> {
             .expect("there is nothing that it could not do within its budget"))
     }
 
-    fn hashing(&self, asked: i64) -> Result<Hashing, KeyspaceError> {
+    fn hashing(&self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
         if asked > 0 && asked < self.compacted {
             return Err(KeyspaceError::Compacted);
         }
@@ -134,7 +134,7 @@ impl<V: Values> Keyspace<V> {
             return Err(KeyspaceError::FutureRevision);
         }
         let upto = if asked == 0 { self.revision } else { asked };
-        Ok(Hashing {
+        Ok(HashInProgress {
             pin: None,
             revision: self.revision,
             compacted: self.compacted,
@@ -146,9 +146,9 @@ impl<V: Values> Keyspace<V> {
         })
     }
 
-    fn known(&self, known: HashKv) -> Hashing {
+    fn known(&self, known: HashKv) -> HashInProgress {
         let known = HashKv { revision: self.revision, ..known };
-        Hashing {
+        HashInProgress {
             pin: None,
             revision: self.revision,
             compacted: self.compacted,
@@ -161,8 +161,8 @@ impl<V: Values> Keyspace<V> {
     }
 
     /// Begins the checksum of a compaction that follows the one at `previous`.
-    pub(crate) fn begin_compaction_hash(&mut self, previous: i64, upto: i64) -> Hashing {
-        Hashing {
+    pub(crate) fn begin_compaction_hash(&mut self, previous: i64, upto: i64) -> HashInProgress {
+        HashInProgress {
             pin: Some(self.pin(previous)),
             revision: self.revision,
             compacted: previous,
@@ -175,12 +175,12 @@ impl<V: Values> Keyspace<V> {
     }
 
     /// The checksum that a compaction waits for, to be taken of a view. Nothing is swept up until [`Keyspace::end_compaction_hash`].
-    pub fn take_compaction_hash(&mut self) -> Option<Hashing> {
+    pub fn take_compaction_hash(&mut self) -> Option<HashInProgress> {
         self.compaction_hash.take()
     }
 
     /// Ends the checksum of a compaction, and remembers it in place of the oldest.
-    pub fn end_compaction_hash(&mut self, hashing: Hashing, hash: HashKv) {
+    pub fn end_compaction_hash(&mut self, hashing: HashInProgress, hash: HashKv) {
         if self.hashes.len() == KEPT {
             self.hashes.pop_front();
         }
@@ -203,7 +203,7 @@ impl<V: Values> Keyspace<V> {
 }
 
 impl<V: ReadValues> View<'_, V> {
-    pub(crate) fn hash_on(&self, hashing: &mut Hashing, budget: &mut usize) -> Option<HashKv> {
+    pub(crate) fn hash_on(&self, hashing: &mut HashInProgress, budget: &mut usize) -> Option<HashKv> {
         if let Stage::Exists(from) = &hashing.stage {
             let from = from.clone();
             let (next, exists) = self.exists(hashing, &from, budget);
@@ -240,7 +240,7 @@ impl<V: ReadValues> View<'_, V> {
     }
 
     /// Whether etcd would keep any change at or before the revision, and the key to look on from if that is not known yet.
-    fn exists(&self, hashing: &mut Hashing, from: &Bytes, budget: &mut usize) -> (Option<Bytes>, bool) {
+    fn exists(&self, hashing: &mut HashInProgress, from: &Bytes, budget: &mut usize) -> (Option<Bytes>, bool) {
         let upto = hashing.upto;
         for (key, history) in self.index.range(KeyRange::Span(from, None)) {
             if *budget == 0 {
@@ -258,7 +258,7 @@ impl<V: ReadValues> View<'_, V> {
     }
 
     /// Takes in rows until the budget is spent; returns where to go on.
-    fn rows(&self, hashing: &mut Hashing, from: Revision, exists: bool, budget: &mut usize) -> Option<Revision> {
+    fn rows(&self, hashing: &mut HashInProgress, from: Revision, exists: bool, budget: &mut usize) -> Option<Revision> {
         let mut row = Vec::new();
         for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hashing.upto) {
             if *budget == 0 {
@@ -277,7 +277,7 @@ impl<V: ReadValues> View<'_, V> {
     }
 
     /// Whether a change at or below the compaction counts.
-    fn is_hashed(&self, hashing: &Hashing, at: Revision, change: &Change, exists: bool) -> bool {
+    fn is_hashed(&self, hashing: &HashInProgress, at: Revision, change: &Change, exists: bool) -> bool {
         let Some(history) = self.index.history(change.key()) else { return false };
         if matches!(hashing.of, HashSubject::Whole(_)) {
             return history.needs(at, hashing.compacted);

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 /// One change of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Mark {
+pub(crate) struct KeyRevision {
     /// When.
     pub(crate) at: Revision,
     /// When the key was created; 0 for a deletion.
@@ -27,18 +27,22 @@ pub(crate) struct Mark {
     pub(crate) version: i64,
 }
 
-impl Mark {
-    pub(crate) fn creation(at: Revision) -> Mark {
-        Mark { at, created: at.main, version: 1 }
+impl KeyRevision {
+    pub(crate) fn creation(at: Revision) -> KeyRevision {
+        KeyRevision { at, created: at.main, version: 1 }
     }
 
-    pub(crate) fn deletion(at: Revision) -> Mark {
-        Mark { at, created: 0, version: 0 }
+    pub(crate) fn deletion(at: Revision) -> KeyRevision {
+        KeyRevision { at, created: 0, version: 0 }
     }
 
     /// The mark of a put that follows this one.
-    pub(crate) fn put(self, at: Revision) -> Mark {
-        if self.is_deletion() { Mark::creation(at) } else { Mark { at, created: self.created, version: self.version + 1 } }
+    pub(crate) fn put(self, at: Revision) -> KeyRevision {
+        if self.is_deletion() {
+            KeyRevision::creation(at)
+        } else {
+            KeyRevision { at, created: self.created, version: self.version + 1 }
+        }
     }
 
     /// What the index knows of a write.
@@ -54,30 +58,30 @@ impl Mark {
 
 /// The history of one key. Never empty.
 #[derive(Clone, Debug)]
-pub(crate) struct History {
+pub(crate) struct KeyHistory {
     /// The newest change.
-    latest: Mark,
+    latest: KeyRevision,
     /// Those before it. A key may have millions, so copies of the index share them, too.
-    older: SharedMap<Revision, OlderMark>,
+    older: SharedMap<Revision, OlderRevision>,
     /// The lease that the key is attached to now; 0: none.
     pub(crate) lease: i64,
 }
 
 /// A mark without its revision.
 #[derive(Clone, Copy)]
-struct OlderMark {
+struct OlderRevision {
     created: i64,
     version: i64,
 }
 
-impl Counted for OlderMark {}
+impl Counted for OlderRevision {}
 
-fn mark(&(at, OlderMark { created, version }): &(Revision, OlderMark)) -> Mark {
-    Mark { at, created, version }
+fn mark(&(at, OlderRevision { created, version }): &(Revision, OlderRevision)) -> KeyRevision {
+    KeyRevision { at, created, version }
 }
 
 /// A key counts while it exists.
-impl Counted for History {
+impl Counted for KeyHistory {
     fn count(&self) -> Count {
         Count { alive: self.is_alive().into(), since: if self.is_alive() { self.latest.created } else { self.latest.at.main } }
     }
@@ -88,7 +92,7 @@ impl Counted for History {
     }
 }
 
-/// What is left of a history after [`History::forget`].
+/// What is left of a history after [`KeyHistory::forget`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ForgetOutcome {
     /// Something that a reader may ask for.
@@ -99,13 +103,13 @@ pub(crate) enum ForgetOutcome {
     More,
 }
 
-impl History {
-    pub(crate) fn new(mark: Mark) -> History {
-        History { latest: mark, older: SharedMap::default(), lease: 0 }
+impl KeyHistory {
+    pub(crate) fn new(mark: KeyRevision) -> KeyHistory {
+        KeyHistory { latest: mark, older: SharedMap::default(), lease: 0 }
     }
 
     /// The newest change.
-    pub(crate) fn latest(&self) -> Mark {
+    pub(crate) fn latest(&self) -> KeyRevision {
         self.latest
     }
 
@@ -114,31 +118,31 @@ impl History {
         !self.latest.is_deletion()
     }
 
-    pub(crate) fn push(&mut self, mark: Mark) {
+    pub(crate) fn push(&mut self, mark: KeyRevision) {
         assert!(self.latest.at < mark.at, "a key's history goes forward: {} after {}", mark.at, self.latest.at);
-        let Mark { at, created, version } = core::mem::replace(&mut self.latest, mark);
-        self.older.insert(&at, OlderMark { created, version });
+        let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, mark);
+        self.older.insert(&at, OlderRevision { created, version });
     }
 
     /// Whether `mark` can be the first that is known of a key. Where the past was compacted away, a key may begin in the middle of
     /// its life, or with its end.
-    pub(crate) fn can_begin(mark: Mark, compacted: i64) -> bool {
-        mark.at.main <= compacted || mark == Mark::creation(mark.at)
+    pub(crate) fn can_begin(mark: KeyRevision, compacted: i64) -> bool {
+        mark.at.main <= compacted || mark == KeyRevision::creation(mark.at)
     }
 
     /// Whether `mark` can come next.
-    pub(crate) fn can_follow(&self, mark: Mark) -> bool {
+    pub(crate) fn can_follow(&self, mark: KeyRevision) -> bool {
         let fits = if mark.is_deletion() { self.is_alive() } else { mark == self.latest.put(mark.at) };
         fits && self.latest.at < mark.at
     }
 
-    /// Whether [`History::forget`] has nothing to do.
+    /// Whether [`KeyHistory::forget`] has nothing to do.
     pub(crate) fn is_swept(&self, compacted: i64) -> bool {
         self.needs(self.older.first().map_or(self.latest, mark).at, compacted)
     }
 
     /// The newest change at or before `main`, deletions included.
-    pub(crate) fn newest_upto(&self, main: i64) -> Option<Mark> {
+    pub(crate) fn newest_upto(&self, main: i64) -> Option<KeyRevision> {
         if self.latest.at.main <= main {
             return Some(self.latest);
         }
@@ -146,18 +150,18 @@ impl History {
     }
 
     /// The key's last write as of `main`, if it existed then.
-    pub(crate) fn get(&self, main: i64) -> Option<Mark> {
+    pub(crate) fn get(&self, main: i64) -> Option<KeyRevision> {
         self.newest_upto(main).filter(|mark| !mark.is_deletion())
     }
 
     /// The lease that the write `mark` attached the key to, if it is the newest. Of those before it only the values know.
-    pub(crate) fn lease_at(&self, mark: Mark) -> Option<i64> {
+    pub(crate) fn lease_at(&self, mark: KeyRevision) -> Option<i64> {
         (mark.at == self.latest.at).then_some(self.lease)
     }
 
     /// The change that etcd's HashKV counts for this key as of `main`: the last write, if the key existed then. But if it was deleted
     /// and put again at `main` itself, etcd takes the deletion for the last word.
-    pub(crate) fn hashed(&self, main: i64) -> Option<Mark> {
+    pub(crate) fn hashed(&self, main: i64) -> Option<KeyRevision> {
         let deleted_there = || {
             self.older
                 .from(&Revision::new(main, 0))
@@ -207,16 +211,16 @@ mod tests {
     use alloc::vec::Vec;
 
     /// The history drawn above.
-    fn history() -> History {
-        let mut history = History::new(Mark::creation(Revision::new(2, 0)));
+    fn history() -> KeyHistory {
+        let mut history = KeyHistory::new(KeyRevision::creation(Revision::new(2, 0)));
         history.push(history.latest().put(Revision::new(3, 0)));
-        history.push(Mark::deletion(Revision::new(5, 0)));
+        history.push(KeyRevision::deletion(Revision::new(5, 0)));
         history.push(history.latest().put(Revision::new(8, 0)));
         history.push(history.latest().put(Revision::new(9, 0)));
         history
     }
 
-    fn forget(history: &mut History, compacted: i64) -> (ForgetOutcome, Vec<i64>) {
+    fn forget(history: &mut KeyHistory, compacted: i64) -> (ForgetOutcome, Vec<i64>) {
         let mut forgotten = Vec::new();
         let left = history.forget(compacted, &mut 100, &mut |at| forgotten.push(at.main));
         (left, forgotten)
@@ -247,8 +251,8 @@ mod tests {
 
     #[test]
     fn a_deleted_key_goes_once_the_compaction_is_past_its_deletion() {
-        let mut history = History::new(Mark::creation(Revision::new(2, 0)));
-        history.push(Mark::deletion(Revision::new(4, 0)));
+        let mut history = KeyHistory::new(KeyRevision::creation(Revision::new(2, 0)));
+        history.push(KeyRevision::deletion(Revision::new(4, 0)));
         assert_eq!(forget(&mut history, 4), (ForgetOutcome::Some, vec![2]));
         assert_eq!(forget(&mut history, 5), (ForgetOutcome::Nothing, vec![4]));
     }

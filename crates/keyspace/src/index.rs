@@ -1,6 +1,6 @@
 //! The index: every key, and at which revisions it was changed.
 
-use crate::history::{ForgetOutcome, History, Mark};
+use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
 use crate::shared_map::{Count, Counted, Leaf, SharedMap};
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
@@ -10,21 +10,21 @@ use bytes::Bytes;
 /// A clone costs nothing, and stays as it is.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    keys: SharedMap<Bytes, History>,
+    keys: SharedMap<Bytes, KeyHistory>,
 }
 
 /// What a put found and made.
-pub(crate) struct Put {
+pub(crate) struct PutOutcome {
     /// The key, as the index holds it.
     pub(crate) key: Bytes,
     /// The new mark.
-    pub(crate) mark: Mark,
+    pub(crate) mark: KeyRevision,
     /// The lease that the key was attached to.
     pub(crate) old_lease: i64,
 }
 
 /// A key that was deleted.
-pub(crate) struct Deleted<'a> {
+pub(crate) struct DeletedKey<'a> {
     pub(crate) key: &'a Bytes,
     /// When.
     pub(crate) at: Revision,
@@ -40,18 +40,18 @@ impl Index {
         self.keys.alive() as u64
     }
 
-    pub(crate) fn history(&self, key: &[u8]) -> Option<&History> {
+    pub(crate) fn history(&self, key: &[u8]) -> Option<&KeyHistory> {
         self.keys.get(key).map(|(_, history)| history)
     }
 
     /// The history of each key in `range`, in order.
-    pub(crate) fn range<'a>(&'a self, range: KeyRange<'a>) -> impl Iterator<Item = &'a (Bytes, History)> {
+    pub(crate) fn range<'a>(&'a self, range: KeyRange<'a>) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         self.keys.from(first).take_while(move |(key, _)| !is_behind(key, range))
     }
 
     /// All histories, in order of key.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &(Bytes, History)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
         self.keys.from(&Bytes::new())
     }
 
@@ -69,9 +69,9 @@ impl Index {
     }
 
     /// Puts a key and attaches it to `lease`.
-    pub(crate) fn put(&mut self, key: &Bytes, at: Revision, lease: i64) -> Put {
+    pub(crate) fn put(&mut self, key: &Bytes, at: Revision, lease: i64) -> PutOutcome {
         self.keys.edit(key, |leaf| {
-            let mark = if leaf.has_key { leaf.entries[leaf.at].1.latest().put(at) } else { Mark::creation(at) };
+            let mark = if leaf.has_key { leaf.entries[leaf.at].1.latest().put(at) } else { KeyRevision::creation(at) };
             enter(leaf, key, mark, lease)
         })
     }
@@ -83,7 +83,7 @@ impl Index {
         range: KeyRange<'_>,
         mut at: Revision,
         budget: &mut usize,
-        mut deleted: impl FnMut(Deleted<'_>),
+        mut deleted: impl FnMut(DeletedKey<'_>),
     ) -> (i64, Option<Bytes>) {
         let first = at.sub;
         let next = self.walk(range, &mut |key, history, counted| {
@@ -93,9 +93,9 @@ impl Index {
             *budget -= 1;
             if history.is_alive() {
                 let written = history.latest().at;
-                history.push(Mark::deletion(at));
+                history.push(KeyRevision::deletion(at));
                 *counted += Count { alive: -1, since: at.main };
-                deleted(Deleted { key, at, written, lease: core::mem::take(&mut history.lease) });
+                deleted(DeletedKey { key, at, written, lease: core::mem::take(&mut history.lease) });
                 at.sub += 1;
             }
             ForgetOutcome::Some
@@ -104,15 +104,16 @@ impl Index {
     }
 
     /// Adds a key that is not there.
-    pub(crate) fn add(&mut self, key: &[u8], history: History) {
+    pub(crate) fn add(&mut self, key: &[u8], history: KeyHistory) {
         self.keys.insert(&Bytes::copy_from_slice(key), history);
     }
 
     /// Takes in a change from a snapshot, whose changes come in order. Returns the key as the index holds it; `None` if the change
     /// cannot have happened. What a sweep would take is as good as what it would leave.
-    pub(crate) fn restore(&mut self, key: &Bytes, mark: Mark, lease: i64, compacted: i64) -> Option<Bytes> {
+    pub(crate) fn restore(&mut self, key: &Bytes, mark: KeyRevision, lease: i64, compacted: i64) -> Option<Bytes> {
         self.keys.edit(key, |leaf| {
-            let fits = if leaf.has_key { leaf.entries[leaf.at].1.can_follow(mark) } else { History::can_begin(mark, compacted) };
+            let fits =
+                if leaf.has_key { leaf.entries[leaf.at].1.can_follow(mark) } else { KeyHistory::can_begin(mark, compacted) };
             fits.then(|| enter(leaf, key, mark, lease).key)
         })
     }
@@ -144,7 +145,7 @@ impl Index {
     fn walk(
         &mut self,
         range: KeyRange<'_>,
-        visit: &mut dyn FnMut(&Bytes, &mut History, &mut Count) -> ForgetOutcome,
+        visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut Count) -> ForgetOutcome,
     ) -> Option<Bytes> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         let (mut next_leaf, mut later) = (None, None);
@@ -173,18 +174,18 @@ impl Index {
 }
 
 /// Adds a mark to the history of a key, which may be new.
-fn enter(leaf: Leaf<'_, Bytes, History>, key: &Bytes, mark: Mark, lease: i64) -> Put {
+fn enter(leaf: Leaf<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, lease: i64) -> PutOutcome {
     let mut was_alive = false;
     if leaf.has_key {
         was_alive = leaf.entries[leaf.at].1.is_alive();
         leaf.entries[leaf.at].1.push(mark);
     } else {
-        leaf.entries.insert(leaf.at, (Bytes::copy_from_slice(key), History::new(mark)));
+        leaf.entries.insert(leaf.at, (Bytes::copy_from_slice(key), KeyHistory::new(mark)));
     }
     let (key, history) = &mut leaf.entries[leaf.at];
     let Count { alive, since } = history.count();
     *leaf.counted += Count { alive: alive - i64::from(was_alive), since };
-    Put { key: key.clone(), mark, old_lease: core::mem::replace(&mut history.lease, lease) }
+    PutOutcome { key: key.clone(), mark, old_lease: core::mem::replace(&mut history.lease, lease) }
 }
 
 /// Whether a key that is not before a range is behind it.

@@ -23,15 +23,14 @@
 extern crate alloc;
 
 mod alarms;
-mod alike;
 mod answer;
 mod apply;
-mod attend;
 mod auth;
 mod build;
 mod check;
 mod checksum;
 mod command;
+mod deterministic;
 mod error;
 mod expiry;
 mod flush;
@@ -39,15 +38,17 @@ mod hash;
 mod history;
 mod index;
 mod leases;
+mod long_query;
 mod members;
+mod new_cluster;
 mod range;
 mod read_view;
-mod refound;
 mod request;
 mod restore;
 mod revision;
 pub mod row;
 mod shared_map;
+mod sizes;
 mod snapshot;
 mod sweep;
 mod txn;
@@ -55,28 +56,27 @@ mod values;
 pub mod varint;
 mod view;
 mod watch;
-mod weight;
 mod write;
 
 pub use answer::{
-    Answer, DeleteRangeAnswer, HashKv, KeyTally, KeyValue, LeaseAnswer, MembersAnswer, OpAnswer, PutAnswer, Query, RangeAnswer,
+    Answer, DeleteRangeAnswer, HashKv, KeyCounts, KeyValue, LeaseAnswer, MembersAnswer, OpAnswer, PutAnswer, Query, RangeAnswer,
     Response, Status, TxnAnswer,
 };
 pub use auth::{
-    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, Credentials, LoginNews, PasswordHash, Permission, PermissionKind,
-    ROOT, Right, Role, User,
+    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, Credentials, LoginEvent, PasswordHash, Permission, PermissionKind,
+    Privilege, ROOT, Role, User,
 };
-pub use build::{Builder, RowError};
+pub use build::{KeyspaceBuilder, RowError};
 pub use check::{MAX_TXN_OPS, check_delete_range, check_put, check_range, check_txn};
 pub use command::{
     Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, Downgrade, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
 };
 pub use error::KeyspaceError;
-pub use expiry::{LeaseSettings, LeaseTally, Renewal, TTL_BUCKETS};
+pub use expiry::{LeaseCounts, LeaseSettings, Renewal, TTL_BUCKETS};
 pub use flush::Flush;
 use hash::CompactionHash;
-pub use hash::{Hashing, etcd_row};
-pub use leases::Terms as LeaseTerms;
+pub use hash::{HashInProgress, etcd_row};
+pub use leases::LeaseTtl as LeaseTerms;
 pub use members::Member;
 pub use range::KeyRange;
 pub use read_view::{RangeCursor, ReadView};
@@ -84,19 +84,19 @@ pub use request::{
     CompactRequest, Compare, DeleteRangeRequest, Op, Operand, PutRequest, RangeRequest, Relation, SortOrder, SortTarget,
     TxnRequest,
 };
-pub use restore::Head;
+pub use restore::SnapshotHead;
 pub use revision::Revision;
 pub use shared_map::{Count, Counted, Leaf, SharedMap};
-pub use snapshot::Cursor;
-pub use values::{Change, MemoryValues, ReadValues, SharedValues, Unwritten, Values};
+pub use snapshot::SnapshotCursor;
+pub use values::{Change, MemoryValues, ReadValues, SharedValues, UnwrittenChanges, Values};
 pub use watch::{
-    Page, PageRequest, StreamId, WatchEvent, WatchNews, WatchOptions, WatchRefusal, WatchRequest, WatchResponse, Watches,
+    Page, PageRequest, StreamId, WatchEvent, WatchOptions, WatchPayload, WatchRefusal, WatchRequest, WatchResponse, Watches,
 };
 
 use crate::alarms::Alarms;
-use crate::apply::Unfinished;
+use crate::apply::UnfinishedCommand;
 use crate::auth::Auth;
-use crate::expiry::Expiry;
+use crate::expiry::LeaseExpiry;
 use crate::index::Index;
 use crate::leases::Leases;
 use crate::members::Members;
@@ -107,7 +107,7 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Configuration, Instant, LongQuery, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, Wall};
+use consensus::{Configuration, Instant, LongQuery, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
 use core::convert::Infallible;
 use core::fmt;
 
@@ -127,17 +127,17 @@ pub struct Keyspace<V = MemoryValues> {
     index: Index,
     values: V,
     leases: Leases,
-    expiry: Expiry,
+    expiry: LeaseExpiry,
     members: Members,
     alarms: Alarms,
     cluster_version: Option<String>,
     downgrade: Downgrade,
     auth: Auth,
     /// A command that is applied in parts.
-    unfinished: Option<Unfinished>,
+    unfinished: Option<UnfinishedCommand>,
     /// Answers that are not complete, by what holds back the sweep for them.
     unanswered: SmallMap<u64, RangeFetch>,
-    tally: KeyTally,
+    tally: KeyCounts,
     /// So many keys are deleted in one part.
     keys_per_part: usize,
     /// So many may still be deleted before the rest has to wait for the next part.
@@ -147,7 +147,7 @@ pub struct Keyspace<V = MemoryValues> {
     /// The last compaction that anything was swept up after, or may have been: of the revisions from here on everything is held.
     swept: i64,
     /// The checksum of the last compaction, while it is taken.
-    compaction_hash: Option<Hashing>,
+    compaction_hash: Option<HashInProgress>,
     /// Those of the compactions before, by revision.
     hashes: VecDeque<CompactionHash>,
     /// Snapshots and checksums in progress, and where the last compaction was when each began.
@@ -184,7 +184,7 @@ impl<V: Values> Keyspace<V> {
             index: Index::default(),
             values,
             leases,
-            expiry: Expiry::default(),
+            expiry: LeaseExpiry::default(),
             members: Members::default(),
             alarms: Alarms::default(),
             cluster_version: None,
@@ -192,7 +192,7 @@ impl<V: Values> Keyspace<V> {
             auth: Auth::default(),
             unfinished: None,
             unanswered: SmallMap::new(),
-            tally: KeyTally::default(),
+            tally: KeyCounts::default(),
             keys_per_part: apply::KEYS_PER_PART,
             room: apply::KEYS_PER_PART,
             sweep: None,
@@ -360,16 +360,16 @@ impl<V: Values> StateMachine for Keyspace<V> {
     type Query = Query;
     type Response = Response;
     type Event = Infallible;
-    type Cursor = Cursor;
+    type Cursor = SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, _wall: Wall) {
+    fn tell_time(&mut self, now: Instant, _wall: WallTime) {
         if now != self.expiry.now() {
             self.room = self.keys_per_part;
         }
         self.expiry.tell_time(now);
     }
 
-    fn prepare(&mut self, next: Position, _wall: Wall, _from: NodeId, request: Command) -> Command {
+    fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
         self.expiry.proposed(next.index, request.wanted());
         request
     }
@@ -454,15 +454,15 @@ impl<V: Values> StateMachine for Keyspace<V> {
     }
 
     fn takes_turns(query: &Query) -> bool {
-        weight::takes_turns(query)
+        sizes::takes_turns(query)
     }
 
     fn query_bytes(query: &Query) -> usize {
-        weight::of_query(query)
+        sizes::of_query(query)
     }
 
     fn response_weight(response: &Response) -> usize {
-        weight::of_response(response)
+        sizes::of_response(response)
     }
 
     fn lead(&mut self, now: Instant) {
@@ -483,15 +483,15 @@ impl<V: Values> StateMachine for Keyspace<V> {
         }
     }
 
-    fn begin_snapshot(&mut self) -> Cursor {
+    fn begin_snapshot(&mut self) -> SnapshotCursor {
         self.begin()
     }
 
-    fn snapshot_chunk(&self, cursor: &mut Cursor, budget: usize) -> Option<Bytes> {
+    fn snapshot_chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
         self.chunk(cursor, budget)
     }
 
-    fn end_snapshot(&mut self, cursor: Cursor) {
+    fn end_snapshot(&mut self, cursor: SnapshotCursor) {
         self.end(cursor);
     }
 }

@@ -3,14 +3,14 @@
 //! A view shares index and values with the machine, which copies what it changes. So a view needs no lock and holds no sweep back. It keeps
 //! memory and pages of the data file from being used again, and should not be held for long.
 
-use crate::attend::FETCHED_AT_ONCE;
 use crate::auth::AuthStore;
 use crate::index::Index;
 use crate::leases::Leases;
+use crate::long_query::FETCHED_AT_ONCE;
 use crate::view::{View, fetched};
 use crate::{
-    Answer, HashKv, Hashing, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, Query, RangeAnswer, RangeRequest, ReadValues,
-    Response, Revision, SharedValues,
+    Answer, HashInProgress, HashKv, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, Query, RangeAnswer, RangeRequest,
+    ReadValues, Response, Revision, SharedValues,
 };
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -172,7 +172,7 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Goes on with a checksum that the machine has begun, for about so many keys or rows. Returns it when it is complete.
-    pub fn hash_step(&self, hashing: &mut Hashing, mut budget: usize) -> Option<HashKv> {
+    pub fn hash_step(&self, hashing: &mut HashInProgress, mut budget: usize) -> Option<HashKv> {
         self.view().hash_on(hashing, &mut budget)
     }
 

@@ -3,11 +3,11 @@
 //! The bytes come from a disk or a peer, so nothing in them is believed: every length is met by bytes that have arrived before
 //! memory is taken for it, and a history that could not have happened is refused.
 
-use crate::alarms::{Alarms, Guard};
+use crate::alarms::{AlarmRestriction, Alarms};
 use crate::auth::frames;
 use crate::checksum::Checksum;
-use crate::history::Mark;
-use crate::leases::Terms;
+use crate::history::KeyRevision;
+use crate::leases::LeaseTtl;
 use crate::members::Members;
 use crate::snapshot::{MAGIC, VERSION, alarm_number, kind};
 use crate::{Alarm, AlarmKind, AuthStore, Change, Downgrade, KeyValue, Keyspace, Member, Revision, Values};
@@ -23,11 +23,11 @@ impl<V: Values> Keyspace<V> {
     /// The machine that a snapshot holds, from its pieces in order (their borders may have moved). Its changes go into `values`, one
     /// by one.
     pub fn restore_into(values: V, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Keyspace<V>, RestoreError> {
-        let mut source = Source::begin(chunks)?;
-        let (head, mut frame, mut before) = Head::read(&mut source)?;
+        let mut source = ChunkReader::begin(chunks)?;
+        let (head, mut frame, mut before) = SnapshotHead::read(&mut source)?;
         let mut keyspace = Keyspace::with(values);
         head.put_into(&mut keyspace);
-        let mut restoring = Restoring { keyspace, last_lease: None, next: Revision::default() };
+        let mut restoring = RestoreInProgress { keyspace, last_lease: None, next: Revision::default() };
         let mut last_kind = kind::LEASE;
         loop {
             // The three kinds that tell the history may alternate.
@@ -49,7 +49,7 @@ impl<V: Values> Keyspace<V> {
                     if !source.is_at_end() {
                         return Err(expected(source.offset, "nothing more"));
                     }
-                    let Restoring { mut keyspace, .. } = restoring;
+                    let RestoreInProgress { mut keyspace, .. } = restoring;
                     let attached = keyspace.attach_keys();
                     attached.map_err(|()| expected(source.offset, "every lease that a key is attached to"))?;
                     return Ok(keyspace);
@@ -65,7 +65,7 @@ impl<V: Values> Keyspace<V> {
 
 /// The beginning of a snapshot: everything in it that is small.
 #[derive(Debug)]
-pub struct Head {
+pub struct SnapshotHead {
     /// The last entry whose effect the snapshot holds.
     pub applied: Position,
     /// The newest revision.
@@ -81,16 +81,16 @@ pub struct Head {
     /// Users and roles.
     pub auth: AuthStore,
     pub(crate) alarms: SmallSet<Alarm>,
-    pub(crate) guard: Guard,
+    pub(crate) guard: AlarmRestriction,
     pub(crate) downgrade: Downgrade,
 }
 
-impl Head {
+impl SnapshotHead {
     /// The beginning of a snapshot of a store that has no members yet.
-    pub fn new(applied: Position, revision: i64, compacted: i64, alarms: SmallSet<Alarm>) -> Head {
-        let guard = Guard::after_a_start(&alarms);
+    pub fn new(applied: Position, revision: i64, compacted: i64, alarms: SmallSet<Alarm>) -> SnapshotHead {
+        let guard = AlarmRestriction::after_a_start(&alarms);
         let (members, removed, downgrade, cluster_version, auth) = Default::default();
-        Head { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth }
+        SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth }
     }
 
     /// The alarms that are raised.
@@ -99,22 +99,22 @@ impl Head {
     }
 
     /// Reads a head that stands alone.
-    pub fn decode(bytes: &Bytes) -> Result<Head, RestoreError> {
+    pub fn decode(bytes: &Bytes) -> Result<SnapshotHead, RestoreError> {
         // A frame of another kind ends it.
         let mut chunks = [bytes.clone(), Bytes::from_static(&[kind::END, 0, 0, 0, 0])].into_iter();
-        let mut source = Source::begin(&mut chunks)?;
-        let (head, end, _) = Head::read(&mut source)?;
+        let mut source = ChunkReader::begin(&mut chunks)?;
+        let (head, end, _) = SnapshotHead::read(&mut source)?;
         end.check(end.offset == bytes.len() as u64 && source.is_at_end(), "nothing more")?;
         Ok(head)
     }
 
     /// Reads the head, the first frame after it, and the checksum of what came before that.
-    fn read(source: &mut Source<'_>) -> Result<(Head, Frame, u32), RestoreError> {
+    fn read(source: &mut ChunkReader<'_>) -> Result<(SnapshotHead, Frame, u32), RestoreError> {
         let mut header = source.frame()?;
         if header.kind != kind::HEADER {
             return Err(expected(header.offset, "a header"));
         }
-        let mut head = Head::begin(&mut header)?;
+        let mut head = SnapshotHead::begin(&mut header)?;
         header.end()?;
         let mut last_place = kind::HEADER;
         loop {
@@ -136,22 +136,22 @@ impl Head {
         }
     }
 
-    fn begin(header: &mut Frame) -> Result<Head, RestoreError> {
+    fn begin(header: &mut Frame) -> Result<SnapshotHead, RestoreError> {
         let applied = Position::new(header.u64()?, header.u64()?);
         let revision = header.i64()?;
         let compacted = header.i64()?;
         header.check((1..=MAX_COUNT).contains(&revision), "a revision")?;
         header.check((-1..=revision).contains(&compacted), "a compaction in the past")?;
         let guard = match header.u8()? {
-            0 => Guard::Open,
-            1 => Guard::Capped,
-            2 => Guard::Corrupt,
+            0 => AlarmRestriction::Open,
+            1 => AlarmRestriction::Capped,
+            2 => AlarmRestriction::Corrupt,
             _ => return Err(expected(header.offset, "a guard")),
         };
         let downgrade = Downgrade { enabled: header.flag()?, version: header.string()? };
         let cluster_version = Some(header.string()?).filter(|version| !version.is_empty());
         let (members, removed, alarms, auth) = (Vec::new(), SmallSet::new(), SmallSet::new(), AuthStore::default());
-        Ok(Head { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth })
+        Ok(SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth })
     }
 
     fn member(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
@@ -188,7 +188,8 @@ impl Head {
     }
 
     pub(crate) fn put_into<V: Values>(self, keyspace: &mut Keyspace<V>) {
-        let Head { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth } = self;
+        let SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth } =
+            self;
         (keyspace.applied, keyspace.revision, keyspace.compacted) = (applied, revision, compacted);
         keyspace.members = Members::from_parts(members, removed);
         keyspace.alarms = Alarms::from_parts(alarms, guard);
@@ -198,25 +199,25 @@ impl Head {
 }
 
 /// A machine in the making.
-struct Restoring<V> {
+struct RestoreInProgress<V> {
     keyspace: Keyspace<V>,
     last_lease: Option<i64>,
     /// No change before this one may follow.
     next: Revision,
 }
 
-impl<V: Values> Restoring<V> {
+impl<V: Values> RestoreInProgress<V> {
     fn lease(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.i64()?;
         frame.check(id != 0 && self.last_lease.is_none_or(|last| last < id), "leases in order")?;
         self.last_lease = Some(id);
-        self.keyspace.leases.restore(id, Terms { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
+        self.keyspace.leases.restore(id, LeaseTtl { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
         Ok(())
     }
 
     fn put(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let at = self.revision(frame)?;
-        let mark = Mark { at, created: frame.i64()?, version: frame.i64()? };
+        let mark = KeyRevision { at, created: frame.i64()?, version: frame.i64()? };
         frame.check((1..=at.main).contains(&mark.created), "a creation in the past")?;
         frame.check((1..=MAX_COUNT).contains(&mark.version), "a version")?;
         let lease = frame.i64()?;
@@ -230,13 +231,13 @@ impl<V: Values> Restoring<V> {
 
     fn deletion(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let at = self.revision(frame)?;
-        let key = self.change(frame, Mark::deletion(at), 0)?;
+        let key = self.change(frame, KeyRevision::deletion(at), 0)?;
         self.keyspace.values.put(at, Change::Delete { key });
         Ok(())
     }
 
     /// Reads the key that follows and enters the change into the index.
-    fn change(&mut self, frame: &mut Frame, mark: Mark, lease: i64) -> Result<Bytes, RestoreError> {
+    fn change(&mut self, frame: &mut Frame, mark: KeyRevision, lease: i64) -> Result<Bytes, RestoreError> {
         let key = frame.bytes()?;
         let entered = self.keyspace.index.restore(&key, mark, lease, self.keyspace.compacted);
         self.next = Revision::new(mark.at.main, mark.at.sub + 1);
@@ -257,16 +258,16 @@ impl<V: Values> Restoring<V> {
 }
 
 /// The pieces as one stream.
-struct Source<'a> {
+struct ChunkReader<'a> {
     chunks: &'a mut dyn Iterator<Item = Bytes>,
     current: Bytes,
     offset: u64,
     checksum: Checksum,
 }
 
-impl<'a> Source<'a> {
-    fn begin(chunks: &'a mut dyn Iterator<Item = Bytes>) -> Result<Source<'a>, RestoreError> {
-        let mut source = Source { chunks, current: Bytes::new(), offset: 0, checksum: Checksum::new() };
+impl<'a> ChunkReader<'a> {
+    fn begin(chunks: &'a mut dyn Iterator<Item = Bytes>) -> Result<ChunkReader<'a>, RestoreError> {
+        let mut source = ChunkReader { chunks, current: Bytes::new(), offset: 0, checksum: Checksum::new() };
         if source.take(MAGIC.len())? != MAGIC[..] {
             return Err(expected(0, "a snapshot of a Quorate keyspace"));
         }

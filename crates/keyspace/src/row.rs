@@ -12,8 +12,8 @@
 //!
 //! Rows carry no checksum: whoever keeps them does. What cannot be understood is `None`.
 
-use crate::history::Mark;
-use crate::leases::Terms;
+use crate::history::KeyRevision;
+use crate::leases::LeaseTtl;
 use crate::snapshot::{frame, kind, text};
 use crate::varint::{put_varint, take_varint};
 use crate::{Change, KeyValue, Revision};
@@ -78,29 +78,29 @@ pub fn encode_mark(change: &Change, out: &mut Vec<u8>) {
 }
 
 /// What a mark at `at` says: the mark, the lease and the key.
-pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(Mark, i64, &[u8])> {
+pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, i64, &[u8])> {
     match row.try_get_u8().ok()? {
         kind::PUT => {
             let created = take_varint(&mut row)? as i64;
             let version = take_varint(&mut row)? as i64;
             let lease = take_varint(&mut row)? as i64;
             let possible = (1..=at.main).contains(&created) && version > 0;
-            possible.then_some((Mark { at, created, version }, lease, row))
+            possible.then_some((KeyRevision { at, created, version }, lease, row))
         }
-        kind::DELETION => Some((Mark::deletion(at), 0, row)),
+        kind::DELETION => Some((KeyRevision::deletion(at), 0, row)),
         _ => None,
     }
 }
 
 /// Appends the terms of a lease.
-pub fn encode_lease(terms: Terms, out: &mut Vec<u8>) {
+pub fn encode_lease(terms: LeaseTtl, out: &mut Vec<u8>) {
     out.put_i64_le(terms.ttl);
     out.put_i64_le(terms.remaining_ttl);
 }
 
 /// The terms of a lease.
-pub fn decode_lease(mut row: &[u8]) -> Option<Terms> {
-    let terms = Terms { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
+pub fn decode_lease(mut row: &[u8]) -> Option<LeaseTtl> {
+    let terms = LeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
     row.is_empty().then_some(terms)
 }
 
@@ -174,8 +174,8 @@ mod tests {
             assert_eq!(out.len() as u64, change_frame_bytes(&row));
         }
         let (mut row, mut out) = (Vec::new(), Vec::new());
-        encode_lease(Terms { ttl: 60, remaining_ttl: 5 }, &mut row);
-        assert_eq!(decode_lease(&row), Some(Terms { ttl: 60, remaining_ttl: 5 }));
+        encode_lease(LeaseTtl { ttl: 60, remaining_ttl: 5 }, &mut row);
+        assert_eq!(decode_lease(&row), Some(LeaseTtl { ttl: 60, remaining_ttl: 5 }));
         lease_frame(7, &row, &mut out);
         assert_eq!(out.len() as u64, lease_frame_bytes(&row));
         out.clear();

@@ -30,8 +30,8 @@
 
 use crate::auth::frames;
 use crate::checksum::Checksum;
-use crate::leases::Terms;
-use crate::{AlarmKind, Change, Head, Keyspace, Member, Revision, Values};
+use crate::leases::LeaseTtl;
+use crate::{AlarmKind, Change, Keyspace, Member, Revision, SnapshotHead, Values};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -68,7 +68,7 @@ const SKIPPED: usize = 32;
 
 /// A snapshot in progress.
 #[derive(Debug)]
-pub struct Cursor {
+pub struct SnapshotCursor {
     /// Names it among those in progress.
     pin: u64,
     /// The newest revision when it began.
@@ -93,22 +93,22 @@ enum Stage {
 }
 
 impl<V: Values> Keyspace<V> {
-    pub(crate) fn begin(&mut self) -> Cursor {
+    pub(crate) fn begin(&mut self) -> SnapshotCursor {
         assert!(!self.is_unfinished(), "a snapshot begins between two commands");
         let pin = self.next_pin;
         self.next_pin += 1;
         self.pins.insert(pin, self.compacted);
         self.leases.pin(pin);
         let stage = Stage::Head(self.head());
-        Cursor { pin, revision: self.revision, compacted: self.compacted, stage, checksum: Checksum::new() }
+        SnapshotCursor { pin, revision: self.revision, compacted: self.compacted, stage, checksum: Checksum::new() }
     }
 
-    pub(crate) fn end(&mut self, cursor: Cursor) {
+    pub(crate) fn end(&mut self, cursor: SnapshotCursor) {
         self.pins.remove(&cursor.pin);
         self.leases.unpin(cursor.pin);
     }
 
-    pub(crate) fn chunk(&self, cursor: &mut Cursor, budget: usize) -> Option<Bytes> {
+    pub(crate) fn chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
         assert!(self.pins.contains_key(&cursor.pin), "a snapshot is read from the machine on which it began, until it ends");
         // Every piece gets somewhere.
         let budget = budget.max(1);
@@ -144,7 +144,7 @@ impl<V: Values> Keyspace<V> {
     }
 
     pub(crate) fn head(&self) -> Vec<u8> {
-        let head = Head {
+        let head = SnapshotHead {
             applied: self.applied,
             revision: self.revision,
             compacted: self.compacted,
@@ -185,7 +185,7 @@ impl<V: Values> Keyspace<V> {
     }
 }
 
-impl Head {
+impl SnapshotHead {
     /// The beginning of a snapshot: everything up to the first lease.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::from(*MAGIC);
@@ -237,7 +237,7 @@ fn member_frame(member: &Member, out: &mut Vec<u8>) {
     });
 }
 
-fn lease_frame(id: i64, terms: Terms, out: &mut Vec<u8>) {
+fn lease_frame(id: i64, terms: LeaseTtl, out: &mut Vec<u8>) {
     frame(kind::LEASE, out, |out| {
         out.extend(id.to_le_bytes());
         out.extend(terms.ttl.to_le_bytes());

@@ -9,7 +9,7 @@
 //!   first key ──── until                              second part: what lay before `next` when a newer compaction came
 //! ```
 //!
-//! Before the first round of a compaction comes its checksum ([`crate::Hashing`]), for which all is read that there is.
+//! Before the first round of a compaction comes its checksum ([`crate::HashInProgress`]), for which all is read that there is.
 //!
 //! A snapshot in progress holds the sweep back if it began before the compaction: it may still need what would be swept up. So does
 //! a checksum in progress.

@@ -8,7 +8,7 @@
 //! 4. The path is walked. Nothing can fail any more.
 
 use crate::view::{RangeFetch, View};
-use crate::write::{Deletion, Write};
+use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
     Compare, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, OpAnswer, Operand, RangeAnswer, RangeRequest, ReadValues, Relation,
     TxnAnswer, TxnRequest, Values,
@@ -17,29 +17,29 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 /// Whether the comparisons held: of the transaction itself, then of each nested one that is reached, in order.
-struct Path(Vec<bool>);
+struct TxnBranches(Vec<bool>);
 
 /// A transaction whose path is known, and how far it was walked.
-pub(crate) struct Walk {
+pub(crate) struct TxnCursor {
     request: TxnRequest,
-    path: Path,
+    path: TxnBranches,
     /// What the steps on the path have answered so far.
     answers: Vec<OpAnswer>,
     /// How far the step after those has come: a deletion, or a range.
-    deletion: Deletion,
+    deletion: DeletionProgress,
     found: Option<RangeFetch>,
 }
 
 impl<V: Values> Keyspace<V> {
     /// Decides which way a transaction goes: nothing can fail any more.
-    pub(crate) fn decide(&self, request: TxnRequest) -> Result<Walk, KeyspaceError> {
+    pub(crate) fn decide(&self, request: TxnRequest) -> Result<TxnCursor, KeyspaceError> {
         let path = self.checked_path(&request)?;
-        Ok(Walk { request, path, answers: Vec::new(), deletion: Deletion::default(), found: None })
+        Ok(TxnCursor { request, path, answers: Vec::new(), deletion: DeletionProgress::default(), found: None })
     }
 
-    fn checked_path(&self, request: &TxnRequest) -> Result<Path, KeyspaceError> {
+    fn checked_path(&self, request: &TxnRequest) -> Result<TxnBranches, KeyspaceError> {
         let view = self.view();
-        let mut path = Path(Vec::new());
+        let mut path = TxnBranches(Vec::new());
         view.decide(request, &mut path);
         on_path(request, &mut path.0.iter(), &mut |op| match op {
             Op::Put(put) => self.check_ignored(put).and_then(|()| self.check_lease(put)),
@@ -78,10 +78,10 @@ fn next<'a>(path: &mut impl Iterator<Item = &'a bool>) -> bool {
     *path.next().expect("a path has a step for each transaction that it reaches")
 }
 
-impl<V: Values> Write<'_, V> {
+impl<V: Values> WriteInProgress<'_, V> {
     /// Takes the steps of a transaction, as many as the budget has room for. `None` if there are more.
-    pub(crate) fn walk(&mut self, walk: &mut Walk) -> Option<TxnAnswer> {
-        let Walk { request, path, answers, deletion, found } = walk;
+    pub(crate) fn walk(&mut self, walk: &mut TxnCursor) -> Option<TxnAnswer> {
+        let TxnCursor { request, path, answers, deletion, found } = walk;
         let mut steps = Vec::new();
         let all = on_path(request, &mut path.0.iter(), &mut |op| {
             steps.push(op);
@@ -155,7 +155,7 @@ impl<V: ReadValues> View<'_, V> {
         }
     }
 
-    fn decide(&self, request: &TxnRequest, path: &mut Path) {
+    fn decide(&self, request: &TxnRequest, path: &mut TxnBranches) {
         let succeeded = request.compare.iter().all(|compare| self.holds(compare));
         path.0.push(succeeded);
         for op in request.branch(succeeded) {

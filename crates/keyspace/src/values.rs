@@ -87,8 +87,8 @@ pub trait Values: ReadValues {
     fn bytes(&self) -> u64;
 
     /// What was put and removed since this was last called, of a store that writes behind the machine. Others have nothing to say.
-    fn take_unwritten(&mut self) -> Unwritten {
-        Unwritten::default()
+    fn take_unwritten(&mut self) -> UnwrittenChanges {
+        UnwrittenChanges::default()
     }
 
     /// What was last taken is durable: memory that was kept for it may go.
@@ -116,7 +116,7 @@ pub trait SharedValues: Values {
 
 /// Changes on their way to the disk.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Unwritten {
+pub struct UnwrittenChanges {
     /// What was put and is still there, in order.
     pub changes: Vec<(Revision, Change)>,
     /// What was written before and is to go, in order.

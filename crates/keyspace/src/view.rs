@@ -1,8 +1,8 @@
 //! Reading: ranges, as of a revision.
 
-use crate::attend::{FETCHED_AT_ONCE, fetching_costs};
-use crate::history::Mark;
+use crate::history::KeyRevision;
 use crate::index::Index;
+use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
 use crate::{Change, KeyRange, KeyValue, KeyspaceError, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -22,9 +22,9 @@ pub(crate) struct View<'a, V> {
 }
 
 /// A key that a range found.
-struct Hit<'a> {
+struct FoundKey<'a> {
     key: &'a Bytes,
-    mark: Mark,
+    mark: KeyRevision,
     /// Its lease, where the index knows it.
     lease: Option<i64>,
 }
@@ -61,9 +61,9 @@ impl<V: ReadValues> View<'_, V> {
         let (limit, enough) = (request.most(), request.keys_to_find());
         let found = self.index.range(range).filter_map(|(key, history)| {
             let mark = history.get(at)?;
-            Some(Hit { key, mark, lease: history.lease_at(mark) })
+            Some(FoundKey { key, mark, lease: history.lease_at(mark) })
         });
-        let mut hits: Vec<Hit<'_>> = found.take(enough).collect();
+        let mut hits: Vec<FoundKey<'_>> = found.take(enough).collect();
         let count = if hits.len() < enough { hits.len() as i64 } else { self.index.count(range, at) };
         if has_filters(request) {
             hits.retain(|hit| passes_filters(request, hit.mark));
@@ -78,12 +78,12 @@ impl<V: ReadValues> View<'_, V> {
             hits.truncate(limit);
         }
         let needs_values = !request.keys_only || by_value;
-        let known = |hit: &Hit<'_>| {
+        let known = |hit: &FoundKey<'_>| {
             if needs_values { KeyValue::default() } else { hit.mark.without_value(hit.key, hit.lease.unwrap_or_default()) }
         };
-        let mut missing: Vec<Missing> = (hits.iter().enumerate())
+        let mut missing: Vec<MissingValue> = (hits.iter().enumerate())
             .filter(|(_, hit)| needs_values || hit.lease.is_none())
-            .map(|(number, hit)| Missing { at: hit.mark.at, number })
+            .map(|(number, hit)| MissingValue { at: hit.mark.at, number })
             .collect();
         // In the order in which they were written, so that a file's pages are read once.
         missing.sort_unstable_by_key(|missing| missing.at);
@@ -103,7 +103,7 @@ impl<V: ReadValues> View<'_, V> {
     }
 
     /// Fetches what a mark stands for.
-    pub(crate) fn fetch(&self, mark: Mark) -> KeyValue {
+    pub(crate) fn fetch(&self, mark: KeyRevision) -> KeyValue {
         fetched(mark.at, self.values.get(mark.at))
     }
 
@@ -121,8 +121,8 @@ impl<V: ReadValues> View<'_, V> {
 
 /// Sorts by what the index knows; values come later. Ties stay in key order, as etcd's do while they are few (Go's sort is not stable above
 /// a dozen).
-fn sort(hits: &mut [Hit<'_>], target: SortTarget, descends: bool) {
-    let number: fn(&Mark) -> i64 = match target {
+fn sort(hits: &mut [FoundKey<'_>], target: SortTarget, descends: bool) {
+    let number: fn(&KeyRevision) -> i64 = match target {
         SortTarget::Key if descends => return hits.reverse(),
         SortTarget::Key | SortTarget::Value => return,
         SortTarget::Version => |mark| mark.version,
@@ -138,7 +138,7 @@ fn sort(hits: &mut [Hit<'_>], target: SortTarget, descends: bool) {
 pub(crate) struct RangeFetch {
     /// What is known so far.
     answer: RangeAnswer,
-    missing: Vec<Missing>,
+    missing: Vec<MissingValue>,
     /// How many of them were fetched.
     fetched: usize,
     /// Of what is fetched the lease alone is missing otherwise.
@@ -148,7 +148,7 @@ pub(crate) struct RangeFetch {
 }
 
 /// Something to fetch.
-struct Missing {
+struct MissingValue {
     /// When it was written.
     at: Revision,
     /// Its place in the answer.
@@ -171,7 +171,7 @@ impl RangeFetch {
             }
             let missing = &missing[..missing.len().min(FETCHED_AT_ONCE).min(*budget)];
             let ats: Vec<Revision> = missing.iter().map(|missing| missing.at).collect();
-            for (&Missing { at, number }, change) in missing.iter().zip(values.get_all(&ats)) {
+            for (&MissingValue { at, number }, change) in missing.iter().zip(values.get_all(&ats)) {
                 let kv = fetched(at, change);
                 *budget = budget.saturating_sub(fetching_costs(&kv));
                 if self.needs_values {
@@ -233,7 +233,7 @@ fn has_filters(request: &RangeRequest) -> bool {
         || request.max_create_revision != 0
 }
 
-fn passes_filters(request: &RangeRequest, mark: Mark) -> bool {
+fn passes_filters(request: &RangeRequest, mark: KeyRevision) -> bool {
     let within = |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
     within(mark.at.main, request.min_mod_revision, request.max_mod_revision)
         && within(mark.created, request.min_create_revision, request.max_create_revision)

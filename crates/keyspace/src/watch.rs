@@ -35,7 +35,7 @@ mod tell;
 mod watcher;
 
 pub use page::{Page, PageRequest};
-pub use response::{WatchEvent, WatchNews, WatchRefusal, WatchRequest, WatchResponse};
+pub use response::{WatchEvent, WatchPayload, WatchRefusal, WatchRequest, WatchResponse};
 pub use stream::StreamId;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -43,10 +43,10 @@ use alloc::vec;
 use alloc::vec::Vec;
 use consensus::{Chance, Instant};
 use core::time::Duration;
-use interest::{Index, Interest};
+use interest::{WatchIndex, WatchTarget};
 use response::NOBODY;
 use stream::Stream;
-use watcher::{Pace, Watcher, Watchers};
+use watcher::{SyncState, Watcher, Watchers};
 
 /// Settings of the watches.
 #[derive(Clone, Debug)]
@@ -92,9 +92,9 @@ pub struct Watches {
     watchers: Watchers,
     /// How many bytes their keys have.
     key_bytes: usize,
-    synced: Index,
+    synced: WatchIndex,
     /// Those for whom pages are read now, by their keys and by their cursors.
-    replaying: Index,
+    replaying: WatchIndex,
     cursors: BTreeSet<(i64, u32)>,
     /// Streams for whom pages are to be read, in turn.
     turns: VecDeque<StreamId>,
@@ -117,8 +117,8 @@ impl Watches {
             streams: BTreeMap::new(),
             watchers: Watchers::default(),
             key_bytes: 0,
-            synced: Index::default(),
-            replaying: Index::default(),
+            synced: WatchIndex::default(),
+            replaying: WatchIndex::default(),
             cursors: BTreeSet::new(),
             turns: VecDeque::new(),
             asked: None,
@@ -147,13 +147,13 @@ impl Watches {
 
     /// Says that a watcher is not created.
     pub fn refuse(&mut self, stream: StreamId, why: WatchRefusal) {
-        self.say(stream, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchNews::Refused(why) });
+        self.say(stream, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchPayload::Refused(why) });
     }
 
     /// Creates a watcher, or says why not. Nothing happens on a stream that is closed, here and below.
     pub fn create(&mut self, now: Instant, stream: StreamId, request: WatchRequest) {
         let head = self.head;
-        let Some(interest) = Interest::new(&request.key, &request.range_end) else {
+        let Some(interest) = WatchTarget::new(&request.key, &request.range_end) else {
             return self.refuse(stream, WatchRefusal::EmptyRange);
         };
         if request.start_revision < 0 {
@@ -176,11 +176,11 @@ impl Watches {
         }
         self.key_bytes = key_bytes;
         let cursor = if request.start_revision == 0 { head + 1 } else { request.start_revision };
-        let pace = if cursor > head { Pace::Synced } else { Pace::Waiting };
+        let pace = if cursor > head { SyncState::Synced } else { SyncState::Waiting };
         let progress_notify = request.progress_notify;
         let slot = self.watchers.insert(Watcher::new(stream, id, interest, &request, cursor, pace));
         self.streams.get_mut(&stream).expect("looked up above").watchers.insert(id, slot);
-        self.say(stream, WatchResponse { watch_id: id, revision: head, what: WatchNews::Created });
+        self.say(stream, WatchResponse { watch_id: id, revision: head, what: WatchPayload::Created });
         self.enter(slot);
         if progress_notify {
             self.notify_from_now_on(now, stream);
@@ -191,7 +191,7 @@ impl Watches {
     pub fn cancel(&mut self, stream: StreamId, id: i64) {
         let Some(&slot) = self.streams.get(&stream).and_then(|stream| stream.watchers.get(&id)) else { return };
         self.forget(slot);
-        self.say(stream, WatchResponse { watch_id: id, revision: self.head, what: WatchNews::Canceled });
+        self.say(stream, WatchResponse { watch_id: id, revision: self.head, what: WatchPayload::Canceled });
     }
 
     /// A stream's client has taken so many bytes ([`WatchResponse::weight`]). To be told at the latest when they are a quarter of
@@ -253,16 +253,16 @@ impl Watches {
         let watcher = &self.watchers[slot];
         let (stream, cursor) = (watcher.stream, watcher.cursor);
         match watcher.pace {
-            Pace::Synced => self.synced.insert(&watcher.interest, slot),
-            Pace::Waiting => {
+            SyncState::Synced => self.synced.insert(&watcher.interest, slot),
+            SyncState::Waiting => {
                 self.streams.get_mut(&stream).expect("its watchers end first").waiting.insert((cursor, slot));
                 self.queue(stream);
             }
-            Pace::Replaying => {
+            SyncState::Replaying => {
                 self.replaying.insert(&watcher.interest, slot);
                 self.enter_cursor(slot);
             }
-            Pace::Served => unreachable!("only what replays is served"),
+            SyncState::Served => unreachable!("only what replays is served"),
         }
     }
 
@@ -270,21 +270,21 @@ impl Watches {
     fn leave(&mut self, slot: u32) {
         let watcher = &self.watchers[slot];
         match watcher.pace {
-            Pace::Synced => self.synced.remove(&watcher.interest, slot),
-            Pace::Waiting => {
+            SyncState::Synced => self.synced.remove(&watcher.interest, slot),
+            SyncState::Waiting => {
                 let stream = self.streams.get_mut(&watcher.stream).expect("its watchers end first");
                 stream.waiting.remove(&(watcher.cursor, slot));
             }
-            Pace::Replaying => {
+            SyncState::Replaying => {
                 self.replaying.remove(&watcher.interest, slot);
                 self.leave_cursor(slot);
             }
-            Pace::Served => self.replaying.remove(&watcher.interest, slot),
+            SyncState::Served => self.replaying.remove(&watcher.interest, slot),
         }
     }
 
     /// Changes a watcher's pace.
-    fn go(&mut self, slot: u32, pace: Pace, cursor: i64) {
+    fn go(&mut self, slot: u32, pace: SyncState, cursor: i64) {
         self.leave(slot);
         let watcher = &mut self.watchers[slot];
         (watcher.pace, watcher.cursor) = (pace, cursor);
@@ -326,10 +326,10 @@ impl Watches {
             for (&watch_id, &slot) in &stream.watchers {
                 let watcher = &self.watchers[slot];
                 assert_eq!((watcher.stream, watcher.id), (id, watch_id));
-                assert!(watcher.pace == Pace::Synced || watcher.cursor <= self.head, "who is behind has something to hear");
+                assert!(watcher.pace == SyncState::Synced || watcher.cursor <= self.head, "who is behind has something to hear");
                 assert!(watcher.gathered.is_empty(), "what was gathered was said");
-                waiting += usize::from(watcher.pace == Pace::Waiting);
-                replaying += usize::from(watcher.pace == Pace::Replaying);
+                waiting += usize::from(watcher.pace == SyncState::Waiting);
+                replaying += usize::from(watcher.pace == SyncState::Replaying);
                 notified += usize::from(watcher.progress_notify);
                 key_bytes += watcher.interest.bytes();
             }
@@ -339,8 +339,8 @@ impl Watches {
                 let watcher = &self.watchers[slot];
                 (watcher.stream, watcher.cursor, watcher.pace) == (id, cursor, pace)
             };
-            assert!(stream.waiting.iter().all(|place| is_of(place, Pace::Waiting)));
-            assert!(stream.replaying.iter().all(|place| is_of(place, Pace::Replaying) && self.cursors.contains(place)));
+            assert!(stream.waiting.iter().all(|place| is_of(place, SyncState::Waiting)));
+            assert!(stream.replaying.iter().all(|place| is_of(place, SyncState::Replaying) && self.cursors.contains(place)));
             assert_eq!(stream.notified, notified);
             assert_eq!(stream.next_tick.is_some_and(|at| self.ticks.contains(&(at, id))), notified > 0);
         }

@@ -1,7 +1,7 @@
 //! Writing: the changes of one command, all at one revision.
 
-use crate::attend::{FETCHED_AT_ONCE, fetching_costs};
-use crate::index::Deleted;
+use crate::index::DeletedKey;
+use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
 use crate::view::{View, fetched};
 use crate::{
     Change, DeleteRangeAnswer, DeleteRangeRequest, KeyRange, KeyValue, Keyspace, KeyspaceError, PutAnswer, PutRequest, Revision,
@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// A write in progress. It makes the revision after the newest, but only if it changes something.
-pub(crate) struct Write<'a, V> {
+pub(crate) struct WriteInProgress<'a, V> {
     pub(crate) keyspace: &'a mut Keyspace<V>,
     /// The next change.
     at: Revision,
@@ -19,22 +19,22 @@ pub(crate) struct Write<'a, V> {
 
 /// How far a deletion has come.
 #[derive(Debug, Default)]
-pub(crate) struct Deletion {
+pub(crate) struct DeletionProgress {
     /// The key to go on with.
     next: Option<Bytes>,
     deleted: i64,
     prev_kvs: Vec<KeyValue>,
 }
 
-impl<'a, V: Values> Write<'a, V> {
-    pub(crate) fn begin(keyspace: &'a mut Keyspace<V>) -> Write<'a, V> {
+impl<'a, V: Values> WriteInProgress<'a, V> {
+    pub(crate) fn begin(keyspace: &'a mut Keyspace<V>) -> WriteInProgress<'a, V> {
         let at = Revision::new(keyspace.revision + 1, 0);
-        Write::resume(keyspace, at)
+        WriteInProgress::resume(keyspace, at)
     }
 
     /// Goes on with a write that has come to `at`.
-    pub(crate) fn resume(keyspace: &'a mut Keyspace<V>, at: Revision) -> Write<'a, V> {
-        Write { keyspace, at }
+    pub(crate) fn resume(keyspace: &'a mut Keyspace<V>, at: Revision) -> WriteInProgress<'a, V> {
+        WriteInProgress { keyspace, at }
     }
 
     /// Where it has come to.
@@ -87,7 +87,11 @@ impl<'a, V: Values> Write<'a, V> {
     }
 
     /// Deletes a key or a range, or a part of it. `None` if there is more.
-    pub(crate) fn delete_range(&mut self, request: &DeleteRangeRequest, so_far: &mut Deletion) -> Option<DeleteRangeAnswer> {
+    pub(crate) fn delete_range(
+        &mut self,
+        request: &DeleteRangeRequest,
+        so_far: &mut DeletionProgress,
+    ) -> Option<DeleteRangeAnswer> {
         loop {
             let from = so_far.next.as_ref().unwrap_or(&request.key);
             let range = KeyRange::new(from, &request.range_end);
@@ -109,7 +113,7 @@ impl<'a, V: Values> Write<'a, V> {
             so_far.next = next;
             if so_far.next.is_none() {
                 self.keyspace.tally.deletes += 1;
-                let Deletion { deleted, prev_kvs, .. } = core::mem::take(so_far);
+                let DeletionProgress { deleted, prev_kvs, .. } = core::mem::take(so_far);
                 return Some(DeleteRangeAnswer { revision: self.revision(), deleted, prev_kvs });
             }
             if self.keyspace.room == 0 {
@@ -133,7 +137,7 @@ impl<'a, V: Values> Write<'a, V> {
         let Keyspace { index, values, leases, room, .. } = &mut *self.keyspace;
         let budget = most.min(*room);
         let mut left = budget;
-        let (count, next) = index.delete(range, self.at, &mut left, |Deleted { key, at, written, lease }| {
+        let (count, next) = index.delete(range, self.at, &mut left, |DeletedKey { key, at, written, lease }| {
             values.put(at, Change::Delete { key: key.clone() });
             if lease != 0 {
                 leases.detach(lease, key);

@@ -4,8 +4,8 @@ use crate::kit::{Machine, bytes, compare, delete, put, range, txn};
 use bytes::Bytes;
 use consensus::{Restore, StateMachine};
 use keyspace::{
-    Answer, AuthAnswer, AuthError, AuthRequest, Caller, Command, Head, Keyspace, KeyspaceError, LoginNews, Op, Operand,
-    PasswordHash, Permission, PermissionKind, PutRequest, Query, RangeRequest, Relation, Response, Right, TxnRequest,
+    Answer, AuthAnswer, AuthError, AuthRequest, Caller, Command, Keyspace, KeyspaceError, LoginEvent, Op, Operand, PasswordHash,
+    Permission, PermissionKind, Privilege, PutRequest, Query, RangeRequest, Relation, Response, SnapshotHead, TxnRequest,
 };
 
 pub(crate) fn permission(kind: PermissionKind, key: &str, range_end: &str) -> Permission {
@@ -167,7 +167,7 @@ fn who_was_known_before_a_change_has_to_be_known_anew() {
     assert_eq!(machine.keyspace.read(query(Some(before.revision + 2))), old, "this member is behind");
     assert!(machine.keyspace.read(query(None)).is_ok());
     // Only for keys: root goes on with the token that it has.
-    let may = Query::By { user: bytes("root"), revision: Some(before.revision), query: Box::new(Query::May(Right::Root)) };
+    let may = Query::By { user: bytes("root"), revision: Some(before.revision), query: Box::new(Query::May(Privilege::Root)) };
     assert!(machine.keyspace.read(may).is_ok());
     let everybody = Query::By { user: Bytes::new(), revision: Some(0), query: Box::new(Query::Range(range("b", ""))) };
     assert_eq!(machine.keyspace.read(everybody), NOBODY);
@@ -199,22 +199,23 @@ fn rights_can_be_asked_for() {
     by(&mut machine, "root", Command::Put(PutRequest { lease: 1, ..put("c", "x") })).unwrap();
     let txn = TxnRequest { success: vec![Op::Put(put("b", ""))], ..TxnRequest::default() };
     let rights = [
-        Right::LoggedIn,
-        Right::ReadLease(1),
-        Right::ReadLeases,
-        Right::Write(Box::new(Command::Txn(txn))),
-        Right::RenewLease(1),
-        Right::Root,
+        Privilege::LoggedIn,
+        Privilege::ReadLease(1),
+        Privilege::ReadLeases,
+        Privilege::Write(Box::new(Command::Txn(txn))),
+        Privilege::RenewLease(1),
+        Privilege::Root,
     ];
     let has = |user: &str| {
-        let may = |right: &Right| read_by(&machine, user, Query::May(right.clone())) == Ok(Answer::Done);
+        let may = |right: &Privilege| read_by(&machine, user, Query::May(right.clone())) == Ok(Answer::Done);
         rights.iter().map(may).collect::<Vec<_>>()
     };
     assert_eq!(has("root"), [true; 6]);
     assert_eq!(has("alice"), [true, true, true, true, false, false]);
     assert_eq!(has("bob"), [true, false, false, false, false, false]);
     let nobody = |right| Query::By { user: Bytes::new(), revision: Some(0), query: Box::new(Query::May(right)) };
-    for right in [Right::LoggedIn, Right::ReadLease(7), Right::RenewLease(7), Right::ReadLeases, Right::Root] {
+    for right in [Privilege::LoggedIn, Privilege::ReadLease(7), Privilege::RenewLease(7), Privilege::ReadLeases, Privilege::Root]
+    {
         assert_eq!(machine.keyspace.read(nobody(right)), NOBODY);
     }
 }
@@ -235,9 +236,9 @@ fn log_ins_are_told_to_who_keeps_account() {
     assert_eq!(
         machine.keyspace.take_login_news(),
         [
-            LoginNews::In { user: bytes("alice"), token: bytes("token") },
-            LoginNews::Out { user: bytes("alice") },
-            LoginNews::AllOut
+            LoginEvent::In { user: bytes("alice"), token: bytes("token") },
+            LoginEvent::Out { user: bytes("alice") },
+            LoginEvent::AllOut
         ]
     );
     assert_eq!(ask(&mut machine, login("alice")), Err(AuthError::NotEnabled));
@@ -267,10 +268,10 @@ fn users_and_roles_are_in_snapshots_and_in_the_head_of_a_data_file() {
     let restored: Keyspace = Keyspace::restore(&mut chunks.iter().cloned()).unwrap();
     assert_eq!(restored.auth(), machine.keyspace.auth());
     let head = machine.keyspace.flush().head;
-    assert_eq!(&Head::decode(&head).unwrap().auth, machine.keyspace.auth());
+    assert_eq!(&SnapshotHead::decode(&head).unwrap().auth, machine.keyspace.auth());
     for length in 0..head.len() {
         // Between two frames it could be the head of a store with less in it: whoever keeps it keeps a checksum.
-        let part = Head::decode(&head.slice(..length));
+        let part = SnapshotHead::decode(&head.slice(..length));
         assert!(part.is_err() || part.is_ok_and(|part| part.auth != *machine.keyspace.auth()), "of {length} bytes");
     }
 }

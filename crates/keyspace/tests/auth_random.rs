@@ -28,7 +28,7 @@ fn permission() -> impl Strategy<Value = Permission> {
     (kind, key(), range_end()).prop_map(|(kind, key, range_end)| Permission { kind, key, range_end })
 }
 
-/// A range that does not end before it begins: who may ask for such a one depends on more than lists (`auth/backwards.rs`).
+/// A range that does not end before it begins: who may ask for such a one depends on more than lists (`auth/reversed_range.rs`).
 fn range() -> impl Strategy<Value = (Bytes, Bytes)> {
     (key(), range_end()).prop_map(|(key, end)| match &end[..] {
         b"" | b"\0" => (key, end),

@@ -1,6 +1,6 @@
 //! Leases' clocks: a lease never ends before its time, always ends after it, and what it had left survives its leader.
 
-use consensus::{Instant, NodeId, Position, StateMachine, Wall};
+use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
 use keyspace::{
     Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Keyspace, LeaseCheckpoint, LeaseGrantRequest, LeaseSettings,
     Query, Renewal,
@@ -79,7 +79,7 @@ impl Cluster {
             return false;
         }
         let next = Position::new(self.term, self.log.len() as u64 + 1);
-        let command = self.machines[self.leader].prepare(next, Wall::default(), NodeId(1), command);
+        let command = self.machines[self.leader].prepare(next, WallTime::default(), NodeId(1), command);
         self.log.push(Entry { term: self.term, command: Some(command), wanted });
         true
     }
@@ -126,7 +126,7 @@ impl Cluster {
     /// The others follow at their own pace; whoever leads next has caught up by then.
     fn apply(&mut self, member: usize, upto: usize) {
         let machine = &mut self.machines[member];
-        machine.tell_time(self.now, Wall::default());
+        machine.tell_time(self.now, WallTime::default());
         while (machine.applied().index as usize) < upto {
             let index = machine.applied().index as usize;
             let Entry { term, command, .. } = self.log[index].clone();
@@ -143,7 +143,7 @@ impl Cluster {
     }
 
     fn left_and_checkpoint(&mut self, id: i64) -> Option<(Option<i64>, i64)> {
-        self.machines[self.leader].tell_time(self.now, Wall::default());
+        self.machines[self.leader].tell_time(self.now, WallTime::default());
         match self.machines[self.leader].read(Query::Lease { id, keys: false }) {
             Ok(Answer::Lease { lease, .. }) => lease.map(|lease| (lease.left, lease.remaining_ttl)),
             other => panic!("{other:?}"),
@@ -153,7 +153,7 @@ impl Cluster {
     /// As the server does it.
     fn renew(&mut self, id: i64) -> Option<Renewal> {
         let leader = self.leader;
-        self.machines[leader].tell_time(self.now, Wall::default());
+        self.machines[leader].tell_time(self.now, WallTime::default());
         let renewal = match self.machines[leader].attend(Query::LeaseRenew { id }) {
             Ok(Answer::LeaseRenewal(renewal)) => renewal,
             Err(keyspace::KeyspaceError::LeaseNotFound) => return None,
@@ -346,7 +346,7 @@ fn nobody_but_the_leader_keeps_time() {
     let mut follower = Keyspace::<keyspace::MemoryValues>::new();
     let position = |index| Position::new(1, index);
     follower.apply(position(1), Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 5 }), &mut Vec::new()).unwrap();
-    follower.tell_time(at(100), Wall::default());
+    follower.tell_time(at(100), WallTime::default());
     assert_eq!(follower.deadline(), Instant::NEVER);
     assert_eq!(follower.due(at(100)), []);
     assert_eq!(follower.attend(Query::LeaseRenew { id: 7 }), Ok(Answer::LeaseRenewal(Renewal::NotLeader)));

@@ -1,7 +1,7 @@
 //! Commands that are applied in parts: what they do to others. That the parts make the same whole is seen in [`crate::random`].
 
 use crate::kit::{Machine, delete, put};
-use consensus::{Instant, Position, StateMachine, Wall};
+use consensus::{Instant, Position, StateMachine, WallTime};
 use keyspace::{Answer, Command, DeleteRangeRequest, Query, Renewal};
 use std::time::Duration;
 
@@ -24,11 +24,11 @@ fn begin(machine: &mut Machine, request: DeleteRangeRequest) -> bool {
 fn small_commands_of_one_turn_share_the_room_for_a_part() {
     let mut machine = machine();
     let at = |millis| Instant::ZERO + Duration::from_millis(millis);
-    machine.keyspace.tell_time(at(1), Wall::default());
+    machine.keyspace.tell_time(at(1), WallTime::default());
     assert!(begin(&mut machine, delete("1", "")) && begin(&mut machine, delete("2", "")));
     assert!(!begin(&mut machine, delete("3", "")), "two in one turn");
     assert!(machine.keyspace.continue_apply(&mut Vec::new()).is_some());
-    machine.keyspace.tell_time(at(2), Wall::default());
+    machine.keyspace.tell_time(at(2), WallTime::default());
     assert!(begin(&mut machine, delete("4", "")) && begin(&mut machine, delete("5", "")));
 }
 
@@ -43,7 +43,7 @@ fn no_lease_ends_because_signs_of_life_wait_for_a_long_command() {
     let mut now = Instant::ZERO;
     loop {
         now = now + Duration::from_secs(5);
-        machine.keyspace.tell_time(now, Wall::default());
+        machine.keyspace.tell_time(now, WallTime::default());
         if machine.keyspace.continue_apply(&mut Vec::new()).is_some() {
             break;
         }

@@ -5,8 +5,8 @@ use crate::model::Model;
 use bytes::Bytes;
 use consensus::{LongQuery, Position, Restore, StateMachine};
 use keyspace::{
-    Answer, Command, CompactRequest, Compare, Cursor, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseGrantRequest,
-    MAX_TXN_OPS, MemoryValues, Op, Operand, PutRequest, Query, RangeAnswer, RangeRequest, ReadView, Relation, Response,
+    Answer, Command, CompactRequest, Compare, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS,
+    MemoryValues, Op, Operand, PutRequest, Query, RangeAnswer, RangeRequest, ReadView, Relation, Response, SnapshotCursor,
     SortOrder, SortTarget, TxnRequest, check_txn,
 };
 use proptest::prelude::*;
@@ -249,7 +249,7 @@ fn restored(machine: &mut Machine) -> Machine {
 
 /// A snapshot in progress, with what it must hold.
 struct Taking {
-    cursor: Cursor,
+    cursor: SnapshotCursor,
     chunks: Vec<Bytes>,
     then: Model,
 }

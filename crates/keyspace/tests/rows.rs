@@ -3,7 +3,7 @@
 use crate::kit::{Machine, all, put};
 use bytes::Bytes;
 use consensus::StateMachine;
-use keyspace::{Builder, Head, Keyspace, MemoryValues, Query, ReadValues, Revision, Values, row};
+use keyspace::{Keyspace, KeyspaceBuilder, MemoryValues, Query, ReadValues, Revision, SnapshotHead, Values, row};
 use proptest::prelude::*;
 
 /// The head of a machine whose newest revision is 6.
@@ -22,7 +22,7 @@ fn a_machine_is_what_its_rows_say() {
     machine.delete(crate::kit::delete("03", "05"));
     machine.compact(20).unwrap();
     let head = machine.keyspace.flush().head;
-    let mut builder = Builder::new(&head).unwrap();
+    let mut builder = KeyspaceBuilder::new(&head).unwrap();
     let mut values = MemoryValues::default();
     for (at, change) in machine.keyspace.values().scan(Revision::default()) {
         let mut mark = Vec::new();
@@ -45,12 +45,12 @@ fn a_machine_is_what_its_rows_say() {
 #[test]
 fn a_head_says_who_is_there_and_ends_where_it_ends() {
     let bytes = head();
-    let head = Head::decode(&bytes).unwrap();
+    let head = SnapshotHead::decode(&bytes).unwrap();
     assert_eq!((head.applied.index, head.revision, head.compacted, head.members.len()), (5, 6, -1, 0));
     for length in 0..bytes.len() {
-        assert!(Head::decode(&bytes.slice(..length)).is_err(), "of {length} bytes");
+        assert!(SnapshotHead::decode(&bytes.slice(..length)).is_err(), "of {length} bytes");
     }
-    assert!(Head::decode(&[&bytes[..], b"\x05"].concat().into()).is_err());
+    assert!(SnapshotHead::decode(&[&bytes[..], b"\x05"].concat().into()).is_err());
 }
 
 fn mark() -> impl Strategy<Value = (i64, i64, Vec<u8>)> {
@@ -69,7 +69,7 @@ proptest! {
         marks in prop::collection::vec(mark(), 0..8),
         leases in prop::collection::vec((any::<i64>(), prop::collection::vec(any::<u8>(), 0..20)), 0..2),
     ) {
-        let mut builder = Builder::new(&head()).unwrap();
+        let mut builder = KeyspaceBuilder::new(&head()).unwrap();
         for (id, row) in &leases {
             builder.lease(*id, row);
         }

@@ -4,8 +4,8 @@ use crate::kit::{Machine, all, delete, put};
 use bytes::Bytes;
 use consensus::{Position, Restore, StateMachine};
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Cursor, Keyspace, LeaseCheckpoint, Member, MemberChange, PutRequest,
-    Query, RangeRequest,
+    AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Keyspace, LeaseCheckpoint, Member, MemberChange, PutRequest, Query,
+    RangeRequest, SnapshotCursor,
 };
 use proptest::prelude::*;
 
@@ -50,7 +50,7 @@ fn snapshot(machine: &mut Machine, budget: usize) -> Vec<Bytes> {
     chunks
 }
 
-fn rest(machine: &Machine, cursor: &mut Cursor, budget: usize) -> Vec<Bytes> {
+fn rest(machine: &Machine, cursor: &mut SnapshotCursor, budget: usize) -> Vec<Bytes> {
     std::iter::from_fn(|| machine.keyspace.snapshot_chunk(cursor, budget)).collect()
 }
 

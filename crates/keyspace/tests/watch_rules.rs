@@ -6,7 +6,7 @@ use consensus::{Instant, Position, StateMachine};
 use core::cell::Cell;
 use core::time::Duration;
 use keyspace::{
-    Change, Command, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, Values, WatchNews, WatchOptions,
+    Change, Command, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, Values, WatchOptions, WatchPayload,
     WatchRefusal, WatchRequest, WatchResponse, Watches,
 };
 
@@ -98,12 +98,12 @@ impl Default for Member {
 /// `id@revision: what`.
 fn short(response: &WatchResponse) -> String {
     let what = match &response.what {
-        WatchNews::Created => "created".to_owned(),
-        WatchNews::Refused(why) => why.reason().to_owned(),
-        WatchNews::Canceled => "canceled".to_owned(),
-        WatchNews::Compacted { compact_revision } => format!("compacted {compact_revision}"),
-        WatchNews::Progress => "progress".to_owned(),
-        WatchNews::Events { events, prev_kv, .. } => {
+        WatchPayload::Created => "created".to_owned(),
+        WatchPayload::Refused(why) => why.reason().to_owned(),
+        WatchPayload::Canceled => "canceled".to_owned(),
+        WatchPayload::Compacted { compact_revision } => format!("compacted {compact_revision}"),
+        WatchPayload::Progress => "progress".to_owned(),
+        WatchPayload::Events { events, prev_kv, .. } => {
             let event = |event: &keyspace::WatchEvent| {
                 let key = str::from_utf8(event.change.key()).unwrap();
                 let now = match &event.change {
@@ -378,7 +378,7 @@ fn no_more_of_what_was_there_before_is_read_than_there_is_room_for() {
         let mut taken = 0;
         for (_, response) in watches.responses() {
             taken += response.weight();
-            if let WatchNews::Events { events, .. } = &response.what {
+            if let WatchPayload::Events { events, .. } = &response.what {
                 assert!(events.iter().all(|event| event.prev_kv.is_some()));
                 revisions.extend(events.iter().map(|event| event.revision.main));
             }
@@ -432,7 +432,7 @@ fn ten_thousand_watchers_of_one_stream_take_turns_in_its_room() {
         let held: usize = round.iter().map(|(_, response)| response.weight()).sum();
         assert!(held < (1 << 20) + 4000, "no more than the stream's room: {held}");
         for (_, response) in &round {
-            let WatchNews::Events { events, .. } = &response.what else { panic!("{response:?}") };
+            let WatchPayload::Events { events, .. } = &response.what else { panic!("{response:?}") };
             told += events.len();
         }
         member.watches.took(ONE, held);
@@ -455,7 +455,7 @@ fn one_revision_is_one_response_however_large_it_is_and_however_many_watch() {
     let judge = |told: Vec<(StreamId, WatchResponse)>| {
         let mut lengths = vec![Vec::new(); 300];
         for (_, response) in told {
-            let WatchNews::Events { events, .. } = &response.what else { panic!("{response:?}") };
+            let WatchPayload::Events { events, .. } = &response.what else { panic!("{response:?}") };
             lengths[response.watch_id as usize].push(events.len());
         }
         assert!(lengths.iter().all(|lengths| lengths == &[128, 1]), "{:?}", lengths[0]);

@@ -10,7 +10,7 @@ use consensus::{Chance, Instant, Position, Restore, StateMachine};
 use core::time::Duration;
 use keyspace::{
     Change, Command, CompactRequest, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest, ReadValues, Revision,
-    StreamId, TxnRequest, Values, WatchNews, WatchOptions, WatchRequest, WatchResponse, Watches,
+    StreamId, TxnRequest, Values, WatchOptions, WatchPayload, WatchRequest, WatchResponse, Watches,
 };
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -424,7 +424,7 @@ fn judge<V: Values>(
     let head = machine.revision();
     let compacted = machine.status().compacted;
     match what {
-        WatchNews::Created => {
+        WatchPayload::Created => {
             let request = client.creating.pop_front().expect("created only what was asked for");
             let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
             assert!(request.watch_id == 0 || request.watch_id == watch_id);
@@ -432,25 +432,25 @@ fn judge<V: Values>(
             let before = client.watchers.insert(watch_id, Watcher { request, next, may_lag });
             assert!(before.is_none(), "ids are unique in a stream");
         }
-        WatchNews::Refused(_) => {
+        WatchPayload::Refused(_) => {
             let request = client.creating.pop_front().expect("refused only what was asked for");
             assert_eq!(watch_id, -1);
             let empty = !request.range_end.is_empty() && request.range_end != "\0" && request.range_end <= request.key;
             let negative = request.start_revision < 0;
             assert!(empty || negative || client.watchers.contains_key(&request.watch_id), "{request:?}");
         }
-        WatchNews::Canceled => {
+        WatchPayload::Canceled => {
             assert_eq!(client.cancelling.pop_front(), Some(watch_id));
             client.watchers.remove(&watch_id).expect("cancelled once");
         }
-        WatchNews::Compacted { compact_revision } => {
+        WatchPayload::Compacted { compact_revision } => {
             let watcher = client.watchers.remove(&watch_id).expect("cancelled once");
             assert_eq!((compact_revision, revision), (compacted, 0));
             assert!(watcher.next < compacted, "what it wants is there");
             assert!(watcher.may_lag, "who keeps up is never overtaken: {watcher:?}");
             *compactions += 1;
         }
-        WatchNews::Progress => {
+        WatchPayload::Progress => {
             assert!(revision <= head);
             assert!(watch_id != -1 || !client.watchers.is_empty());
             assert!(held < options.room_max, "not while there is no room");
@@ -462,7 +462,7 @@ fn judge<V: Values>(
                 }
             }
         }
-        WatchNews::Events { events, prev_kv, fragment } => {
+        WatchPayload::Events { events, prev_kv, fragment } => {
             let watcher = client.watchers.get_mut(&watch_id).expect("only who is there is told");
             assert_eq!((prev_kv, fragment), (watcher.request.prev_kv, watcher.request.fragment));
             assert!(held < options.room_max, "there was room");
@@ -521,7 +521,7 @@ fn the_keys_of_all_watchers_have_so_much_room_and_give_it_back() {
         watches.create(Instant::ZERO, stream, WatchRequest { key: bytes(key), range_end: bytes(end), ..WatchRequest::default() });
         watches.check();
         let (_, response) = watches.responses().next().unwrap();
-        response.what == WatchNews::Created
+        response.what == WatchPayload::Created
     };
     assert!(create(&mut watches, one, "four", ""));
     assert!(create(&mut watches, other, "aaa", "bbb"));

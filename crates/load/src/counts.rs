@@ -8,7 +8,7 @@ const LONGEST: u64 = 600_000_000_000;
 
 /// How long requests took, in nanoseconds, and how many failed.
 #[derive(Clone)]
-pub struct Counts {
+pub struct RequestStats {
     /// Of those that succeeded.
     pub latency: Histogram<u64>,
     /// How many did not.
@@ -17,14 +17,14 @@ pub struct Counts {
     pub failure: Option<String>,
 }
 
-impl Default for Counts {
-    fn default() -> Counts {
+impl Default for RequestStats {
+    fn default() -> RequestStats {
         let latency = Histogram::new_with_bounds(1, LONGEST, 3).expect("the bounds are in order");
-        Counts { latency, failed: 0, failure: None }
+        RequestStats { latency, failed: 0, failure: None }
     }
 }
 
-impl Counts {
+impl RequestStats {
     /// A request has succeeded.
     pub fn took(&mut self, span: Duration) {
         self.latency.saturating_record(u64::try_from(span.as_nanos()).unwrap_or(LONGEST));
@@ -37,7 +37,7 @@ impl Counts {
     }
 
     /// Takes in what others have counted.
-    pub fn add(&mut self, other: &Counts) {
+    pub fn add(&mut self, other: &RequestStats) {
         self.latency.add(&other.latency).expect("both have the same bounds");
         self.failed += other.failed;
         self.failure = self.failure.take().or_else(|| other.failure.clone());

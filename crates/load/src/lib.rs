@@ -9,13 +9,13 @@ mod counts;
 pub mod etcd;
 pub mod zookeeper;
 
-pub use counts::Counts;
+pub use counts::RequestStats;
 
 use std::pin::Pin;
 use std::rc::Rc;
 
 /// Work that is compiled here.
-pub type Running<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a>>;
+pub type LoadFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a>>;
 
 /// Is told that so many requests more were made.
 pub type Progress = Rc<dyn Fn(u64)>;

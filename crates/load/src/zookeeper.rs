@@ -1,6 +1,6 @@
 //! A load for ZooKeeper: one client with so many requests under way.
 
-use crate::{Counts, PROGRESS_EVERY, Progress, Running};
+use crate::{LoadFuture, PROGRESS_EVERY, Progress, RequestStats};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -46,9 +46,9 @@ impl Requests {
     pub fn run<'a>(
         self,
         (stream, received): (&'a mut Stream, &'a mut BytesMut),
-        counts: &'a RefCell<Counts>,
+        counts: &'a RefCell<RequestStats>,
         progress: Progress,
-    ) -> Running<'a, ()> {
+    ) -> LoadFuture<'a, ()> {
         Box::pin(self.drive(stream, received, counts, progress))
     }
 
@@ -57,7 +57,7 @@ impl Requests {
         self,
         stream: &mut Stream,
         received: &mut BytesMut,
-        counts: &RefCell<Counts>,
+        counts: &RefCell<RequestStats>,
         progress: Progress,
     ) -> Result<(), String> {
         let mut under_way: VecDeque<Instant> = VecDeque::with_capacity(self.window);

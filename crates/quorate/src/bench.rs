@@ -18,7 +18,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 /// Kills leaders and says how long writes stood still.
-pub(crate) fn failover(options: &cli::Failover) -> ExitCode {
+pub(crate) fn failover(options: &cli::FailoverArgs) -> ExitCode {
     report(async {
         let measured = failover::measure(options).await?;
         Ok(if options.json { measured.json() } else { measured.text() })

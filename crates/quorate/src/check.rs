@@ -23,7 +23,7 @@ pub(crate) struct Refusal {
 
 /// What a file is, by what it says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Form {
+enum ConfigFormat {
     /// etcd's YAML.
     Yaml,
     /// Lines `ETCD_NAME=…`, as /etc/default/etcd has them.
@@ -33,7 +33,7 @@ enum Form {
 }
 
 /// Says it.
-pub(crate) fn run(options: &cli::Check) -> ExitCode {
+pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
     match look(options) {
         Ok(CheckReport { facts, warnings }) => {
             let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
@@ -50,7 +50,7 @@ pub(crate) fn run(options: &cli::Check) -> ExitCode {
     }
 }
 
-fn look(options: &cli::Check) -> Result<CheckReport, Refusal> {
+fn look(options: &cli::CheckArgs) -> Result<CheckReport, Refusal> {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let Some(path) = &options.file else {
         let environment: Vec<(String, String)> = environment.filter(|(name, _)| name.starts_with("ETCD_")).collect();
@@ -59,26 +59,26 @@ fn look(options: &cli::Check) -> Result<CheckReport, Refusal> {
                        etcd's flags behind --";
             return Err(Refusal { why: why.to_owned(), code: 2 });
         }
-        return member::outlook(&options.flags, environment);
+        return member::dry_run(&options.flags, environment);
     };
     let bytes = text::read(path).map_err(|error| Refusal { why: format!("cannot read {}: {error}", path.display()), code: 2 })?;
     let content = String::from_utf8_lossy(&bytes);
     match form(path, &content) {
         // Flags count for nothing beside it, which is said.
-        Form::Yaml => {
-            member::outlook(&[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(), Vec::new())
+        ConfigFormat::Yaml => {
+            member::dry_run(&[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(), Vec::new())
         }
-        Form::Variables => {
+        ConfigFormat::Variables => {
             let variables = variables(&content);
             // Debian's service passes them on.
             let passed = variables.iter().filter(|(name, _)| name == ARGUMENTS).flat_map(|(_, value)| value.split_whitespace());
-            member::outlook(&passed.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(), variables.clone())
+            member::dry_run(&passed.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(), variables.clone())
         }
-        Form::ZooCfg if !options.flags.is_empty() => {
+        ConfigFormat::ZooCfg if !options.flags.is_empty() => {
             let why = format!("{} is ZooKeeper's, and etcd's flags stand behind --", path.display());
             Err(Refusal { why, code: 2 })
         }
-        Form::ZooCfg => zookeeper::outlook(path),
+        ConfigFormat::ZooCfg => zookeeper::dry_run(path),
     }
 }
 
@@ -94,22 +94,22 @@ fn lines(content: &str) -> impl Iterator<Item = &str> {
     content.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', '!', ';']))
 }
 
-fn form(path: &Path, content: &str) -> Form {
+fn form(path: &Path, content: &str) -> ConfigFormat {
     let is_variable =
         |line: &str| is_etcds(line.trim_start_matches("export ").trim_start().split('=').next().unwrap_or_default());
     // All of Debian's file is comments at first.
     let comments = content.lines().map(|line| line.trim_start_matches(['#', ' ']));
     if lines(content).any(is_variable) || (lines(content).next().is_none() && comments.into_iter().any(is_variable)) {
-        return Form::Variables;
+        return ConfigFormat::Variables;
     }
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
     // YAML has `name: m1`; ZooKeeper's keys have a `=` behind them, mostly.
     let is_property = |line: &str| line.find('=').is_some_and(|at| !line[..at].contains([':', '"', '\'', '-']));
     match extension {
-        "cfg" => Form::ZooCfg,
-        "yml" | "yaml" => Form::Yaml,
-        _ if lines(content).next().is_some_and(is_property) => Form::ZooCfg,
-        _ => Form::Yaml,
+        "cfg" => ConfigFormat::ZooCfg,
+        "yml" | "yaml" => ConfigFormat::Yaml,
+        _ if lines(content).next().is_some_and(is_property) => ConfigFormat::ZooCfg,
+        _ => ConfigFormat::Yaml,
     }
 }
 
@@ -131,14 +131,14 @@ mod tests {
     #[test]
     fn a_file_is_known_by_what_it_says() {
         for (name, content, expected) in [
-            ("etcd.yml", "# m1\nname: m1\ninitial-cluster: m1=http://127.0.0.1:2380\n", Form::Yaml),
-            ("etcd.conf", "name: 'm1'\r\nlisten-client-urls: \"http://a:1?b=c\"\r\n", Form::Yaml),
-            ("etcd", "# etcd\nDAEMON_ARGS=\"\"\nETCD_NAME=\"m1\"\n", Form::Variables),
-            ("env", "export ETCD_NAME=m1\n", Form::Variables),
-            ("etcd", "# ETCD_NAME=\"m1\"\n\n# DAEMON_ARGS=\"\"\n", Form::Variables),
-            ("pod.yaml", "kind: Pod\nspec:\n  command: [etcd, --name=m1]\n", Form::Yaml),
-            ("zoo.cfg", "dataDir /data\n", Form::ZooCfg),
-            ("zookeeper", "tickTime = 2000\nserver.1=a:2888:3888\n", Form::ZooCfg),
+            ("etcd.yml", "# m1\nname: m1\ninitial-cluster: m1=http://127.0.0.1:2380\n", ConfigFormat::Yaml),
+            ("etcd.conf", "name: 'm1'\r\nlisten-client-urls: \"http://a:1?b=c\"\r\n", ConfigFormat::Yaml),
+            ("etcd", "# etcd\nDAEMON_ARGS=\"\"\nETCD_NAME=\"m1\"\n", ConfigFormat::Variables),
+            ("env", "export ETCD_NAME=m1\n", ConfigFormat::Variables),
+            ("etcd", "# ETCD_NAME=\"m1\"\n\n# DAEMON_ARGS=\"\"\n", ConfigFormat::Variables),
+            ("pod.yaml", "kind: Pod\nspec:\n  command: [etcd, --name=m1]\n", ConfigFormat::Yaml),
+            ("zoo.cfg", "dataDir /data\n", ConfigFormat::ZooCfg),
+            ("zookeeper", "tickTime = 2000\nserver.1=a:2888:3888\n", ConfigFormat::ZooCfg),
         ] {
             assert_eq!(form(Path::new(name), content), expected, "{name}");
         }

@@ -8,14 +8,15 @@ mod restore;
 mod snapshot;
 mod tls;
 
-pub(crate) use self::tls::Tls;
-pub(crate) use bench::{Bench, Failover, FailoverPeer, ZooKeeperBench, ZooKeeperServer, ZooKeeperWorkload, etcd};
+pub(crate) use self::tls::TlsArgs;
+pub(crate) use bench::{BenchCommand, FailoverArgs, FailoverPeer, ZooKeeperBench, ZooKeeperServer, ZooKeeperWorkload, etcd};
 pub(crate) use client::{
-    Client, Compact, Del, Get, Keys, Lease, LeaseId, Member, Order, OutputForm, Put, SortBy, Txn, Watch, lease_id,
+    ClientArgs, CompactArgs, DelArgs, GetArgs, KeyRangeArgs, LeaseCommand, LeaseId, MemberCommand, Order, OutputForm, PutArgs,
+    SortBy, TxnArgs, WatchArgs, lease_id,
 };
-pub(crate) use login::{Auth, Login, Permission, Role, Secret, User};
-pub(crate) use recover::{Recover, ToEtcd};
-pub(crate) use restore::Restore;
+pub(crate) use login::{AuthCommand, LoginArgs, Permission, RoleCommand, Secret, UserCommand};
+pub(crate) use recover::{RecoverArgs, ToEtcdArgs};
+pub(crate) use restore::RestoreArgs;
 pub(crate) use snapshot::{SaveSnapshot, SnapshotCommand, SnapshotFile};
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
@@ -33,11 +34,11 @@ pub(crate) struct Cli {
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// A cluster on this machine, one process per member; shows who leads, Ctrl-C ends it
-    Dev(Dev),
+    Dev(DevArgs),
     /// Elections step by step in a browser: stories, and a cluster to break and mend
-    Lab(Lab),
+    Lab(LabArgs),
     /// Say what a server would do with a configuration, without starting one
-    Check(Check),
+    Check(CheckArgs),
     /// One member, with etcd's own flags, ETCD_* variables and YAML file (see quorate etcd --help)
     #[command(disable_help_flag = true)]
     Etcd {
@@ -53,51 +54,51 @@ pub(crate) enum Command {
         arguments: Vec<String>,
     },
     /// Read a key, or many
-    Get(Get),
+    Get(GetArgs),
     /// Write a key
-    Put(Put),
+    Put(PutArgs),
     /// Delete a key, or many
-    Del(Del),
+    Del(DelArgs),
     /// Compare, and then do one thing or the other, all at once; read from standard input
-    Txn(Txn),
+    Txn(TxnArgs),
     /// Print what happens to a key, or many, until it is stopped
-    Watch(Watch),
+    Watch(WatchArgs),
     /// Leases: keys that go when nobody keeps them alive
     Lease {
         #[command(subcommand)]
-        action: Lease,
+        action: LeaseCommand,
     },
     /// Forget history up to a revision
     #[command(alias = "compaction")]
-    Compact(Compact),
+    Compact(CompactArgs),
     /// Read and write a ZooKeeper tree
     Zk {
         #[command(flatten)]
-        reach: crate::zk::Reach,
+        reach: crate::zk::ConnectionArgs,
         #[command(subcommand)]
         action: crate::zk::Action,
     },
     /// How each member is
-    Status(Client),
+    Status(ClientArgs),
     /// Who is in the cluster; add, remove, move and promote members
     Member {
         #[command(subcommand)]
-        action: Member,
+        action: MemberCommand,
     },
     /// Whether clients have to log in
     Auth {
         #[command(subcommand)]
-        action: Auth,
+        action: AuthCommand,
     },
     /// Who may log in, and in which roles
     User {
         #[command(subcommand)]
-        action: User,
+        action: UserCommand,
     },
     /// What users may read and write
     Role {
         #[command(subcommand)]
-        action: Role,
+        action: RoleCommand,
     },
     /// Save all keys into a file, look into it, and make new members of it
     Snapshot {
@@ -105,19 +106,19 @@ pub(crate) enum Command {
         action: SnapshotCommand,
     },
     /// Make a new cluster of what stopped members of another one left, or of a snapshot
-    Restore(Restore),
+    Restore(RestoreArgs),
     /// Go on with one member of a cluster that lost its majority
-    Recover(Recover),
+    Recover(RecoverArgs),
     /// Give a stopped member's folder back to Go etcd, which goes on as that member
-    ToEtcd(ToEtcd),
+    ToEtcd(ToEtcdArgs),
     /// Explain why the leader changed, from the members' journals
-    Why(Why),
+    Why(WhyArgs),
     /// Run, replay and explain simulated clusters by seed
-    Sim(Sim),
+    Sim(SimArgs),
     /// Measure, ours or theirs
     Bench {
         #[command(subcommand)]
-        action: Bench,
+        action: BenchCommand,
     },
     /// Print a shell's completion script
     Completion {
@@ -156,7 +157,7 @@ impl Cli {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Check {
+pub(crate) struct CheckArgs {
     /// An etcd.yml, a zoo.cfg, or a file of ETCD_* variables such as /etc/default/etcd [default: the variables that are set]
     pub(crate) file: Option<PathBuf>,
     /// etcd's flags, behind --
@@ -165,18 +166,18 @@ pub(crate) struct Check {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Why {
+pub(crate) struct WhyArgs {
     /// Members' data folders, folders of these, copies of journals, or URLs of running members [default: the folders of `quorate dev`]
     pub(crate) places: Vec<PathBuf>,
     #[command(flatten)]
-    pub(crate) tls: Tls,
+    pub(crate) tls: TlsArgs,
     /// Every change of the leader, each in short, and not the last one alone
     #[arg(long)]
     pub(crate) all: bool,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Dev {
+pub(crate) struct DevArgs {
     /// A ZooKeeper ensemble instead of an etcd cluster
     #[arg(long)]
     pub(crate) zookeeper: bool,
@@ -209,14 +210,14 @@ pub(crate) struct Dev {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Lab {
+pub(crate) struct LabArgs {
     /// Where the page is; 0 takes any that is free [default: 2300, or one that is free]
     #[arg(long)]
     pub(crate) port: Option<u16>,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Sim {
+pub(crate) struct SimArgs {
     /// Which protocol: raft or zab [default: raft]
     #[arg(long)]
     pub(crate) protocol: Option<String>,

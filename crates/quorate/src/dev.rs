@@ -14,11 +14,11 @@
 //! ```
 
 mod board;
+mod commands;
 mod flavor;
 mod lines;
 mod links;
 mod members;
-mod orders;
 mod page;
 mod plan;
 mod report;
@@ -27,11 +27,11 @@ mod supervisor;
 mod terminal;
 mod writer;
 
-pub(crate) use report::{Decision, Report, StatusClient};
+pub(crate) use report::{Decision, MemberReport, StatusClient};
 
 use crate::certificates::Certificates;
 use crate::cli;
-use crate::client::{DevState, Kind, forget_dev, remember_dev};
+use crate::client::{DevState, Product, forget_dev, remember_dev};
 use crate::processes::this_program;
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -46,7 +46,7 @@ const LEADER_WITHIN: Duration = Duration::from_secs(30);
 const OTHERS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Runs until it is told to stop. What is wrong with the request is said in one line.
-pub(crate) fn run(options: &cli::Dev) -> ExitCode {
+pub(crate) fn run(options: &cli::DevArgs) -> ExitCode {
     let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
         Ok(members) => members,
@@ -66,8 +66,8 @@ pub(crate) fn run(options: &cli::Dev) -> ExitCode {
 }
 
 /// For which clients it leaves a note.
-fn kind(options: &cli::Dev) -> Kind {
-    if options.zookeeper { Kind::Zookeeper } else { Kind::Etcd }
+fn kind(options: &cli::DevArgs) -> Product {
+    if options.zookeeper { Product::Zookeeper } else { Product::Etcd }
 }
 
 fn fail(why: &str) -> ExitCode {
@@ -75,7 +75,7 @@ fn fail(why: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-async fn supervise(options: &cli::Dev, members: Vec<plan::MemberPlan>) -> Result<(), String> {
+async fn supervise(options: &cli::DevArgs, members: Vec<plan::MemberPlan>) -> Result<(), String> {
     let endpoints = members.iter().map(plan::MemberPlan::client).collect();
     let tls = members.first().and_then(|member| member.tls.as_ref()).map(Certificates::files);
     let mut supervisor = Supervisor::start(members, !options.no_restart)?;
@@ -104,11 +104,11 @@ async fn supervise(options: &cli::Dev, members: Vec<plan::MemberPlan>) -> Result
         eprintln!("quorate dev: other commands need --endpoints, because the members' addresses cannot be noted ({error})");
     }
     let shown = if options.json {
-        lines::show(&mut supervisor, &mut lines::Json, &mut stop).await
+        lines::show(&mut supervisor, &mut lines::JsonLines, &mut stop).await
     } else if std::io::stdout().is_terminal() && std::io::stdin().is_terminal() {
         screen::show(&mut supervisor, &mut stop).await
     } else {
-        lines::show(&mut supervisor, &mut lines::Plain, &mut stop).await
+        lines::show(&mut supervisor, &mut lines::PlainLines, &mut stop).await
     };
     supervisor.stop().await;
     shown

@@ -16,14 +16,14 @@ mod fault;
 mod go;
 mod keys;
 mod lease;
+mod maintenance;
 mod member;
 mod password;
 mod print;
 mod streams;
-mod upkeep;
 
 use arguments::{ParsedCommand, ParsedRequest};
-use commands::Verb;
+use commands::CommandKind;
 use fault::Fault;
 use print::Printer;
 use std::io::Write as _;
@@ -36,10 +36,10 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 
 /// The same for `etcdutl`, which looks at files and asks no member.
 pub(crate) fn run_utl(arguments: &[String]) -> ExitCode {
-    run_as(arguments, |verb| matches!(verb, Verb::SnapshotStatus | Verb::SnapshotRestore | Verb::Version))
+    run_as(arguments, |verb| matches!(verb, CommandKind::SnapshotStatus | CommandKind::SnapshotRestore | CommandKind::Version))
 }
 
-fn run_as(arguments: &[String], is_known: fn(Verb) -> bool) -> ExitCode {
+fn run_as(arguments: &[String], is_known: fn(CommandKind) -> bool) -> ExitCode {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let done = match arguments::read(arguments, variable) {
         Ok(ParsedRequest::Help(text)) => print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS),
@@ -58,13 +58,13 @@ fn run_as(arguments: &[String], is_known: fn(Verb) -> bool) -> ExitCode {
 
 fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     match given.verb {
-        Verb::Version => {
+        CommandKind::Version => {
             let text = format!("etcdctl version: {}\nAPI version: 3.5\nquorate {}\n", etcd::version::SERVER, crate::version());
             return print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS);
         }
-        Verb::NotHere(instead) => return Err(Fault::bad_feature(instead)),
-        Verb::Watch | Verb::Txn | Verb::KeepAlive | Verb::Save => return streams::perform(given),
-        Verb::SnapshotStatus | Verb::SnapshotRestore => return streams::snapshot(given),
+        CommandKind::NotHere(instead) => return Err(Fault::bad_feature(instead)),
+        CommandKind::Watch | CommandKind::Txn | CommandKind::KeepAlive | CommandKind::Save => return streams::perform(given),
+        CommandKind::SnapshotStatus | CommandKind::SnapshotRestore => return streams::snapshot(given),
         _ => {}
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -74,23 +74,25 @@ fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
 async fn ask(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     let printer = Printer::new(given)?;
     match given.verb {
-        Verb::Health => return endpoint::health(given, &printer).await,
-        Verb::Status => return endpoint::status(given, &printer).await,
-        Verb::HashKv => return endpoint::hash(given, &printer).await,
-        Verb::Defrag => return upkeep::defragment(given).await,
+        CommandKind::Health => return endpoint::health(given, &printer).await,
+        CommandKind::Status => return endpoint::status(given, &printer).await,
+        CommandKind::HashKv => return endpoint::hash(given, &printer).await,
+        CommandKind::Defrag => return maintenance::defragment(given).await,
         _ => {}
     }
     let told = match given.verb {
-        Verb::Get => keys::get(given, &printer).await?,
-        Verb::Put => keys::put(given, &printer).await?,
-        Verb::Del => keys::del(given, &printer).await?,
-        Verb::Compaction => upkeep::compact(given).await?,
-        Verb::AlarmList | Verb::AlarmDisarm => upkeep::alarm(given, &printer).await?,
-        Verb::MoveLeader => upkeep::move_leader(given, &printer).await?,
-        Verb::MemberList => member::list(given, &printer).await?,
-        Verb::MemberAdd => member::add(given, &printer).await?,
-        Verb::MemberRemove | Verb::MemberUpdate | Verb::MemberPromote => member::change(given, &printer).await?,
-        Verb::Grant | Verb::Revoke | Verb::TimeToLive | Verb::Leases | Verb::KeepAliveOnce => {
+        CommandKind::Get => keys::get(given, &printer).await?,
+        CommandKind::Put => keys::put(given, &printer).await?,
+        CommandKind::Del => keys::del(given, &printer).await?,
+        CommandKind::Compaction => maintenance::compact(given).await?,
+        CommandKind::AlarmList | CommandKind::AlarmDisarm => maintenance::alarm(given, &printer).await?,
+        CommandKind::MoveLeader => maintenance::move_leader(given, &printer).await?,
+        CommandKind::MemberList => member::list(given, &printer).await?,
+        CommandKind::MemberAdd => member::add(given, &printer).await?,
+        CommandKind::MemberRemove | CommandKind::MemberUpdate | CommandKind::MemberPromote => {
+            member::change(given, &printer).await?
+        }
+        CommandKind::Grant | CommandKind::Revoke | CommandKind::TimeToLive | CommandKind::Leases | CommandKind::KeepAliveOnce => {
             lease::perform(given, &printer).await?
         }
         _ => access::perform(given, &printer).await?,

@@ -11,9 +11,9 @@
 //! The server remembers nothing: the page sends the whole script, and the same script always gives the same film.
 
 mod browser;
-mod film;
-mod keep;
 mod play;
+mod recording;
+mod save;
 mod seed;
 mod stories;
 
@@ -43,10 +43,10 @@ const FILM_BYTES_MAX: usize = 48 << 20;
 /// So many scripts are played at a time.
 const PLAYERS: usize = 2;
 
-type Refused = (StatusCode, String);
+type RequestError = (StatusCode, String);
 
 /// Serves the page until it is told to stop.
-pub(crate) fn run(options: &cli::Lab) -> ExitCode {
+pub(crate) fn run(options: &cli::LabArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(PLAYERS).build();
     let served = runtime.map_err(|error| format!("cannot start: {error}")).and_then(|runtime| runtime.block_on(serve(options)));
     match served {
@@ -58,7 +58,7 @@ pub(crate) fn run(options: &cli::Lab) -> ExitCode {
     }
 }
 
-async fn serve(options: &cli::Lab) -> Result<(), String> {
+async fn serve(options: &cli::LabArgs) -> Result<(), String> {
     let mut signals = Signals::listen();
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let listener = match options.port {
@@ -95,7 +95,7 @@ impl web::Page for Lab {
     }
 }
 
-async fn answer(request: Request<Incoming>) -> Result<Response<Body>, Refused> {
+async fn answer(request: Request<Incoming>) -> Result<Response<Body>, RequestError> {
     let path = request.uri().path().to_owned();
     match (request.method(), path.as_str()) {
         (&Method::GET, "/stories") => at_work(|| json(&stories::list())).await,
@@ -120,9 +120,9 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>, Refused> {
             at_work(move || json(&play::script(&script))).await
         }
         (&Method::POST, "/keep") => {
-            let kept: keep::Kept = read(request, FILM_BYTES_MAX).await?;
+            let kept: save::SavedRecording = read(request, FILM_BYTES_MAX).await?;
             at_work(move || {
-                let mut file = whole(StatusCode::OK, "text/html; charset=utf-8", &keep::page(&kept));
+                let mut file = whole(StatusCode::OK, "text/html; charset=utf-8", &save::page(&kept));
                 file.headers_mut()
                     .insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"quorate-lab.html\""));
                 file
@@ -134,12 +134,12 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>, Refused> {
     }
 }
 
-fn nowhere(why: &str) -> Refused {
+fn nowhere(why: &str) -> RequestError {
     (StatusCode::NOT_FOUND, why.to_owned())
 }
 
 /// Others are answered meanwhile.
-async fn at_work(work: impl FnOnce() -> Response<Body> + Send + 'static) -> Result<Response<Body>, Refused> {
+async fn at_work(work: impl FnOnce() -> Response<Body> + Send + 'static) -> Result<Response<Body>, RequestError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|_| {
         (StatusCode::INTERNAL_SERVER_ERROR, "that ended in a bug; `quorate lab` has said more on its terminal".into())
@@ -150,7 +150,7 @@ fn json(value: &impl Serialize) -> Response<Body> {
     whole(StatusCode::OK, "application/json", &serde_json::to_string(value).expect("texts and numbers are JSON"))
 }
 
-async fn read<T: DeserializeOwned>(request: Request<Incoming>, bytes_max: usize) -> Result<T, Refused> {
+async fn read<T: DeserializeOwned>(request: Request<Incoming>, bytes_max: usize) -> Result<T, RequestError> {
     let body = Limited::new(request.into_body(), bytes_max)
         .collect()
         .await

@@ -29,7 +29,7 @@ use tracing_subscriber::registry::LookupSpan;
 pub(crate) struct Settings {
     /// debug, info, warn or error.
     pub(crate) level: String,
-    pub(crate) form: Form,
+    pub(crate) form: LogFormat,
     /// Files, or stdout and stderr.
     pub(crate) outputs: Vec<String>,
 }
@@ -43,7 +43,7 @@ impl Settings {
 
 /// What a line looks like.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Form {
+pub(crate) enum LogFormat {
     /// etcd's.
     Json,
     /// etcd's with --log-format=console.
@@ -64,7 +64,7 @@ pub(crate) fn start(settings: &Settings) -> Result<(), String> {
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(level)
         .with_writer(Outputs(Mutex::new(outputs)))
-        .event_format(Lines(settings.form.clone()))
+        .event_format(LineFormatter(settings.form.clone()))
         .finish();
     tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())
 }
@@ -95,16 +95,16 @@ impl Output {
 struct Outputs(Mutex<Vec<Output>>);
 
 impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = Line<'a>;
+    type Writer = LogLine<'a>;
 
-    fn make_writer(&'a self) -> Line<'a> {
-        Line(self)
+    fn make_writer(&'a self) -> LogLine<'a> {
+        LogLine(self)
     }
 }
 
-struct Line<'a>(&'a Outputs);
+struct LogLine<'a>(&'a Outputs);
 
-impl Write for Line<'_> {
+impl Write for LogLine<'_> {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let mut outputs = self.0.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         for output in outputs.iter_mut() {
@@ -123,9 +123,9 @@ impl Write for Line<'_> {
     }
 }
 
-struct Lines(Form);
+struct LineFormatter(LogFormat);
 
-impl<S, N> FormatEvent<S, N> for Lines
+impl<S, N> FormatEvent<S, N> for LineFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -134,13 +134,13 @@ where
         let metadata = event.metadata();
         let mut fields = Fields::default();
         event.record(&mut fields);
-        if let Form::Zookeeper { myid } = &self.0 {
+        if let LogFormat::Zookeeper { myid } = &self.0 {
             return javas(&mut writer, myid, metadata, &fields);
         }
         let mut time = String::new();
         SystemTime.format_time(&mut Writer::new(&mut time))?;
         let (level, caller) = (level(metadata), caller(metadata));
-        if self.0 == Form::Console {
+        if self.0 == LogFormat::Console {
             write!(writer, "{time}\t{level}\t{caller}\t{}", fields.message)?;
             if !fields.others.is_empty() {
                 write!(writer, "\t{}", Value::Object(fields.others))?;
@@ -240,12 +240,12 @@ mod tests {
     use super::*;
 
     /// What a line looks like that goes to a file.
-    fn line(form: Form) -> String {
+    fn line(form: LogFormat) -> String {
         let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let path = folder.path().join("log");
         let output = Output::open(path.to_str().expect("plain letters")).expect("the temporary folder can be written");
         let subscriber =
-            tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(Lines(form)).finish();
+            tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(form)).finish();
         tracing::subscriber::with_default(subscriber, || {
             tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests");
         });
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_line_has_etcds_keys_in_etcds_order() {
-        let line = line(Form::Json);
+        let line = line(LogFormat::Json);
         let parsed: Value = serde_json::from_str(&line).expect("JSON");
         assert_eq!(parsed["msg"], "ready to serve \"client\" requests");
         assert_eq!(
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_line_for_people_has_its_parts_apart_by_tabs() {
-        let line = line(Form::Console);
+        let line = line(LogFormat::Console);
         let parts: Vec<&str> = line.trim_end().split('\t').collect();
         assert_eq!(
             (parts[1], parts[3], parts[4]),
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_line_in_zookeepers_place_is_what_collectors_of_zookeepers_log_expect() {
-        let line = line(Form::Zookeeper { myid: "2".to_owned() });
+        let line = line(LogFormat::Zookeeper { myid: "2".to_owned() });
         let (time, rest) = line.split_at(23);
         assert!(jiff::civil::DateTime::strptime("%Y-%m-%d %H:%M:%S,%f", time).is_ok(), "{line}");
         let (head, message) = rest.split_once("] - ").expect("who and what");

@@ -123,9 +123,9 @@ fn command(command: Command) -> ExitCode {
         Command::ToEtcd(options) => recover::to_etcd(&options),
         Command::Why(options) => why::run(&options),
         Command::Sim(options) => simulate::run(&options),
-        Command::Bench { action: cli::Bench::Failover(options) } => bench::failover(&options),
-        Command::Bench { action: cli::Bench::Zookeeper(options) } => bench::zookeeper(&options),
-        Command::Bench { action: cli::Bench::Etcd { load } } => bench::etcd(&load),
+        Command::Bench { action: cli::BenchCommand::Failover(options) } => bench::failover(&options),
+        Command::Bench { action: cli::BenchCommand::Zookeeper(options) } => bench::zookeeper(&options),
+        Command::Bench { action: cli::BenchCommand::Etcd { load } } => bench::etcd(&load),
         Command::FlagTable => {
             print!("{}", member::flag_table());
             ExitCode::SUCCESS

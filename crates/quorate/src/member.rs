@@ -2,14 +2,14 @@
 
 mod compatibility;
 mod config;
+mod dry_run;
 mod fault;
 mod file;
 mod flags;
 mod folder;
-mod given;
 mod help;
 mod nearest;
-mod outlook;
+mod sources;
 mod systemd;
 mod value;
 
@@ -17,13 +17,13 @@ use crate::signals::{self, Signals};
 use crate::{ending, logging};
 use etcd_server::{Config, Member, RunError, StopError};
 use fault::ConfigFault;
-use given::{CommandLine, FlagValues};
+use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
 
 pub(crate) use compatibility::flag_table;
-pub(crate) use folder::{Contents, contents, log_folder, resolved};
+pub(crate) use dry_run::dry_run;
+pub(crate) use folder::{FolderContents, contents, log_folder, resolved};
 pub(crate) use nearest::nearest;
-pub(crate) use outlook::outlook;
 
 /// What `--help` says.
 pub(crate) fn help() -> String {
@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         eprintln!("quorate: {proxy} is not built here; etcd's own `etcd {proxy}` works in front of Quorate's members, unchanged");
         return ExitCode::from(2);
     }
-    match given::read(arguments, environment) {
+    match sources::read(arguments, environment) {
         Ok(CommandLine::Help) => {
             print!("{}", help::text());
             ExitCode::SUCCESS
@@ -61,7 +61,7 @@ fn refuse(fault: &ConfigFault) -> ExitCode {
 fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
     let settings = logging::Settings {
         level: given.text("log-level").to_owned(),
-        form: if given.text("log-format") == "console" { logging::Form::Console } else { logging::Form::Json },
+        form: if given.text("log-format") == "console" { logging::LogFormat::Console } else { logging::LogFormat::Json },
         outputs: given.words("log-outputs"),
     };
     let mut warnings = std::mem::take(&mut given.warnings);

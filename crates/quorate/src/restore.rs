@@ -4,12 +4,12 @@ use crate::cli;
 use crate::member::log_folder;
 use etcd::bootstrap::parse_initial_cluster;
 use etcd::url::Url;
-use etcd_server::{Config, Restore, RestoreReport, RestoredFrom, restore};
+use etcd_server::{Config, RestoreOptions, RestoreReport, RestoredFrom, restore};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Restores one member, and says of what.
-pub(crate) fn run(options: &cli::Restore) -> ExitCode {
+pub(crate) fn run(options: &cli::RestoreArgs) -> ExitCode {
     match order(options).and_then(|order| restore(&order).map(|restored| tell(&order, &restored)).map_err(|why| why.to_string()))
     {
         Ok(()) => ExitCode::SUCCESS,
@@ -20,7 +20,7 @@ pub(crate) fn run(options: &cli::Restore) -> ExitCode {
     }
 }
 
-fn order(options: &cli::Restore) -> Result<Restore, String> {
+fn order(options: &cli::RestoreArgs) -> Result<RestoreOptions, String> {
     let initial_cluster =
         parse_initial_cluster(&options.initial_cluster).map_err(|error| format!("--initial-cluster {error}"))?;
     let urls: Result<Vec<Url>, _> = options.initial_advertise_peer_urls.iter().map(|url| Url::parse(url)).collect();
@@ -34,7 +34,7 @@ fn order(options: &cli::Restore) -> Result<Restore, String> {
         ..Config::new(&options.name, data_dir)
     };
     let skip_revisions = options.mark_compacted.then_some(options.bump_revision);
-    Ok(Restore {
+    Ok(RestoreOptions {
         copies: options.copies.clone(),
         skip_hash_check: options.skip_hash_check,
         without_logs: options.without_logs,
@@ -43,7 +43,7 @@ fn order(options: &cli::Restore) -> Result<Restore, String> {
     })
 }
 
-fn tell(order: &Restore, restored: &RestoreReport) {
+fn tell(order: &RestoreOptions, restored: &RestoreReport) {
     let RestoreReport { from, identity, keys, revision, hash } = restored;
     match from {
         RestoredFrom::Copies { found, taken, .. } => {

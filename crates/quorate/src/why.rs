@@ -3,15 +3,15 @@
 mod cause;
 mod clocks;
 mod journals;
+mod leader_period;
 mod places;
-mod reign;
 mod running;
 
 use crate::cli;
 use cause::Cause;
 use jiff::{SignedDuration, Timestamp};
 use journals::{Entry, Journals};
-use reign::{Reign, ReignEvidence};
+use leader_period::{LeaderEvidence, LeaderPeriod};
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -24,7 +24,7 @@ const LINES_MAX: usize = 40;
 const AFTER: SignedDuration = SignedDuration::from_millis(500);
 
 /// Tells it.
-pub(crate) fn run(options: &cli::Why) -> ExitCode {
+pub(crate) fn run(options: &cli::WhyArgs) -> ExitCode {
     match tell(options) {
         Ok(story) => {
             // Whoever has read enough does not mind.
@@ -38,7 +38,7 @@ pub(crate) fn run(options: &cli::Why) -> ExitCode {
     }
 }
 
-fn tell(options: &cli::Why) -> Result<String, String> {
+fn tell(options: &cli::WhyArgs) -> Result<String, String> {
     let given = if options.places.is_empty() { dev_folders()? } else { options.places.clone() };
     let clusters = places::read(&given, &options.tls)?;
     let several = clusters.len() > 1;
@@ -58,7 +58,7 @@ fn tell(options: &cli::Why) -> Result<String, String> {
 
 /// What happened in one cluster.
 fn story(journals: &Journals, all: bool) -> Result<String, String> {
-    let reigns = reign::all(journals);
+    let reigns = leader_period::all(journals);
     let Some(last) = reigns.last() else {
         let members: Vec<&str> = journals.members().collect();
         return Err(format!("nobody has been elected in what the journals of {} hold", members.join(", ")));
@@ -86,7 +86,7 @@ fn dev_folders() -> Result<Vec<PathBuf>, String> {
 }
 
 /// Why a leader went, and who came.
-fn told(journals: &Journals, reigns: &[Reign], place: usize, is_short: bool) -> String {
+fn told(journals: &Journals, reigns: &[LeaderPeriod], place: usize, is_short: bool) -> String {
     let reign = &reigns[place];
     let next = reigns.get(place + 1);
     let leads = leads(journals, reign, next);
@@ -114,17 +114,17 @@ fn told(journals: &Journals, reigns: &[Reign], place: usize, is_short: bool) -> 
     if is_short { story } else { story + &lines(journals, cause.from.unwrap_or(cause.begun), reign.at + AFTER) }
 }
 
-fn leads(journals: &Journals, reign: &Reign, next: Option<&Reign>) -> String {
+fn leads(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
     let (leader, era, since) = (&reign.leader, format!("{} {}", reign.era, reign.number), shown(reign.at));
     let mut told = match next {
         None => format!("{leader} has led since {since} ({era})."),
         Some(_) => format!("{leader} led from {since} on ({era})."),
     };
-    if reign.by != ReignEvidence::Leader {
+    if reign.by != LeaderEvidence::Leader {
         told += " Others say so; its own journal was not given.";
     }
     // Any majority of the members holds one that voted for the latest leader.
-    if let (None, Some(voters)) = (next, reign::voters(journals))
+    if let (None, Some(voters)) = (next, leader_period::voters(journals))
         && journals.members().count() <= (voters - 1) / 2
     {
         told += &format!(
@@ -136,7 +136,7 @@ fn leads(journals: &Journals, reign: &Reign, next: Option<&Reign>) -> String {
 }
 
 /// Why there is no leader.
-fn nobody(journals: &Journals, last: &Reign, cause: &Cause) -> String {
+fn nobody(journals: &Journals, last: &LeaderPeriod, cause: &Cause) -> String {
     let from = cause.from.unwrap_or(last.at);
     let until = format!("Nobody leads, as far as these journals go. {} led until {}.\n", last.leader, shown(from));
     why(cause) + &until + &around(journals, last, cause) + &lines(journals, from, Timestamp::MAX)
@@ -147,7 +147,7 @@ fn why(cause: &Cause) -> String {
 }
 
 /// What else is to be known of a leader's end, and what is not.
-fn around(journals: &Journals, gone: &Reign, cause: &Cause) -> String {
+fn around(journals: &Journals, gone: &LeaderPeriod, cause: &Cause) -> String {
     let mut story = String::new();
     let mut own = journals.between(gone.at, Timestamp::MAX).rev().filter(|entry| entry.member == gone.leader);
     if let Some((entry, why)) = own.next().and_then(|last| Some((last, last.text.strip_prefix("did not start: ")?))) {
@@ -163,7 +163,7 @@ fn around(journals: &Journals, gone: &Reign, cause: &Cause) -> String {
 }
 
 /// Whose clock was set while somebody led. People look for a connection, and there is none.
-fn clocks_set(journals: &Journals, reign: &Reign, next: Option<&Reign>) -> String {
+fn clocks_set(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
     let until = next.map_or(Timestamp::MAX, |next| next.at);
     let jumps = journals.between(reign.at, until).filter(|entry| clocks::jump(entry).is_some());
     let told = jumps.map(|entry| {

@@ -3,11 +3,11 @@
 mod access;
 mod actions;
 mod calls;
+mod connect_string;
 mod connection;
 mod copy;
 mod encryption;
 mod options;
-mod place;
 mod quota;
 mod reconfig;
 mod script;
@@ -20,12 +20,12 @@ mod writes;
 pub(crate) use encryption::Encryption;
 
 pub(crate) use connection::{ClientError, Connection, Session};
-pub(crate) use options::{Action, Reach};
+pub(crate) use options::{Action, ConnectionArgs};
 pub(crate) use script::run as run_script;
 pub(crate) use status::srvr;
 pub(crate) use writes::write_node;
 
-use crate::client::{Kind, dev_endpoints};
+use crate::client::{Product, dev_endpoints};
 use bytes::Bytes;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ const SESSION: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Does it, and says plainly what went wrong.
-pub(crate) fn run(reach: &Reach, action: &Action) -> ExitCode {
+pub(crate) fn run(reach: &ConnectionArgs, action: &Action) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
         Ok(runtime) => runtime.block_on(attempt(reach, action)),
@@ -53,7 +53,7 @@ pub(crate) fn run(reach: &Reach, action: &Action) -> ExitCode {
     }
 }
 
-async fn attempt(reach: &Reach, action: &Action) -> Result<(), String> {
+async fn attempt(reach: &ConnectionArgs, action: &Action) -> Result<(), String> {
     // A wrong file is not worth a second try.
     reach.encryption.connector()?;
     match action {
@@ -82,7 +82,7 @@ async fn attempt(reach: &Reach, action: &Action) -> Result<(), String> {
 }
 
 /// A session with the first server that gives one; they are tried in turn until the time is over.
-async fn connect(reach: &Reach) -> Result<Connection, String> {
+async fn connect(reach: &ConnectionArgs) -> Result<Connection, String> {
     connect_after(reach, SESSION, &Session::default(), 0).await.map_err(|trouble| match trouble {
         ClientError::Refused(code) => show::error(code),
         ClientError::Connection(why) => {
@@ -93,7 +93,7 @@ async fn connect(reach: &Reach) -> Result<Connection, String> {
 
 /// The same with a server that has the transaction `seen`. A session that is given goes on.
 async fn connect_after(
-    reach: &Reach,
+    reach: &ConnectionArgs,
     session_timeout: Duration,
     session: &Session,
     seen: i64,
@@ -124,7 +124,7 @@ async fn connect_after(
 
 async fn open(
     server: &str,
-    reach: &Reach,
+    reach: &ConnectionArgs,
     session_timeout: Duration,
     session: &Session,
     seen: i64,
@@ -139,9 +139,9 @@ async fn open(
     Ok(connection)
 }
 
-fn servers(reach: &Reach) -> Vec<String> {
+fn servers(reach: &ConnectionArgs) -> Vec<String> {
     if !reach.servers.is_empty() {
         return reach.servers.clone();
     }
-    dev_endpoints(Kind::Zookeeper).unwrap_or_else(|| vec![DEFAULT.to_owned()])
+    dev_endpoints(Product::Zookeeper).unwrap_or_else(|| vec![DEFAULT.to_owned()])
 }

@@ -4,25 +4,25 @@ mod arguments;
 mod compatibility;
 mod config;
 mod container;
+mod dry_run;
 mod dump;
 mod encryption;
 mod fault;
 mod flags;
 mod folder;
-mod given;
 mod jaas;
+mod kerberos_login;
 mod keys;
 mod logins;
 mod members;
-mod outlook;
 mod properties;
-mod tickets;
+mod sources;
 mod value;
 
 use crate::{ending, logging, signals, zk};
 use arguments::CommandLine;
 use fault::Fault;
-use given::KeyValues;
+use sources::KeyValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -32,7 +32,7 @@ use zookeeper_server::{Config, RunError, StartError, StopError};
 
 pub(crate) use compatibility::key_table;
 pub(crate) use container::Files;
-pub(crate) use outlook::outlook;
+pub(crate) use dry_run::dry_run;
 
 /// How long a server may take to say how it is.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -97,7 +97,7 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
 
 /// What `zkServer.sh status` says of the server with this file, in its words: probes read them.
 fn status(path: &Path, mut given: KeyValues) -> Result<ExitCode, Fault> {
-    tickets::use_krb5_conf(&given)?;
+    kerberos_login::use_krb5_conf(&given)?;
     let config = config::config(&mut given, &mut Vec::new())?;
     eprintln!("Using config: {}", path.display());
     let Some(address) = config.client_address else {
@@ -123,7 +123,7 @@ fn status(path: &Path, mut given: KeyValues) -> Result<ExitCode, Fault> {
 }
 
 fn start(mut given: KeyValues) -> Result<ExitCode, Fault> {
-    tickets::use_krb5_conf(&given)?;
+    kerberos_login::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let mut config = config::config(&mut given, &mut warnings)?;
     config.lossy_disk = std::env::var_os("QUORATE_TEST_DISK").is_some_and(|disk| disk == "lossy");
@@ -144,8 +144,8 @@ fn log(given: &KeyValues, config: &Config) -> Result<logging::Settings, Fault> {
         _ => Err(given.wrong(key, &format!("should be {}", words.join(" or ")))),
     };
     let form = match one_of("quorate.log.format", &["zookeeper", "json"])?.as_str() {
-        "json" => logging::Form::Json,
-        _ => logging::Form::Zookeeper {
+        "json" => logging::LogFormat::Json,
+        _ => logging::LogFormat::Zookeeper {
             myid: if given.members().is_empty() && config.ensemble.servers.is_empty() {
                 String::new()
             } else {

@@ -5,7 +5,9 @@
 //! Disks, network and clock are plain values here, so every run prints the same story.
 
 use bytes::Bytes;
-use consensus::{Append, Configuration, Consensus, Entry, Fetch, How, Input, Instant, Link, NodeId, Output, Persist, Promise};
+use consensus::{
+    Append, Configuration, Consensus, Entry, Fetch, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Promise,
+};
 use raft::{Config, Message, Raft, Recovered};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -126,7 +128,7 @@ impl Cluster {
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for &peer in self.running.keys() {
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: Link::Peer, how: How::Refused }));
+            self.events.push_back((peer, Input::Disconnected { peer: id, link: Link::Peer, how: LinkLoss::Refused }));
         }
     }
 

@@ -24,12 +24,12 @@ use consensus::{Instant, NodeId, Ticket};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Abstention {
     since: Instant,
-    stage: Stage,
+    stage: AbstentionStage,
 }
 
 /// How far it has come.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Stage {
+enum AbstentionStage {
     /// No leader is known.
     Alone,
     /// A leader was asked.
@@ -42,7 +42,7 @@ enum Stage {
 
 impl Abstention {
     pub(crate) fn new(now: Instant) -> Abstention {
-        Abstention { since: now, stage: Stage::Alone }
+        Abstention { since: now, stage: AbstentionStage::Alone }
     }
 }
 
@@ -58,27 +58,27 @@ impl Raft {
         let leader = self.leader();
         let patience = self.config.heartbeat_interval * HEARTBEATS_TO_ASK_AGAIN;
         match &abstention.stage {
-            Stage::Persisting(_) => {}
-            Stage::Answered { leader, term, index } if *term == self.term => {
+            AbstentionStage::Persisting(_) => {}
+            AbstentionStage::Answered { leader, term, index } if *term == self.term => {
                 let grown_old = self.now.since(abstention.since) >= self.config.election_timeout * 2;
                 if grown_old && *index <= self.committed.min(self.disk.synced()) {
                     self.vote = self.vote.or(Some(*leader));
                     self.disk.on_promise(self.term);
-                    self.set_stage(Stage::Persisting(self.disk.promised_by()));
+                    self.set_stage(AbstentionStage::Persisting(self.disk.promised_by()));
                 }
             }
-            Stage::Asked { leader: asked, since, context } if leader == Some(*asked) => {
+            AbstentionStage::Asked { leader: asked, since, context } if leader == Some(*asked) => {
                 if self.now.since(*since) >= patience {
                     // The same question: an answer that took longer counts, too.
                     let (leader, context) = (*asked, context.clone());
-                    self.set_stage(Stage::Asked { leader, context: context.clone(), since: self.now });
+                    self.set_stage(AbstentionStage::Asked { leader, context: context.clone(), since: self.now });
                     self.send_beside_terms(leader, Body::ReadIndex { context });
                 }
             }
-            Stage::Alone | Stage::Asked { .. } | Stage::Answered { .. } => {
-                let Some(leader) = leader else { return self.set_stage(Stage::Alone) };
+            AbstentionStage::Alone | AbstentionStage::Asked { .. } | AbstentionStage::Answered { .. } => {
+                let Some(leader) = leader else { return self.set_stage(AbstentionStage::Alone) };
                 let context = self.unique_context();
-                self.set_stage(Stage::Asked { leader, context: context.clone(), since: self.now });
+                self.set_stage(AbstentionStage::Asked { leader, context: context.clone(), since: self.now });
                 self.send_beside_terms(leader, Body::ReadIndex { context });
             }
         }
@@ -86,9 +86,9 @@ impl Raft {
 
     /// The leader confirmed a read index: perhaps the one that this member waits for.
     pub(crate) fn on_commit_confirmed(&mut self, confirmed: &Bytes, index: u64) {
-        let Some(Abstention { stage: Stage::Asked { leader, context, .. }, .. }) = &self.abstention else { return };
+        let Some(Abstention { stage: AbstentionStage::Asked { leader, context, .. }, .. }) = &self.abstention else { return };
         if context == confirmed {
-            let stage = Stage::Answered { leader: *leader, term: self.term, index };
+            let stage = AbstentionStage::Answered { leader: *leader, term: self.term, index };
             self.set_stage(stage);
         }
     }
@@ -96,7 +96,7 @@ impl Raft {
     /// Something was persisted: perhaps that.
     pub(crate) fn end_abstention(&mut self) {
         match &self.abstention {
-            Some(Abstention { stage: Stage::Persisting(ticket), .. }) if self.disk.is_synced(*ticket) => {
+            Some(Abstention { stage: AbstentionStage::Persisting(ticket), .. }) if self.disk.is_synced(*ticket) => {
                 self.abstention = None;
                 self.explain(Decision::VotesAgain { committed: self.committed });
                 self.restart_election_timer();
@@ -105,7 +105,7 @@ impl Raft {
         }
     }
 
-    fn set_stage(&mut self, stage: Stage) {
+    fn set_stage(&mut self, stage: AbstentionStage) {
         if let Some(abstention) = &mut self.abstention {
             abstention.stage = stage;
         }

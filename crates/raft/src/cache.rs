@@ -8,7 +8,7 @@ use consensus::Entry;
 ///
 /// Invariant: indexes are consecutive and end where the log ends.
 #[derive(Clone, Debug)]
-pub(crate) struct Cache {
+pub(crate) struct EntryCache {
     entries: VecDeque<Entry>,
     /// Index of the first entry kept, or of the next one to come.
     first: u64,
@@ -20,10 +20,10 @@ fn weight(entry: &Entry) -> usize {
     entry.data.len() + size_of::<Entry>()
 }
 
-impl Cache {
+impl EntryCache {
     /// Holds nothing of a log that ends at `last`.
-    pub(crate) fn new(last: u64) -> Cache {
-        Cache { entries: VecDeque::new(), first: last + 1, bytes: 0 }
+    pub(crate) fn new(last: u64) -> EntryCache {
+        EntryCache { entries: VecDeque::new(), first: last + 1, bytes: 0 }
     }
 
     /// Index of the first entry kept; one after the log's last if none is.
@@ -119,7 +119,7 @@ mod tests {
     proptest! {
         #[test]
         fn it_holds_the_end_of_the_log(changes in prop::collection::vec(change(), 0..80), budget in 0_usize..500) {
-            let mut cache = Cache::new(0);
+            let mut cache = EntryCache::new(0);
             // The whole log, and the first index that may be missing from memory.
             let mut log: Vec<Entry> = Vec::new();
             for change in changes {
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn what_is_cut_beyond_memory_moves_the_end() {
-        let mut cache = Cache::new(9);
+        let mut cache = EntryCache::new(9);
         cache.truncate(4);
         assert_eq!((cache.first(), cache.end()), (5, 5));
         cache.push(entry(5, 1));

@@ -20,8 +20,8 @@
 
 use crate::members::Members;
 use crate::mutant::Mutant;
-use crate::role::{PutOff, Role};
-use crate::{Decision, Downfall, Joint, Out, Progress, Raft, Unfit, Why};
+use crate::role::{DeferredCandidacy, Role};
+use crate::{CampaignReason, Decision, Ineligibility, Joint, Outputs, Progress, Raft, StepDownReason};
 use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -30,17 +30,17 @@ use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Reader};
 
 /// Where in the log members change, from what is applied on.
 #[derive(Clone, Debug)]
-pub(crate) struct Changes {
+pub(crate) struct ConfChangeIndexes {
     /// Whether an entry up to here is a change nobody has said: it was in the log when the process started.
     untold: u64,
     /// The indexes of later ones that are.
     known: Vec<u64>,
 }
 
-impl Changes {
+impl ConfChangeIndexes {
     /// Of a log that ends at `last`.
-    pub(crate) fn new(last: u64) -> Changes {
-        Changes { untold: last, known: Vec::new() }
+    pub(crate) fn new(last: u64) -> ConfChangeIndexes {
+        ConfChangeIndexes { untold: last, known: Vec::new() }
     }
 
     /// The log is cut off after `after`, and goes on with these.
@@ -127,15 +127,15 @@ impl Raft {
     }
 
     /// It is time to stand, but a change has to be applied first. It stands the moment that this is done, unless there is a leader by then.
-    pub(crate) fn put_off(&mut self, why: Why, transfer: bool) {
+    pub(crate) fn put_off(&mut self, why: CampaignReason, transfer: bool) {
         let (committed, applied) = (self.committed, self.applied);
-        self.explain(Decision::DidNotStand(Unfit::ChangeNotApplied { committed, applied }));
+        self.explain(Decision::DidNotStand(Ineligibility::ChangeNotApplied { committed, applied }));
         if !transfer {
             self.become_follower(None);
         }
         let until = self.now + self.config.election_timeout;
         if let Some(following) = self.role.following_mut() {
-            following.put_off = Some(PutOff { why, transfer, until });
+            following.put_off = Some(DeferredCandidacy { why, transfer, until });
         }
     }
 
@@ -145,7 +145,7 @@ impl Raft {
             return;
         }
         let Some(following) = self.role.following_mut() else { return };
-        let Some(PutOff { why, transfer, until }) = following.put_off.take() else { return };
+        let Some(DeferredCandidacy { why, transfer, until }) = following.put_off.take() else { return };
         // A wish to hand over that has grown old is void, and so is a reason that a leader has refuted.
         let stands = if transfer { following.leader.is_some() } else { following.leader.is_none() };
         if stands && self.now < until && self.is_promotable() && self.is_fit() {
@@ -194,7 +194,7 @@ impl Raft {
     /// assert_eq!(proposed, ["", "replace"]);
     /// assert!(raft.joint().is_some() && raft.last() == Position::new(1, 3));
     /// ```
-    pub fn reconfigure_jointly(&mut self, now: Instant, joint: Joint, out: &mut Vec<Out>) {
+    pub fn reconfigure_jointly(&mut self, now: Instant, joint: Joint, out: &mut Vec<Outputs>) {
         self.change_members(now, Members::Two(Box::new(joint)), out);
     }
 
@@ -212,7 +212,7 @@ impl Raft {
         self.restart_election_timer();
     }
 
-    pub(crate) fn change_members(&mut self, now: Instant, mut members: Members, out: &mut Vec<Out>) {
+    pub(crate) fn change_members(&mut self, now: Instant, mut members: Members, out: &mut Vec<Outputs>) {
         if let Members::Two(joint) = &members
             && self.config.is_bent(Mutant::LeavesJointEarly)
         {
@@ -340,11 +340,11 @@ impl Raft {
             return;
         };
         let Some(to) = self.best_successor_but(leading.left_to) else {
-            self.explain(Decision::SteppedDown { term: self.term, because: Downfall::NotAVoter });
+            self.explain(Decision::SteppedDown { term: self.term, because: StepDownReason::NotAVoter });
             return self.become_follower(None);
         };
         if leading.left_to.is_none() {
-            self.explain(Decision::HandsOver { because: Downfall::NotAVoter });
+            self.explain(Decision::HandsOver { because: StepDownReason::NotAVoter });
         }
         if let Some(leading) = self.role.leading_mut() {
             leading.left_to = Some(to);
@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn changes_are_known_by_their_place() {
-        let mut changes = Changes::new(3);
+        let mut changes = ConfChangeIndexes::new(3);
         changes.on_append(3, &entries(4, ".c.c"));
         assert!(changes.may_be_within(2, 3), "nobody has said what was in the log before");
         assert!(!changes.may_be_within(3, 4) && changes.may_be_within(3, 5), "of what came later everything is known");

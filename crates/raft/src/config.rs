@@ -25,7 +25,7 @@ pub struct Config {
     /// Check Quorum.
     pub vote_lease: bool,
     /// A follower stands for election at once when the driver reports that the leader's process is gone
-    /// ([`How::Refused`](consensus::How::Refused)). Needs `pre_vote`. Has no effect with `lease_reads`.
+    /// ([`LinkLoss::Refused`](consensus::LinkLoss::Refused)). Needs `pre_vote`. Has no effect with `lease_reads`.
     pub early_election: bool,
     /// Cluster-wide: a leader answers reads without asking a quorum, for as long as its lease lasts. This is correct only if no clock drifts
     /// by more than `clock_drift_per_mille`.

@@ -17,10 +17,10 @@ pub enum Decision {
         /// The term in which this member would lead.
         term: u64,
         /// Why it stood.
-        why: Why,
+        why: CampaignReason,
     },
     /// It was time to stand for election, but this member must not.
-    DidNotStand(Unfit),
+    DidNotStand(Ineligibility),
     /// This member let another pre-candidate go first, so that the two do not split the vote.
     StoodBack {
         /// The other pre-candidate.
@@ -95,12 +95,12 @@ pub enum Decision {
         /// The term that it led.
         term: u64,
         /// Why.
-        because: Downfall,
+        because: StepDownReason,
     },
     /// This member leads, but another member would do better, so it tries to hand leadership over.
     HandsOver {
         /// Why.
-        because: Downfall,
+        because: StepDownReason,
     },
     /// This member's process was paused: its timer had ended well before this step. It waits for the others' next heartbeat before it judges
     /// them.
@@ -230,7 +230,7 @@ pub enum Ballot {
 
 /// Why a member stood for election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Why {
+pub enum CampaignReason {
     /// It heard nothing from its leader.
     Silence {
         /// The leader.
@@ -268,7 +268,7 @@ pub enum Why {
 
 /// Why a member must not stand for election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Unfit {
+pub enum Ineligibility {
     /// It is not a voter in its own configuration.
     NotAVoter,
     /// Its disk does not answer, so even its own vote would not become durable.
@@ -334,7 +334,7 @@ pub enum Refusal {
 
 /// Why a leader stopped leading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Downfall {
+pub enum StepDownReason {
     /// It heard from no quorum for longer than an election timeout.
     QuorumLost {
         /// How many voters it heard from, itself included.
@@ -381,11 +381,11 @@ impl fmt::Display for Decision {
                 write!(f, "refused {candidate} the {ballot} of term {term}: {because}")
             }
             Decision::KeptWaiting { candidate, leader, left } => {
-                write!(f, "keeps {candidate} waiting: lease of {leader} has {} left", Span(*left))
+                write!(f, "keeps {candidate} waiting: lease of {leader} has {} left", ShownDuration(*left))
             }
             Decision::HandsOver { because } => write!(f, "hands over to a better one: {because}"),
             Decision::WasAway { lasted } => {
-                write!(f, "stood still for {} or more: waits for the others' next heartbeat", Span(*lasted))
+                write!(f, "stood still for {} or more: waits for the others' next heartbeat", ShownDuration(*lasted))
             }
             Decision::AdoptedTerm { term, from } => write!(f, "adopted term {term} from {from}"),
             Decision::SteppedDown { term, because } => write!(f, "stepped down in term {term}: {because}"),
@@ -416,12 +416,12 @@ impl fmt::Display for Decision {
                 write!(f, "votes again: all that is committed, up to {committed}, is on its disk")
             }
             Decision::MembersChanged { configuration, old } => {
-                write!(f, "voters are now {}", Names(&configuration.voters))?;
+                write!(f, "voters are now {}", MemberList(&configuration.voters))?;
                 if !old.is_empty() {
-                    write!(f, ", and for the time being {} as well", Names(old))?;
+                    write!(f, ", and for the time being {} as well", MemberList(old))?;
                 }
                 if configuration.learners.iter().any(|learner| !old.contains(learner)) {
-                    write!(f, "; learners are {}", Names(&configuration.learners.difference(old).copied().collect()))?;
+                    write!(f, "; learners are {}", MemberList(&configuration.learners.difference(old).copied().collect()))?;
                 }
                 Ok(())
             }
@@ -443,27 +443,27 @@ impl fmt::Display for Ballot {
     }
 }
 
-impl fmt::Display for Why {
+impl fmt::Display for CampaignReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Why::Silence { leader, lasted } => write!(f, "no heartbeat from {leader} for {}", Span(*lasted)),
-            Why::NoLeader { lasted } => write!(f, "no leader for {}", Span(*lasted)),
-            Why::Undecided => f.write_str("the last election had no result"),
-            Why::LinkRefused { leader } => write!(f, "its link to {leader} was refused"),
-            Why::PreVoteWon { votes, of } => write!(f, "{votes} of {of} would vote for it"),
-            Why::Transfer { leader } => write!(f, "{leader} hands leadership over"),
-            Why::Alone => f.write_str("it is the only voter"),
+            CampaignReason::Silence { leader, lasted } => write!(f, "no heartbeat from {leader} for {}", ShownDuration(*lasted)),
+            CampaignReason::NoLeader { lasted } => write!(f, "no leader for {}", ShownDuration(*lasted)),
+            CampaignReason::Undecided => f.write_str("the last election had no result"),
+            CampaignReason::LinkRefused { leader } => write!(f, "its link to {leader} was refused"),
+            CampaignReason::PreVoteWon { votes, of } => write!(f, "{votes} of {of} would vote for it"),
+            CampaignReason::Transfer { leader } => write!(f, "{leader} hands leadership over"),
+            CampaignReason::Alone => f.write_str("it is the only voter"),
         }
     }
 }
 
-impl fmt::Display for Unfit {
+impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unfit::NotAVoter => f.write_str("it is no voter"),
-            Unfit::DiskStuck { lasted } => write!(f, "its log write has been open for {}", Span(*lasted)),
-            Unfit::Installing => f.write_str("a snapshot is being installed"),
-            Unfit::ChangeNotApplied { committed, applied } => {
+            Ineligibility::NotAVoter => f.write_str("it is no voter"),
+            Ineligibility::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
+            Ineligibility::Installing => f.write_str("a snapshot is being installed"),
+            Ineligibility::ChangeNotApplied { committed, applied } => {
                 write!(
                     f,
                     "the members may have changed between entry {applied}, which is applied, and {committed}, which is committed"
@@ -476,9 +476,9 @@ impl fmt::Display for Unfit {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::Lease { leader, left } => write!(f, "lease of {leader} has {} left", Span(*left)),
+            Refusal::Lease { leader, left } => write!(f, "lease of {leader} has {} left", ShownDuration(*left)),
             Refusal::Leads => f.write_str("it leads itself"),
-            Refusal::PromisedBefore { left } => write!(f, "a lease promised earlier may have {} left", Span(*left)),
+            Refusal::PromisedBefore { left } => write!(f, "a lease promised earlier may have {} left", ShownDuration(*left)),
             Refusal::LogBehind { theirs, mine } => write!(f, "its log ends {theirs}, mine {mine}"),
             Refusal::AlreadyVoted { candidate } => write!(f, "voted for {candidate} already"),
             Refusal::LeaderKnown { leader } => write!(f, "{leader} leads this term"),
@@ -489,21 +489,23 @@ impl fmt::Display for Refusal {
     }
 }
 
-impl fmt::Display for Downfall {
+impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Downfall::QuorumLost { heard, of, lasted } => write!(f, "heard from {heard} of {of} for {}", Span(*lasted)),
-            Downfall::DiskStuck { lasted } => write!(f, "its log write has been open for {}", Span(*lasted)),
-            Downfall::NotAVoter => f.write_str("it is no voter any more"),
-            Downfall::HigherTerm { term, from } => write!(f, "{from} has term {term}"),
+            StepDownReason::QuorumLost { heard, of, lasted } => {
+                write!(f, "heard from {heard} of {of} for {}", ShownDuration(*lasted))
+            }
+            StepDownReason::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
+            StepDownReason::NotAVoter => f.write_str("it is no voter any more"),
+            StepDownReason::HigherTerm { term, from } => write!(f, "{from} has term {term}"),
         }
     }
 }
 
 /// Members with commas between.
-struct Names<'a>(&'a BTreeSet<NodeId>);
+struct MemberList<'a>(&'a BTreeSet<NodeId>);
 
-impl fmt::Display for Names<'_> {
+impl fmt::Display for MemberList<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (place, member) in self.0.iter().enumerate() {
             write!(f, "{}{member}", if place == 0 { "" } else { ", " })?;
@@ -513,9 +515,9 @@ impl fmt::Display for Names<'_> {
 }
 
 /// A span as people say it: milliseconds below a second, then seconds with one decimal.
-struct Span(Duration);
+struct ShownDuration(Duration);
 
-impl fmt::Display for Span {
+impl fmt::Display for ShownDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_millis() {
             millis @ ..1_000 => write!(f, "{millis} ms"),
@@ -534,7 +536,7 @@ mod tests {
         let stood = Decision::Stood {
             ballot: Ballot::Pre,
             term: 5,
-            why: Why::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
+            why: CampaignReason::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
         };
         assert_eq!(stood.to_string(), "stood for pre-vote of term 5: no heartbeat from 3 for 1.2 s");
         let refused = Decision::RefusedVote {
@@ -546,7 +548,7 @@ mod tests {
         assert_eq!(refused.to_string(), "refused 2 the vote of term 6: its log ends (4, 17), mine (5, 3)");
         let down = Decision::SteppedDown {
             term: 5,
-            because: Downfall::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(1_000) },
+            because: StepDownReason::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(1_000) },
         };
         assert_eq!(down.to_string(), "stepped down in term 5: heard from 1 of 3 for 1.0 s");
         let voters = |ids: [u64; 2]| Configuration::of(ids.map(NodeId));

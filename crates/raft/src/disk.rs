@@ -25,9 +25,9 @@ pub(crate) struct Disk {
     /// The ticket that the next Persist gets.
     next: Ticket,
     confirmed: Ticket,
-    open: VecDeque<Open>,
+    open: VecDeque<PendingWrite>,
     usual: Duration,
-    withheld: Vec<Withheld>,
+    withheld: Vec<MessageAwaitingSync>,
     /// The log is synced up to here.
     synced: u64,
     /// What this step wants persisted.
@@ -52,7 +52,7 @@ pub(crate) struct OldestAppend {
 }
 
 #[derive(Clone, Debug)]
-struct Open {
+struct PendingWrite {
     ticket: Ticket,
     since: Instant,
     elsewhere: Option<Instant>,
@@ -62,13 +62,13 @@ struct Open {
 }
 
 #[derive(Clone, Debug)]
-struct Withheld {
+struct MessageAwaitingSync {
     until: Ticket,
     to: NodeId,
     message: Message,
 }
 
-impl Withheld {
+impl MessageAwaitingSync {
     /// Whether a newer message to the same peer, free at `until`, says all that this one does.
     fn is_said_by(&self, until: Ticket, newer: &Message) -> bool {
         match (&self.message.body, &newer.body) {
@@ -104,7 +104,7 @@ impl Disk {
 
     /// The oldest write of entries that is still open.
     pub(crate) fn oldest_append(&self) -> Option<OldestAppend> {
-        let oldest = |open: &Open| Some(OldestAppend { since: open.since, upto: open.upto?, elsewhere: open.elsewhere });
+        let oldest = |open: &PendingWrite| Some(OldestAppend { since: open.since, upto: open.upto?, elsewhere: open.elsewhere });
         self.open.iter().find_map(oldest)
     }
 
@@ -193,7 +193,7 @@ impl Disk {
     /// dropped.
     pub(crate) fn withhold(&mut self, until: Ticket, to: NodeId, message: Message) {
         self.withheld.retain(|old| old.to != to || !old.is_said_by(until, &message));
-        self.withheld.push(Withheld { until, to, message });
+        self.withheld.push(MessageAwaitingSync { until, to, message });
     }
 
     /// How much of what is committed this step's write may say. All of it, its own entries included: whoever holds a change of the members has to
@@ -221,7 +221,7 @@ impl Disk {
         let append = self.append.take();
         self.cuts_after = None;
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
-        self.open.push_back(Open { ticket, since: now, elsewhere: None, forgiven: false, upto });
+        self.open.push_back(PendingWrite { ticket, since: now, elsewhere: None, forgiven: false, upto });
         Some(Persist { ticket, promise: changed.then_some(promise), append })
     }
 

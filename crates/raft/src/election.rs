@@ -9,11 +9,11 @@
 //! ```
 
 use crate::mutant::Mutant;
-use crate::role::{Candidacy, Following, Leading, PreCandidacy, Role, Uncommitted};
-use crate::vote::Request;
-use crate::{Ballot, Body, Decision, Downfall, Progress, Raft, Unfit, Why};
+use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};
+use crate::vote::VoteRequest;
+use crate::{Ballot, Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason};
 use alloc::collections::BTreeMap;
-use consensus::{DropReason, EntryKind, How, Instant, NodeId, SmallMap, Tally, Ticket};
+use consensus::{DropReason, EntryKind, Instant, LinkLoss, NodeId, SmallMap, Tally, Ticket};
 
 impl Raft {
     /// Looks at what time has brought about. Every step begins here, so that a process that was paused learns the truth first.
@@ -30,16 +30,16 @@ impl Raft {
             }
             Role::PreCandidate(PreCandidacy { election_at, .. }) | Role::Candidate(Candidacy { election_at, .. }) => {
                 if *election_at <= self.now {
-                    self.stand(Why::Undecided);
+                    self.stand(CampaignReason::Undecided);
                 }
             }
             Role::Follower(following) | Role::Learner(following) => {
                 if following.election_at <= self.now {
                     let lasted = self.now.since(following.heard);
                     let silence = match following.leader {
-                        _ if self.is_alone() => Why::Alone,
-                        Some(leader) => Why::Silence { leader, lasted },
-                        None => Why::NoLeader { lasted },
+                        _ if self.is_alone() => CampaignReason::Alone,
+                        Some(leader) => CampaignReason::Silence { leader, lasted },
+                        None => CampaignReason::NoLeader { lasted },
                     };
                     let why = following.why.unwrap_or(silence);
                     self.stand(why);
@@ -78,8 +78,8 @@ impl Raft {
     }
 
     /// The link to a peer is gone.
-    pub(crate) fn on_leader_link_lost(&mut self, peer: NodeId, how: How) {
-        if how != How::Refused || !self.config.stands_early() {
+    pub(crate) fn on_leader_link_lost(&mut self, peer: NodeId, how: LinkLoss) {
+        if how != LinkLoss::Refused || !self.config.stands_early() {
             return;
         }
         let leader_lost = self.role.following().is_some_and(|following| following.leader == Some(peer));
@@ -95,17 +95,17 @@ impl Raft {
         let best = candidates.max_by_key(|&(candidate, kept)| (kept.last, candidate));
         if let Some((candidate, kept)) = best {
             // Another noticed first and only needs our word.
-            self.stand_back(candidate, kept.last, true, Some(Why::LinkRefused { leader: peer }));
-            self.on_request(Request { candidate, term: kept.term, last: kept.last, ballot: Ballot::Pre });
+            self.stand_back(candidate, kept.last, true, Some(CampaignReason::LinkRefused { leader: peer }));
+            self.on_request(VoteRequest { candidate, term: kept.term, last: kept.last, ballot: Ballot::Pre });
         } else if self.is_promotable() {
-            self.stand(Why::LinkRefused { leader: peer });
+            self.stand(CampaignReason::LinkRefused { leader: peer });
         }
     }
 
     /// A pre-candidate hears a better-ranked one that stood at the same moment: it lets that one go first, so that they do not
     /// split the vote.
-    pub(crate) fn yield_to_better(&mut self, request: Request) {
-        let Request { candidate, term, last, .. } = request;
+    pub(crate) fn yield_to_better(&mut self, request: VoteRequest) {
+        let VoteRequest { candidate, term, last, .. } = request;
         let better = (last, candidate) > (self.history.last(), self.id()) && self.members.is_voter(candidate);
         if term > self.term && self.stood_lately() && better {
             self.become_follower(None);
@@ -128,11 +128,11 @@ impl Raft {
         match &self.role {
             Role::Follower(following) if following.leader == Some(leader) => {
                 if !self.is_promotable() {
-                    self.explain(Decision::DidNotStand(Unfit::NotAVoter));
+                    self.explain(Decision::DidNotStand(Ineligibility::NotAVoter));
                 } else if self.awaits_change() {
-                    self.put_off(Why::Transfer { leader }, true);
+                    self.put_off(CampaignReason::Transfer { leader }, true);
                 } else if self.is_fit() {
-                    self.stand_for_real(Why::Transfer { leader }, true);
+                    self.stand_for_real(CampaignReason::Transfer { leader }, true);
                 }
             }
             _ => self.explain(Decision::Nonsense { from: leader, what: "told to stand, but not by the leader it follows" }),
@@ -184,7 +184,7 @@ impl Raft {
     pub(crate) fn adopt_term(&mut self, term: u64, from: NodeId) {
         assert!(term > self.term, "term went back: {term}");
         if self.role.leading().is_some() {
-            let because = Downfall::HigherTerm { term, from };
+            let because = StepDownReason::HigherTerm { term, from };
             self.explain(Decision::SteppedDown { term: self.term, because });
         } else {
             self.explain(Decision::AdoptedTerm { term, from });
@@ -221,7 +221,7 @@ impl Raft {
             self.end_transfer(DropReason::LeaderChanged, "leadership was lost before");
         }
         let election_at = self.draw_election_at();
-        let following = Following {
+        let following = FollowerState {
             leader,
             heard: self.now,
             election_at,
@@ -279,16 +279,16 @@ impl Raft {
     }
 
     /// The latest moment since which a quorum was heard, this member itself included.
-    pub(crate) fn quorum_heard(&self, leading: &Leading) -> Option<Instant> {
+    pub(crate) fn quorum_heard(&self, leading: &LeaderState) -> Option<Instant> {
         self.members.reached(|id| self.heard(leading, id))
     }
 
     /// Whether a quorum was heard within an election timeout before `moment`. Every step asks that, and it takes no sorting.
-    fn has_quorum_at(&self, leading: &Leading, moment: Instant) -> bool {
+    fn has_quorum_at(&self, leading: &LeaderState, moment: Instant) -> bool {
         self.members.is_quorum(|id| moment.since(self.heard(leading, id)) <= self.config.election_timeout)
     }
 
-    fn heard(&self, leading: &Leading, id: NodeId) -> Instant {
+    fn heard(&self, leading: &LeaderState, id: NodeId) -> Instant {
         if id == self.id() {
             return self.now;
         }
@@ -309,11 +309,11 @@ impl Raft {
         let itself = usize::from(self.members.is_voter(self.id()));
         let heard = itself + others.map(|(_, progress)| progress).filter(lately).count();
         let of = self.members.voters().len();
-        self.explain(Decision::SteppedDown { term: self.term, because: Downfall::QuorumLost { heard, of, lasted } });
+        self.explain(Decision::SteppedDown { term: self.term, because: StepDownReason::QuorumLost { heard, of, lasted } });
         self.become_follower(None);
     }
 
-    pub(crate) fn stand(&mut self, why: Why) {
+    pub(crate) fn stand(&mut self, why: CampaignReason) {
         if !self.is_promotable() || !self.is_fit() {
             self.become_follower(None);
         } else if self.awaits_change() {
@@ -326,7 +326,7 @@ impl Raft {
     }
 
     /// Asks who would vote for it. Neither its term nor its vote changes: who cannot win disturbs nobody (thesis §9.6).
-    fn stand_for_pre_vote(&mut self, why: Why) {
+    fn stand_for_pre_vote(&mut self, why: CampaignReason) {
         let election_at = self.draw_election_at();
         let mut answers = BTreeMap::new();
         answers.insert(self.id(), true);
@@ -339,7 +339,7 @@ impl Raft {
     }
 
     /// Enters a new term and asks for votes, its own first (§5.2).
-    pub(crate) fn stand_for_real(&mut self, why: Why, transfer: bool) {
+    pub(crate) fn stand_for_real(&mut self, why: CampaignReason, transfer: bool) {
         // Its own vote and those of the others have to be synced first.
         let election_at = self.draw_election_at() + self.usual_write() * 2;
         self.become_follower(None);
@@ -378,8 +378,8 @@ impl Raft {
         match (self.members.tally(answers), ballot) {
             (Tally::Open, _) => {}
             // A snapshot may have said meanwhile that more is committed.
-            (Tally::Won, Ballot::Pre) if self.awaits_change() => self.put_off(Why::Undecided, false),
-            (Tally::Won, Ballot::Pre) => self.stand_for_real(Why::PreVoteWon { votes, of }, false),
+            (Tally::Won, Ballot::Pre) if self.awaits_change() => self.put_off(CampaignReason::Undecided, false),
+            (Tally::Won, Ballot::Pre) => self.stand_for_real(CampaignReason::PreVoteWon { votes, of }, false),
             (Tally::Won, Ballot::Real) => {
                 self.explain(Decision::Won { term: self.term, votes, of });
                 self.lead();
@@ -399,7 +399,7 @@ impl Raft {
         let progress =
             self.configuration().members().filter(|&member| member != id).map(|it| (it, Progress::new(last))).collect();
         self.reads.withdraw();
-        self.role = Role::Leader(alloc::boxed::Box::new(Leading {
+        self.role = Role::Leader(alloc::boxed::Box::new(LeaderState {
             since: self.now,
             heartbeat_at: self.now + self.config.heartbeat_interval,
             progress,
@@ -407,7 +407,7 @@ impl Raft {
             transfer: None,
             lease_forgone: false,
             hands_over: None,
-            uncommitted: Uncommitted::default(),
+            uncommitted: UncommittedBytes::default(),
             change_at: last + 1,
             change_awaited: 0,
             left_to: None,
@@ -416,7 +416,7 @@ impl Raft {
     }
 
     /// Waits a heartbeat for another candidate.
-    fn stand_back(&mut self, before: NodeId, theirs: consensus::Position, asked_first: bool, why: Option<Why>) {
+    fn stand_back(&mut self, before: NodeId, theirs: consensus::Position, asked_first: bool, why: Option<CampaignReason>) {
         self.explain(Decision::StoodBack { before, theirs, mine: self.history.last(), asked_first });
         let election_at = if self.is_promotable() { self.now + self.config.heartbeat_interval } else { Instant::NEVER };
         if let Some(following) = self.role.following_mut() {

@@ -10,23 +10,23 @@ use consensus::Position;
 ///
 /// Invariants: runs ascend in index and in term; the first begins at `base.index + 1`; none is empty; no term is below the base's.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct History {
+pub(crate) struct TermHistory {
     base: Position,
     /// (first index of the run, its term).
     runs: Vec<(u64, u64)>,
     last: u64,
 }
 
-impl History {
+impl TermHistory {
     /// The history of a log that begins after `base` and ends at `last`. `runs` as in [`crate::Recovered::terms`].
-    pub(crate) fn new(base: Position, runs: Vec<(u64, u64)>, last: u64) -> History {
+    pub(crate) fn new(base: Position, runs: Vec<(u64, u64)>, last: u64) -> TermHistory {
         assert!(last >= base.index, "the log ends ({last}) before it begins ({base})");
         assert_eq!(runs.is_empty(), last == base.index, "a log has runs of terms if and only if it has entries");
         if let (Some(&(first, _)), Some(&(final_run, _))) = (runs.first(), runs.last()) {
             assert!(first == base.index + 1 && final_run <= last, "runs of terms lie outside the log");
         }
         assert!(runs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "terms do not ascend along the log: {runs:?}");
-        History { base, runs, last }
+        TermHistory { base, runs, last }
     }
 
     /// What the log begins after.
@@ -115,7 +115,7 @@ impl History {
 
     /// Forgets everything: the log now begins, and ends, with `base`.
     pub(crate) fn reset(&mut self, base: Position) {
-        *self = History::new(base, Vec::new(), base.index);
+        *self = TermHistory::new(base, Vec::new(), base.index);
     }
 }
 
@@ -173,7 +173,7 @@ mod tests {
     proptest! {
         #[test]
         fn runs_of_terms_say_what_a_list_of_entries_says(changes in prop::collection::vec(change(), 0..60)) {
-            let mut history = History::new(Position::ZERO, Vec::new(), 0);
+            let mut history = TermHistory::new(Position::ZERO, Vec::new(), 0);
             let mut plain = Plain { base: Position::ZERO, terms: Vec::new() };
             for change in changes {
                 match change {
@@ -209,7 +209,7 @@ mod tests {
                     }
                 }
                 // It can be written down and read back.
-                let again = History::new(history.base, history.runs.clone(), history.last);
+                let again = TermHistory::new(history.base, history.runs.clone(), history.last);
                 prop_assert_eq!(&again, &history);
             }
         }
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn logs_agree_at_the_latest_where_the_term_is_no_higher() {
         // Indexes 1..=9 have terms 1 1 1 4 4 5 5 6 6.
-        let history = History::new(Position::ZERO, [(1, 1), (4, 4), (6, 5), (8, 6)].into(), 9);
+        let history = TermHistory::new(Position::ZERO, [(1, 1), (4, 4), (6, 5), (8, 6)].into(), 9);
         let cases = [
             ((9, 6), (6, 9)),
             ((9, 5), (5, 7)),

@@ -90,7 +90,7 @@
 //! | `commit` | when entries are committed, and how they are applied |
 //! | `read` | linearizable reads |
 //! | `members`, `change` | who decides; changes of the members |
-//! | `hearsay` | what members tell each other when nobody can be elected |
+//! | `commit_sharing` | what members tell each other when nobody can be elected |
 //! | `transfer`, `snapshot` | handing leadership over; members that lag behind the log |
 //! | `history`, `cache` | the log: its terms, and its newest entries |
 //! | `disk` | what is being written, and which messages wait for it |
@@ -110,12 +110,12 @@ mod append;
 mod cache;
 mod change;
 mod commit;
+mod commit_sharing;
 mod config;
 mod decision;
 mod disk;
 mod election;
-mod hearsay;
-mod held;
+mod former_names;
 mod history;
 mod invariant;
 mod lease;
@@ -125,6 +125,7 @@ mod mutant;
 mod progress;
 mod read;
 mod replicate;
+mod retention;
 mod role;
 mod slow;
 mod snapshot;
@@ -133,32 +134,33 @@ mod transfer;
 mod vote;
 
 pub use config::{Config, Recovered};
-pub use decision::{Ballot, Decision, Downfall, Refusal, Unfit, Why};
+pub use decision::{Ballot, CampaignReason, Decision, Ineligibility, Refusal, StepDownReason};
+pub use former_names::{Downfall, Pace, Unfit, Why};
 pub use members::Joint;
 pub use message::{Body, Message};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
-pub use progress::{Pace, Progress};
+pub use progress::{Progress, ReplicationMode};
 
 use abstain::Abstention;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use cache::Cache;
-use change::Changes;
+use cache::EntryCache;
+use change::ConfChangeIndexes;
 use consensus::{
-    Chance, Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, Input, Instant, NodeId, Note, Output, Position,
-    Promise, Reader, SmallMap, SmallSet, Snapshot, Ticket,
+    Chance, Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, Input, Instant, NodeId, Output, Position, Promise,
+    Reader, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
 use disk::Disk;
-use held::Hold;
-use history::History;
+use history::TermHistory;
 use members::Members;
-use read::Reads;
-use role::{Following, Role};
-use vote::Request;
+use read::PendingReads;
+use retention::LogRetention;
+use role::{FollowerState, Role};
+use vote::VoteRequest;
 
-type Out = Output<Message, Decision>;
+type Outputs = Output<Message, Decision>;
 
 /// Terms and indexes above this come from nobody sane; up to here one can add to them without care.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -180,14 +182,14 @@ pub struct Raft {
     // What must not be forgotten: see `disk`.
     term: u64,
     vote: Option<NodeId>,
-    history: History,
-    cache: Cache,
+    history: TermHistory,
+    cache: EntryCache,
     disk: Disk,
 
     role: Role,
     /// As of the last change that was applied.
     members: Members,
-    changes: Changes,
+    changes: ConfChangeIndexes,
     /// When there last was a leader, as far as this member knows.
     led_at: Instant,
     /// Which process answered for each peer when its link last came up.
@@ -204,14 +206,14 @@ pub struct Raft {
     applying: Option<u64>,
     /// Reads of old entries that are open.
     fetches: SmallMap<Reader, Fetch>,
-    reads: Reads,
+    reads: PendingReads,
 
     /// The newest snapshot.
     snapshot: Snapshot,
     /// Peers that a snapshot is being sent to.
     sending: SmallSet<NodeId>,
     /// The log that stays for peers that are, or have just been, sent a snapshot.
-    holds: SmallMap<NodeId, Hold>,
+    holds: SmallMap<NodeId, LogRetention>,
     /// The snapshot that is being put into force.
     installing: Option<Snapshot>,
 
@@ -220,7 +222,7 @@ pub struct Raft {
     /// What this step says to peers.
     outbox: Vec<(NodeId, Message)>,
     /// What this step asks for.
-    out: Vec<Out>,
+    out: Vec<Outputs>,
 }
 
 impl Raft {
@@ -239,9 +241,9 @@ impl Raft {
             "log {base}..={last} does not reach what is applied: {applied}"
         );
         let mut chance = Chance::new(seed);
-        let reads = Reads::new(chance.draw());
+        let reads = PendingReads::new(chance.draw());
         let committed = promise.committed.max(applied.index).min(last);
-        let waiting = Following {
+        let waiting = FollowerState {
             leader: None,
             heard: now,
             election_at: Instant::NEVER,
@@ -258,9 +260,9 @@ impl Raft {
             returned: Instant::ZERO,
             term: promise.epoch,
             vote: promise.vote,
-            history: History::new(base, terms, last),
-            changes: Changes::new(last),
-            cache: Cache::new(last),
+            history: TermHistory::new(base, terms, last),
+            changes: ConfChangeIndexes::new(last),
+            cache: EntryCache::new(last),
             disk: Disk::new(last, promise.committed),
             role: Role::Follower(waiting),
             snapshot: Snapshot { position: applied, configuration: configuration.clone() },
@@ -296,7 +298,7 @@ impl Consensus for Raft {
     type Message = Message;
     type Decision = Decision;
 
-    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<Out>) {
+    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<Outputs>) {
         mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
         self.notice_absence();
@@ -332,7 +334,7 @@ impl Consensus for Raft {
         }
     }
 
-    fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<Out>) {
+    fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<Outputs>) {
         self.change_members(now, Members::One(configuration), out);
     }
 
@@ -452,12 +454,12 @@ impl Raft {
         }
     }
 
-    fn receive_request(&mut self, request: Request, passes_leases: bool) {
+    fn receive_request(&mut self, request: VoteRequest, passes_leases: bool) {
         if request.term < self.term {
             return self.on_late_request(request);
         }
         if self.abstains() {
-            let Request { candidate, term, ballot, .. } = request;
+            let VoteRequest { candidate, term, ballot, .. } = request;
             return self.explain(Decision::RefusedVote { candidate, ballot, term, because: Refusal::Abstains });
         }
         if request.term > self.term {
@@ -513,12 +515,12 @@ impl Raft {
 
     /// Clients of another member want this in the log: the replica prepares and proposes it. Or it comes back from who leads no more.
     fn on_forwarded(&mut self, from: NodeId, proposals: Vec<(EntryKind, Bytes)>) {
-        self.out.push(Output::Told { from, note: Note::Request(proposals) });
+        self.out.push(Output::Told { from, note: SideMessage::Request(proposals) });
     }
 
     /// Clients' writes for the leader, in as few messages as their size allows.
-    fn on_tell(&mut self, to: NodeId, note: Note) {
-        let Note::Request(requests) = note else { return self.decline(Dropped::Note, DropReason::Unsupported) };
+    fn on_tell(&mut self, to: NodeId, note: SideMessage) {
+        let SideMessage::Request(requests) = note else { return self.decline(Dropped::Note, DropReason::Unsupported) };
         if to == self.id() {
             return self.decline(Dropped::Note, DropReason::BadTarget);
         }
@@ -603,11 +605,11 @@ impl Raft {
 }
 
 /// The request for a vote or a pre-vote that a message is, if it is one.
-fn request(candidate: NodeId, term: u64, body: &Body) -> Option<Request> {
+fn request(candidate: NodeId, term: u64, body: &Body) -> Option<VoteRequest> {
     let (last, ballot) = match *body {
         Body::RequestPreVote { last } => (last, Ballot::Pre),
         Body::RequestVote { last, .. } => (last, Ballot::Real),
         _ => return None,
     };
-    Some(Request { candidate, term, last, ballot })
+    Some(VoteRequest { candidate, term, last, ballot })
 }

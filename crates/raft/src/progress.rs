@@ -20,7 +20,7 @@ pub struct Progress {
     matched: u64,
     /// The next entry to send (the paper's nextIndex).
     next: u64,
-    pace: Pace,
+    pace: ReplicationMode,
     /// When it was last heard in this term.
     heard: Option<Instant>,
     /// Since when its word counts, if that is not since the beginning of the term.
@@ -40,7 +40,7 @@ pub struct Progress {
 
 /// How a leader sends entries to a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Pace {
+pub enum ReplicationMode {
     /// The leader does not know yet up to where the two logs agree. It sends one append, and the next one after the follower has answered
     /// that, or a heartbeat.
     Probe {
@@ -58,7 +58,7 @@ pub enum Pace {
 
 /// What a refusal meant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum RefusalOutcome {
     /// It answers an append that later answers have overtaken.
     Stale,
     /// `next` went back: try again.
@@ -75,7 +75,7 @@ impl Progress {
         Progress {
             matched: 0,
             next: last + 1,
-            pace: Pace::Probe { waiting: false },
+            pace: ReplicationMode::Probe { waiting: false },
             heard: None,
             counted: Instant::ZERO,
             beat_answered: None,
@@ -98,7 +98,7 @@ impl Progress {
     }
 
     /// How the leader sends entries to this follower.
-    pub fn pace(&self) -> Pace {
+    pub fn pace(&self) -> ReplicationMode {
         self.pace
     }
 
@@ -139,33 +139,33 @@ impl Progress {
 
     /// It answered a heartbeat: whatever probe was on its way has arrived or is lost, so another may go.
     pub(crate) fn resume(&mut self) {
-        if let Pace::Probe { waiting } = &mut self.pace {
+        if let ReplicationMode::Probe { waiting } = &mut self.pace {
             *waiting = false;
         }
     }
 
     /// Nothing may be sent now, not even an empty append.
     pub(crate) fn is_paused(&self) -> bool {
-        matches!(self.pace, Pace::Probe { waiting: true } | Pace::Snapshot { .. })
+        matches!(self.pace, ReplicationMode::Probe { waiting: true } | ReplicationMode::Snapshot { .. })
     }
 
     /// The window has no room for another append with entries.
     pub(crate) fn is_full(&self, messages_max: usize, bytes_max: usize) -> bool {
-        self.pace == Pace::Replicate && (self.inflight.len() >= messages_max || self.inflight_bytes >= bytes_max)
+        self.pace == ReplicationMode::Replicate && (self.inflight.len() >= messages_max || self.inflight_bytes >= bytes_max)
     }
 
     /// How many bytes of entries may leave in one go.
     pub(crate) fn room(&self, message_bytes_max: usize, bytes_max: usize) -> usize {
         match self.pace {
-            Pace::Replicate => bytes_max.saturating_sub(self.inflight_bytes).max(message_bytes_max),
-            Pace::Probe { .. } | Pace::Snapshot { .. } => message_bytes_max,
+            ReplicationMode::Replicate => bytes_max.saturating_sub(self.inflight_bytes).max(message_bytes_max),
+            ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => message_bytes_max,
         }
     }
 
     /// Whether it is sent entries and lacks fewer of those up to `last` than when the log was last cut.
     pub(crate) fn gains(&self, last: u64) -> bool {
         let fewer = self.lacked.is_none_or(|lacked| last - self.matched < lacked);
-        fewer && self.matched > 0 && !matches!(self.pace, Pace::Snapshot { .. })
+        fewer && self.matched > 0 && !matches!(self.pace, ReplicationMode::Snapshot { .. })
     }
 
     /// The log, which ends with `last`, is cut.
@@ -177,13 +177,13 @@ impl Progress {
     pub(crate) fn on_sent(&mut self, count: u64, bytes: usize, commit: u64) {
         self.commit_sent = commit;
         match &mut self.pace {
-            Pace::Probe { waiting } => *waiting = true,
-            Pace::Replicate if count > 0 => {
+            ReplicationMode::Probe { waiting } => *waiting = true,
+            ReplicationMode::Replicate if count > 0 => {
                 self.next += count;
                 self.inflight.push_back((self.next - 1, bytes));
                 self.inflight_bytes += bytes;
             }
-            Pace::Replicate | Pace::Snapshot { .. } => {}
+            ReplicationMode::Replicate | ReplicationMode::Snapshot { .. } => {}
         }
     }
 
@@ -211,42 +211,42 @@ impl Progress {
         match self.pace {
             // The answer to a probe: the logs agree up to `matched`, so entries may flow. An old answer, or one that says nothing but
             // its sender's term, is none: believed, it would send the search back to where it began, or to another snapshot.
-            Pace::Probe { .. } if news || upto + 1 == self.next => self.replicate(),
-            Pace::Snapshot { .. } if news && self.matched >= base => self.replicate(),
-            Pace::Replicate => self.free(upto),
-            Pace::Probe { .. } | Pace::Snapshot { .. } => {}
+            ReplicationMode::Probe { .. } if news || upto + 1 == self.next => self.replicate(),
+            ReplicationMode::Snapshot { .. } if news && self.matched >= base => self.replicate(),
+            ReplicationMode::Replicate => self.free(upto),
+            ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => {}
         }
         news
     }
 
     /// It has no entry that matches what preceded the append at `previous`; its log and ours may agree up to `conflict`, which
     /// was found by term. `tells`: it would have said if it were another process than before.
-    pub(crate) fn on_refused(&mut self, previous: u64, conflict: u64, tells: bool) -> Verdict {
+    pub(crate) fn on_refused(&mut self, previous: u64, conflict: u64, tells: bool) -> RefusalOutcome {
         match self.pace {
-            Pace::Snapshot { .. } => Verdict::Stale,
-            Pace::Replicate if previous <= self.matched => Verdict::Stale,
-            Pace::Replicate => {
+            ReplicationMode::Snapshot { .. } => RefusalOutcome::Stale,
+            ReplicationMode::Replicate if previous <= self.matched => RefusalOutcome::Stale,
+            ReplicationMode::Replicate => {
                 // Some append got lost on the way; what is matched stays matched.
                 self.probe();
-                Verdict::Retry
+                RefusalOutcome::Retry
             }
             // A probe is the only append on its way: other refusals are old.
-            Pace::Probe { .. } if previous != self.next - 1 => Verdict::Stale,
+            ReplicationMode::Probe { .. } if previous != self.next - 1 => RefusalOutcome::Stale,
             // The same process cannot have lost what it confirmed: the answer is an old one, however often it comes.
-            Pace::Probe { .. } if previous <= self.matched && tells => Verdict::Stale,
-            Pace::Probe { .. } if previous <= self.matched => {
+            ReplicationMode::Probe { .. } if previous <= self.matched && tells => RefusalOutcome::Stale,
+            ReplicationMode::Probe { .. } if previous <= self.matched => {
                 if !self.doubted {
                     self.doubted = true;
-                    return Verdict::Doubted;
+                    return RefusalOutcome::Doubted;
                 }
                 *self = Progress { heard: self.heard, counted: self.counted, ..Progress::new(previous.min(conflict)) };
-                Verdict::Lost
+                RefusalOutcome::Lost
             }
-            Pace::Probe { .. } => {
+            ReplicationMode::Probe { .. } => {
                 self.next = (conflict + 1).min(previous).max(self.matched + 1);
                 self.commit_sent = self.commit_sent.min(self.next - 1);
-                self.pace = Pace::Probe { waiting: false };
-                Verdict::Retry
+                self.pace = ReplicationMode::Probe { waiting: false };
+                RefusalOutcome::Retry
             }
         }
     }
@@ -255,9 +255,9 @@ impl Progress {
     /// end of a snapshot's transfer will be told.
     pub(crate) fn on_disconnected(&mut self) {
         match self.pace {
-            Pace::Replicate => self.probe(),
-            Pace::Probe { .. } => self.resume(),
-            Pace::Snapshot { .. } => {}
+            ReplicationMode::Replicate => self.probe(),
+            ReplicationMode::Probe { .. } => self.resume(),
+            ReplicationMode::Snapshot { .. } => {}
         }
     }
 
@@ -265,10 +265,10 @@ impl Progress {
     fn probe(&mut self) {
         let floor = match self.pace {
             // A snapshot that may have arrived; if it did not, the probe after it will be refused and lead back here.
-            Pace::Snapshot { index } => index,
-            Pace::Probe { .. } | Pace::Replicate => 0,
+            ReplicationMode::Snapshot { index } => index,
+            ReplicationMode::Probe { .. } | ReplicationMode::Replicate => 0,
         };
-        self.restart(Pace::Probe { waiting: false }, self.matched.max(floor) + 1);
+        self.restart(ReplicationMode::Probe { waiting: false }, self.matched.max(floor) + 1);
     }
 
     /// Another process answers for this follower: it may have lost its disk. That it was heard stays true, or a leader would find
@@ -279,28 +279,28 @@ impl Progress {
 
     /// A snapshot up to `index` is on its way.
     pub(crate) fn snapshot(&mut self, index: u64) {
-        self.restart(Pace::Snapshot { index }, index.max(self.matched) + 1);
+        self.restart(ReplicationMode::Snapshot { index }, index.max(self.matched) + 1);
     }
 
     /// The snapshot's transfer ended.
     pub(crate) fn on_snapshot_sent(&mut self, delivered: bool) {
-        if !matches!(self.pace, Pace::Snapshot { .. }) {
+        if !matches!(self.pace, ReplicationMode::Snapshot { .. }) {
             return;
         }
         if !delivered {
-            self.restart(Pace::Probe { waiting: false }, self.matched + 1);
+            self.restart(ReplicationMode::Probe { waiting: false }, self.matched + 1);
         } else {
             self.probe();
         }
         // Either way wait: for its answer to the snapshot, or for a heartbeat before the next attempt.
-        self.pace = Pace::Probe { waiting: true };
+        self.pace = ReplicationMode::Probe { waiting: true };
     }
 
     fn replicate(&mut self) {
-        self.restart(Pace::Replicate, self.matched + 1);
+        self.restart(ReplicationMode::Replicate, self.matched + 1);
     }
 
-    fn restart(&mut self, pace: Pace, next: u64) {
+    fn restart(&mut self, pace: ReplicationMode, next: u64) {
         self.pace = pace;
         self.next = next;
         self.commit_sent = self.commit_sent.min(next - 1);
@@ -338,12 +338,12 @@ mod tests {
         progress.on_appended(7, 0);
         progress.probe();
         for _ in 0..2 {
-            assert_eq!(progress.on_refused(7, 3, true), Verdict::Stale);
+            assert_eq!(progress.on_refused(7, 3, true), RefusalOutcome::Stale);
         }
         assert_eq!(progress.matched(), 7);
         // Who does not say which process it is may have lost its disk, and is believed the second time.
-        assert_eq!(progress.on_refused(7, 3, false), Verdict::Doubted);
-        assert_eq!(progress.on_refused(7, 3, false), Verdict::Lost);
+        assert_eq!(progress.on_refused(7, 3, false), RefusalOutcome::Doubted);
+        assert_eq!(progress.on_refused(7, 3, false), RefusalOutcome::Lost);
         assert_eq!(progress.matched(), 0);
     }
 
@@ -352,7 +352,7 @@ mod tests {
     }
 
     fn replicating(matched: u64, next: u64) -> Progress {
-        Progress { pace: Pace::Replicate, ..probing(matched, next) }
+        Progress { pace: ReplicationMode::Replicate, ..probing(matched, next) }
     }
 
     #[test]
@@ -366,7 +366,7 @@ mod tests {
         assert!(!progress.is_paused());
         progress.on_sent(2, 20, 0);
         assert!(progress.on_appended(11, 0));
-        assert_eq!((progress.pace(), progress.matched(), progress.next()), (Pace::Replicate, 11, 12));
+        assert_eq!((progress.pace(), progress.matched(), progress.next()), (ReplicationMode::Replicate, 11, 12));
     }
 
     #[test]
@@ -389,17 +389,17 @@ mod tests {
     fn refusals_move_next_back_unless_they_are_old() {
         // (pace and state before, refused, conflict, verdict, next after)
         let cases = [
-            (replicating(5, 10), 5, 5, Verdict::Stale, 10),
-            (replicating(5, 10), 4, 4, Verdict::Stale, 10),
-            (replicating(5, 10), 9, 9, Verdict::Retry, 6),
-            (probing(0, 10), 8, 8, Verdict::Stale, 10),
-            (probing(0, 10), 11, 11, Verdict::Stale, 10),
-            (probing(0, 10), 9, 8, Verdict::Retry, 9),
-            (probing(0, 10), 9, 9, Verdict::Retry, 9),
-            (probing(0, 10), 9, 2, Verdict::Retry, 3),
-            (probing(0, 10), 9, 0, Verdict::Retry, 1),
-            (probing(4, 10), 9, 2, Verdict::Retry, 5),
-            (probing(0, 10), u64::MAX, 2, Verdict::Stale, 10),
+            (replicating(5, 10), 5, 5, RefusalOutcome::Stale, 10),
+            (replicating(5, 10), 4, 4, RefusalOutcome::Stale, 10),
+            (replicating(5, 10), 9, 9, RefusalOutcome::Retry, 6),
+            (probing(0, 10), 8, 8, RefusalOutcome::Stale, 10),
+            (probing(0, 10), 11, 11, RefusalOutcome::Stale, 10),
+            (probing(0, 10), 9, 8, RefusalOutcome::Retry, 9),
+            (probing(0, 10), 9, 9, RefusalOutcome::Retry, 9),
+            (probing(0, 10), 9, 2, RefusalOutcome::Retry, 3),
+            (probing(0, 10), 9, 0, RefusalOutcome::Retry, 1),
+            (probing(4, 10), 9, 2, RefusalOutcome::Retry, 5),
+            (probing(0, 10), u64::MAX, 2, RefusalOutcome::Stale, 10),
         ];
         for (mut progress, refused, conflict, verdict, next) in cases {
             let before = progress.clone();
@@ -411,15 +411,15 @@ mod tests {
     #[test]
     fn a_follower_that_denies_twice_what_it_confirmed_is_believed() {
         let mut progress = probing(9, 10);
-        assert_eq!(progress.on_refused(9, 3, false), Verdict::Doubted);
+        assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Doubted);
         assert_eq!(progress.matched(), 9);
-        assert_eq!(progress.on_refused(9, 3, false), Verdict::Lost);
+        assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Lost);
         assert_eq!((progress.matched(), progress.next()), (0, 4));
         // An answer in between says that the refusal was old.
         let mut progress = probing(9, 10);
-        assert_eq!(progress.on_refused(9, 3, false), Verdict::Doubted);
+        assert_eq!(progress.on_refused(9, 3, false), RefusalOutcome::Doubted);
         progress.on_appended(9, 0);
-        assert_eq!((progress.pace(), progress.matched()), (Pace::Replicate, 9));
+        assert_eq!((progress.pace(), progress.matched()), (ReplicationMode::Replicate, 9));
     }
 
     #[test]
@@ -428,16 +428,16 @@ mod tests {
         sent.snapshot(20);
         assert!(sent.is_paused());
         sent.on_snapshot_sent(true);
-        assert_eq!((sent.pace(), sent.next()), (Pace::Probe { waiting: true }, 21));
+        assert_eq!((sent.pace(), sent.next()), (ReplicationMode::Probe { waiting: true }, 21));
         let mut failed = probing(0, 3);
         failed.snapshot(20);
         failed.on_snapshot_sent(false);
-        assert_eq!((failed.pace(), failed.next()), (Pace::Probe { waiting: true }, 1));
+        assert_eq!((failed.pace(), failed.next()), (ReplicationMode::Probe { waiting: true }, 1));
         // It reached the log by other means: no matter which snapshot that was.
         let mut caught_up = probing(0, 3);
         caught_up.snapshot(20);
         assert!(caught_up.on_appended(15, 10));
-        assert_eq!((caught_up.pace(), caught_up.next()), (Pace::Replicate, 16));
+        assert_eq!((caught_up.pace(), caught_up.next()), (ReplicationMode::Replicate, 16));
         // Not far enough for the log to go on from.
         let mut behind = probing(0, 3);
         behind.snapshot(20);
@@ -450,10 +450,10 @@ mod tests {
         let mut searching = Progress::new(99);
         searching.on_sent(1, 1, 0);
         searching.on_disconnected();
-        assert_eq!((searching.pace(), searching.next()), (Pace::Probe { waiting: false }, 100));
+        assert_eq!((searching.pace(), searching.next()), (ReplicationMode::Probe { waiting: false }, 100));
         let mut flowing = replicating(5, 9);
         flowing.on_disconnected();
-        assert_eq!((flowing.pace(), flowing.next()), (Pace::Probe { waiting: false }, 6));
+        assert_eq!((flowing.pace(), flowing.next()), (ReplicationMode::Probe { waiting: false }, 6));
     }
 
     #[test]

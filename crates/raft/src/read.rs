@@ -32,11 +32,11 @@ pub(crate) const HEARTBEATS_TO_ASK_AGAIN: u32 = 5;
 
 /// This member's own reads.
 #[derive(Clone, Debug)]
-pub(crate) struct Reads {
+pub(crate) struct PendingReads {
     /// In nobody's question yet.
     waiting: Vec<ReadId>,
     /// Asked of a leader.
-    asked: Option<PendingQuestion>,
+    asked: Option<PendingReadIndex>,
     /// Until this index is applied.
     confirmed: BTreeMap<u64, Vec<ReadId>>,
     /// How many there are in all, a leader's open round included.
@@ -46,7 +46,7 @@ pub(crate) struct Reads {
 }
 
 #[derive(Clone, Debug)]
-struct PendingQuestion {
+struct PendingReadIndex {
     leader: NodeId,
     context: Bytes,
     since: Instant,
@@ -55,17 +55,17 @@ struct PendingQuestion {
 
 /// A leader's questions.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rounds {
+pub(crate) struct ReadIndexRounds {
     /// Followers' questions that wait for the next round.
     waiting: Vec<(NodeId, Bytes)>,
-    open: Option<Round>,
+    open: Option<ReadIndexRound>,
     /// Heartbeats by context, and when each was first sent. Kept for lease reads only.
     beats: VecDeque<(Bytes, Instant)>,
 }
 
 /// A question to a quorum: do I still lead?
 #[derive(Clone, Debug)]
-struct Round {
+struct ReadIndexRound {
     context: Bytes,
     index: u64,
     answered: SmallSet<NodeId>,
@@ -73,9 +73,9 @@ struct Round {
     questions: Vec<(NodeId, Bytes)>,
 }
 
-impl Reads {
-    pub(crate) fn new(attempts: u64) -> Reads {
-        Reads { waiting: Vec::new(), asked: None, confirmed: BTreeMap::new(), count: 0, attempts }
+impl PendingReads {
+    pub(crate) fn new(attempts: u64) -> PendingReads {
+        PendingReads { waiting: Vec::new(), asked: None, confirmed: BTreeMap::new(), count: 0, attempts }
     }
 
     /// When to ask again.
@@ -115,7 +115,7 @@ impl Reads {
     }
 }
 
-impl Rounds {
+impl ReadIndexRounds {
     /// What the next heartbeat is to carry.
     pub(crate) fn context(&self) -> Option<&Bytes> {
         self.open.as_ref().map(|round| &round.context)
@@ -251,7 +251,7 @@ impl Raft {
         }
         let context = self.unique_context();
         let reads = mem::take(&mut self.reads.waiting);
-        self.reads.asked = Some(PendingQuestion { leader, context: context.clone(), since: self.now, reads });
+        self.reads.asked = Some(PendingReadIndex { leader, context: context.clone(), since: self.now, reads });
         self.send_beside_terms(leader, Body::ReadIndex { context });
     }
 
@@ -269,7 +269,7 @@ impl Raft {
         let bent = self.config.is_bent(Mutant::RoundsShareContext);
         let context = if bent { Bytes::from_static(b"round") } else { self.unique_context() };
         let Some(leading) = self.role.leading_mut() else { return };
-        leading.rounds.open = Some(Round {
+        leading.rounds.open = Some(ReadIndexRound {
             context,
             index: self.committed,
             answered: SmallSet::new(),

@@ -1,8 +1,8 @@
 //! The leader's side of replication (Raft §5.3).
 
 use crate::mutant::Mutant;
-use crate::progress::Verdict;
-use crate::{Body, Decision, Pace, Raft};
+use crate::progress::RefusalOutcome;
+use crate::{Body, Decision, Raft, ReplicationMode};
 use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -110,7 +110,7 @@ impl Raft {
             progress.on_beat_answered(sent);
         }
         // It lacks something that may have been lost on the way: send it, or, with a full window, ask where it stands.
-        if progress.matched() < last || matches!(progress.pace(), Pace::Probe { .. }) {
+        if progress.matched() < last || matches!(progress.pace(), ReplicationMode::Probe { .. }) {
             self.replicate(from, true);
         }
         if !context.is_empty() {
@@ -149,10 +149,10 @@ impl Raft {
         let matched = progress.matched();
         progress.on_heard(now);
         match progress.on_refused(previous, conflict, tells) {
-            Verdict::Stale => return,
-            Verdict::Doubted => {}
-            Verdict::Lost => self.explain(Decision::FollowerLostEntries { follower: from, matched }),
-            Verdict::Retry => {}
+            RefusalOutcome::Stale => return,
+            RefusalOutcome::Doubted => {}
+            RefusalOutcome::Lost => self.explain(Decision::FollowerLostEntries { follower: from, matched }),
+            RefusalOutcome::Retry => {}
         }
         self.replicate(from, true);
     }

@@ -1,8 +1,8 @@
 //! What a member is, and what it must know to be that.
 
-use crate::read::Rounds;
-use crate::transfer::Transfer;
-use crate::{Progress, Why};
+use crate::read::ReadIndexRounds;
+use crate::transfer::LeaderTransfer;
+use crate::{CampaignReason, Progress};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use consensus::{Instant, NodeId, Position, SmallMap, Ticket};
@@ -11,39 +11,39 @@ use consensus::{Instant, NodeId, Position, SmallMap, Ticket};
 #[derive(Clone, Debug)]
 pub(crate) enum Role {
     /// Follows a leader, or waits for one.
-    Follower(Following),
+    Follower(FollowerState),
     /// Asks whether it could win (thesis §9.6).
     PreCandidate(PreCandidacy),
     /// Asks for votes.
     Candidate(Candidacy),
     /// Leads.
-    Leader(Box<Leading>),
+    Leader(Box<LeaderState>),
     /// Receives the log but is never counted, and never stands.
-    Learner(Following),
+    Learner(FollowerState),
 }
 
 /// What followers and learners know.
 #[derive(Clone, Debug)]
-pub(crate) struct Following {
+pub(crate) struct FollowerState {
     pub(crate) leader: Option<NodeId>,
     /// When a leader was last heard; before the first, since when this member follows.
     pub(crate) heard: Instant,
     /// When to stand.
     pub(crate) election_at: Instant,
     /// What to say then about why, if more is known than silence.
-    pub(crate) why: Option<Why>,
+    pub(crate) why: Option<CampaignReason>,
     /// The leader is no voter any more: it hands over, or is gone already.
     pub(crate) leader_leaves: bool,
     /// It would have stood, but for a change of the members that it has to apply first.
-    pub(crate) put_off: Option<PutOff>,
+    pub(crate) put_off: Option<DeferredCandidacy>,
     /// Pre-vote requests that wait for the leader's lease to end, or for its link to be refused.
     pub(crate) kept: SmallMap<NodeId, DeferredPreVote>,
 }
 
 /// A candidacy that waits until a change of the members is applied.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PutOff {
-    pub(crate) why: Why,
+pub(crate) struct DeferredCandidacy {
+    pub(crate) why: CampaignReason,
     /// The leader told it to stand.
     pub(crate) transfer: bool,
     /// Then it is void.
@@ -81,19 +81,19 @@ pub(crate) struct Candidacy {
 
 /// What a leader knows.
 #[derive(Clone, Debug)]
-pub(crate) struct Leading {
+pub(crate) struct LeaderState {
     pub(crate) since: Instant,
     /// When the next heartbeat is due.
     pub(crate) heartbeat_at: Instant,
     /// All members but itself.
     pub(crate) progress: SmallMap<NodeId, Progress>,
-    pub(crate) rounds: Rounds,
-    pub(crate) transfer: Option<Transfer>,
+    pub(crate) rounds: ReadIndexRounds,
+    pub(crate) transfer: Option<LeaderTransfer>,
     /// It told somebody to stand at once. That may come to pass at any time in this term, so there is no lease any more.
     pub(crate) lease_forgone: bool,
     /// It has tried to hand over because the write up to here was open for too long.
     pub(crate) hands_over: Option<u64>,
-    pub(crate) uncommitted: Uncommitted,
+    pub(crate) uncommitted: UncommittedBytes,
     /// No change of the members is taken before this entry is applied.
     pub(crate) change_at: u64,
     /// The entry for which one was last told to wait.
@@ -104,13 +104,13 @@ pub(crate) struct Leading {
 
 /// Proposals that are not committed yet, in bytes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Uncommitted {
+pub(crate) struct UncommittedBytes {
     /// (last index of a proposal, its bytes).
     proposals: VecDeque<(u64, usize)>,
     bytes: usize,
 }
 
-impl Uncommitted {
+impl UncommittedBytes {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -144,7 +144,7 @@ impl Role {
     }
 
     /// The state of who follows, in either way.
-    pub(crate) fn following(&self) -> Option<&Following> {
+    pub(crate) fn following(&self) -> Option<&FollowerState> {
         match self {
             Role::Follower(following) | Role::Learner(following) => Some(following),
             Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => None,
@@ -152,7 +152,7 @@ impl Role {
     }
 
     /// The same, to change.
-    pub(crate) fn following_mut(&mut self) -> Option<&mut Following> {
+    pub(crate) fn following_mut(&mut self) -> Option<&mut FollowerState> {
         match self {
             Role::Follower(following) | Role::Learner(following) => Some(following),
             Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => None,
@@ -160,7 +160,7 @@ impl Role {
     }
 
     /// The state of a leader.
-    pub(crate) fn leading(&self) -> Option<&Leading> {
+    pub(crate) fn leading(&self) -> Option<&LeaderState> {
         match self {
             Role::Leader(leading) => Some(leading),
             _ => None,
@@ -168,7 +168,7 @@ impl Role {
     }
 
     /// The same, to change.
-    pub(crate) fn leading_mut(&mut self) -> Option<&mut Leading> {
+    pub(crate) fn leading_mut(&mut self) -> Option<&mut LeaderState> {
         match self {
             Role::Leader(leading) => Some(leading),
             _ => None,

@@ -11,7 +11,7 @@
 //! ```
 
 use crate::mutant::Mutant;
-use crate::{Decision, Downfall, Raft, Unfit};
+use crate::{Decision, Ineligibility, Raft, StepDownReason};
 use consensus::Instant;
 use core::time::Duration;
 
@@ -51,7 +51,7 @@ impl Raft {
         }
         let Some(oldest) = self.disk.oldest_append() else { return };
         let (lasted, upto) = (self.now.since(oldest.since), oldest.upto);
-        let because = Downfall::DiskStuck { lasted };
+        let because = StepDownReason::DiskStuck { lasted };
         let tried = self.role.leading_mut().is_some_and(|leading| leading.hands_over.replace(upto) == Some(upto));
         if !tried {
             self.explain(Decision::HandsOver { because });
@@ -72,10 +72,10 @@ impl Raft {
     pub(crate) fn is_fit(&mut self) -> bool {
         let lasted = self.disk.open_for(self.now);
         let unfit = if self.installing.is_some() {
-            Unfit::Installing
+            Ineligibility::Installing
         } else if lasted > self.config.election_timeout.max(self.usual_write() * TIMES) {
             // It could not vote for itself; and another unsynced vote each time out would pile up.
-            Unfit::DiskStuck { lasted }
+            Ineligibility::DiskStuck { lasted }
         } else {
             return true;
         };

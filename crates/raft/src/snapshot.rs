@@ -5,8 +5,8 @@
 //!   follower                                   SnapshotArrived ──▶ InstallSnapshot ──▶ Installed ──▶ Appended
 //! ```
 
-use crate::held::Hold;
 use crate::members::Members;
+use crate::retention::LogRetention;
 use crate::{Body, Decision, Message, Raft};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Instant, NodeId, Output, Snapshot};
@@ -40,7 +40,7 @@ impl Raft {
         let needs = progress.next();
         progress.snapshot(index);
         self.sending.insert(to);
-        self.holds.insert(to, Hold { after: index, until: Instant::NEVER });
+        self.holds.insert(to, LogRetention { after: index, until: Instant::NEVER });
         self.explain(Decision::SendsSnapshot { to, needs, base });
         let message = Message { term: self.term, body: Body::InstallSnapshot { snapshot: self.snapshot.clone() } };
         self.out.push(Output::SendSnapshot { to, message });
@@ -108,9 +108,9 @@ impl Raft {
         self.members = Members::One(snapshot.configuration.clone());
         self.snapshot = snapshot;
         self.history.reset(position);
-        self.changes = crate::change::Changes::new(position.index);
+        self.changes = crate::change::ConfChangeIndexes::new(position.index);
         self.holds.clear();
-        self.cache = crate::cache::Cache::new(position.index);
+        self.cache = crate::cache::EntryCache::new(position.index);
         self.disk.on_installed(position.index);
         self.committed = position.index;
         self.applied = position.index;

@@ -8,7 +8,7 @@ use consensus::{DropReason, Dropped, Instant, NodeId};
 
 /// A transfer in progress.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Transfer {
+pub(crate) struct LeaderTransfer {
     pub(crate) to: NodeId,
     /// When it is given up.
     pub(crate) until: Instant,
@@ -61,7 +61,7 @@ impl Raft {
                 self.drop_transfer(DropReason::TimedOut);
             }
         }
-        let due = |transfer: &Transfer| transfer.until <= self.now;
+        let due = |transfer: &LeaderTransfer| transfer.until <= self.now;
         if self.role.leading().and_then(|leading| leading.transfer.as_ref()).is_some_and(due) {
             self.end_transfer(DropReason::TimedOut, "it took longer than an election timeout");
         }
@@ -120,7 +120,7 @@ impl Raft {
         }
         let Some(leading) = self.role.leading_mut() else { return };
         let matched = leading.progress.get(&to).map_or(0, |progress| progress.matched());
-        leading.transfer = Some(Transfer { to, until: now + self.config.election_timeout, told: false, local });
+        leading.transfer = Some(LeaderTransfer { to, until: now + self.config.election_timeout, told: false, local });
         self.explain(Decision::Transfers { to, matched, last });
         self.advance_transfer();
         if self.role.leading().and_then(|leading| leading.transfer).is_some_and(|transfer| !transfer.told) {

@@ -8,7 +8,7 @@ use core::mem;
 
 /// A request for a vote or a pre-vote.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Request {
+pub(crate) struct VoteRequest {
     pub(crate) candidate: NodeId,
     /// The term that the candidate wants to lead.
     pub(crate) term: u64,
@@ -22,8 +22,8 @@ impl Raft {
     ///
     /// A pre-vote request is kept. The leader's process may be gone, and the candidate may have noticed first. This member answers as soon
     /// as it notices, too.
-    pub(crate) fn on_request_in_lease(&mut self, request: Request, because: Refusal) {
-        let Request { candidate, term, last, ballot } = request;
+    pub(crate) fn on_request_in_lease(&mut self, request: VoteRequest, because: Refusal) {
+        let VoteRequest { candidate, term, last, ballot } = request;
         let since = self.now;
         match (self.role.following_mut(), because) {
             (Some(following), Refusal::Lease { leader, left }) if ballot == Ballot::Pre && self.config.stands_early() => {
@@ -36,8 +36,8 @@ impl Raft {
 
     /// A request of this term, or a pre-vote request of a later one. Learners answer too: the candidate may know better than they
     /// whether they are voters by now.
-    pub(crate) fn on_request(&mut self, request: Request) {
-        let Request { candidate, term, ballot, .. } = request;
+    pub(crate) fn on_request(&mut self, request: VoteRequest) {
+        let VoteRequest { candidate, term, ballot, .. } = request;
         self.tell_committed(candidate);
         if let Some(because) = self.judge(request) {
             self.explain(Decision::RefusedVote { candidate, ballot, term, because });
@@ -62,8 +62,8 @@ impl Raft {
     }
 
     /// A request of a term that is over: the candidate is told so (§5.1).
-    pub(crate) fn on_late_request(&mut self, request: Request) {
-        let Request { candidate, term, ballot, .. } = request;
+    pub(crate) fn on_late_request(&mut self, request: VoteRequest) {
+        let VoteRequest { candidate, term, ballot, .. } = request;
         if ballot == Ballot::Real && self.vote == Some(candidate) {
             // It has come to our term since, and would take the answer for one to its later request.
             return;
@@ -82,7 +82,7 @@ impl Raft {
         let best = best.map(|(&candidate, _)| candidate);
         kept.retain(|&candidate, kept| Some(candidate) == best || !may_win(kept));
         for (candidate, kept) in kept {
-            let request = Request { candidate, term: kept.term, last: kept.last, ballot: Ballot::Pre };
+            let request = VoteRequest { candidate, term: kept.term, last: kept.last, ballot: Ballot::Pre };
             if kept.term < self.term {
                 self.on_late_request(request);
             } else {
@@ -109,8 +109,8 @@ impl Raft {
     }
 
     /// Why this vote is refused. `None`: it is granted.
-    fn judge(&self, request: Request) -> Option<Refusal> {
-        let Request { candidate, term, last, ballot } = request;
+    fn judge(&self, request: VoteRequest) -> Option<Refusal> {
+        let VoteRequest { candidate, term, last, ballot } = request;
         // One vote a term (§5.2). A pre-vote for a later term promises nothing, so it may be given to several.
         let later = ballot == Ballot::Pre && term > self.term;
         if !later && self.vote != Some(candidate) {

@@ -3,7 +3,7 @@
 //! The simulator does this with the real replica and storage. This small one finds the protocol's own mistakes in a second.
 
 use crate::support::{Cluster, id, millis};
-use consensus::{Chance, Consensus as _, Entry, How, Input, Link, NodeId, ReadId, Role, Ticket};
+use consensus::{Chance, Consensus as _, Entry, Input, Link, LinkLoss, NodeId, ReadId, Role, Ticket};
 use raft::{Config, Message};
 use std::collections::BTreeMap;
 
@@ -239,7 +239,7 @@ impl World {
         self.flying.retain(|&(from, to, _)| from != id(number) && to != id(number));
         let refused = self.chance.one_in(1, 2);
         for other in (1..=self.count).filter(|&other| other != number) {
-            let how = if refused { How::Refused } else { How::Lost };
+            let how = if refused { LinkLoss::Refused } else { LinkLoss::Lost };
             self.step(other, Input::Disconnected { peer: id(number), link: Link::Peer, how });
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::support::{Cluster, id, millis};
 use bytes::Bytes;
-use consensus::{Consensus, EntryKind, Input, Note, ReadId, Role};
+use consensus::{Consensus, EntryKind, Input, ReadId, Role, SideMessage};
 use raft::Config;
 
 #[test]
@@ -95,12 +95,14 @@ fn a_forwarded_proposal_reaches_the_leaders_replica() {
     let leader = cluster.elect();
     let follower = leader % 3 + 1;
     let request = |data: &'static str| (EntryKind::Command, Bytes::from_static(data.as_bytes()));
-    let note = Note::Request(vec![request("abc"), request("d"), request("efgh")]);
+    let note = SideMessage::Request(vec![request("abc"), request("d"), request("efgh")]);
     cluster.step(follower, Input::Tell { to: id(leader), note });
     cluster.settle();
     let told = &cluster.member(leader).told;
-    let expected =
-        [(id(follower), Note::Request(vec![request("abc"), request("d")])), (id(follower), Note::Request(vec![request("efgh")]))];
+    let expected = [
+        (id(follower), SideMessage::Request(vec![request("abc"), request("d")])),
+        (id(follower), SideMessage::Request(vec![request("efgh")])),
+    ];
     assert_eq!(told, &expected);
     assert!(cluster.raft(leader).next().is_some());
 }

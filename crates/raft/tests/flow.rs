@@ -3,7 +3,7 @@
 use crate::support::{Cluster, Disk, Single, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, Fetch, Input, Link, NodeId, Output, Position, Reader, Role, Snapshot};
-use raft::{Body, Config, Message, Pace, Progress};
+use raft::{Body, Config, Message, Progress, ReplicationMode};
 
 /// Member 1 of three leads term 1, and both others hold its first entry.
 fn leader(change: impl Fn(&mut Config)) -> Single {
@@ -59,13 +59,13 @@ fn appends_are_split_by_size_and_held_back_by_the_window() {
     assert_eq!(to(&leader, 3), [(4, 0)]);
     leader.receive(3, 1, Body::Refused { previous: 4, hint: at(1, 1) });
     assert_eq!(to(&leader, 3), [(1, 2)]);
-    assert_eq!(progress(&leader, 3).pace(), Pace::Probe { waiting: true });
+    assert_eq!(progress(&leader, 3).pace(), ReplicationMode::Probe { waiting: true });
 }
 
 #[test]
 fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
     let mut leader = leader(|_| {});
-    leader.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::How::Lost });
+    leader.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::LinkLoss::Lost });
     propose(&mut leader, &["a"]);
     assert_eq!(to(&leader, 2), [(1, 1)]);
     propose(&mut leader, &["b"]);
@@ -75,7 +75,7 @@ fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
         assert_eq!(to(&leader, 2), [(1, 2)]);
     }
     leader.receive(2, 1, Body::Appended { upto: 3 });
-    assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (Pace::Replicate, 4));
+    assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (ReplicationMode::Replicate, 4));
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_follower_that_lost_its_log_is_believed_the_second_time() {
     let mut leader = leader(|_| {});
     propose(&mut leader, &["a"]);
     leader.receive(2, 1, Body::Appended { upto: 2 });
-    leader.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::How::Lost });
+    leader.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::LinkLoss::Lost });
     leader.step(Input::Connected { peer: id(2), link: Link::Peer, incarnation: 0 });
     leader.receive(2, 1, Body::Refused { previous: 2, hint: Position::ZERO });
     assert_eq!(progress(&leader, 2).matched(), 2);
@@ -251,7 +251,7 @@ fn a_snapshot_that_outlives_its_sender_is_taken_and_nobody_followed_for_it() {
     let mut follower = Single::of_three(&[1]);
     let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
-    follower.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::How::Refused });
+    follower.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::LinkLoss::Refused });
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let out = follower.step(Input::SnapshotArrived { from: id(2), message });
     assert!(out.contains(&Output::InstallSnapshot { snapshot, entries: vec![] }));
@@ -362,11 +362,11 @@ fn an_answer_that_says_nothing_but_its_term_does_not_undo_a_search() {
     leader.elect();
     assert_eq!(progress(&leader, 2).next(), 4);
     leader.receive(2, 2, Body::Appended { upto: 0 });
-    assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (Pace::Probe { waiting: true }, 4));
+    assert_eq!((progress(&leader, 2).pace(), progress(&leader, 2).next()), (ReplicationMode::Probe { waiting: true }, 4));
     assert_eq!(to(&leader, 2), [], "the log is not sent from its beginning to who may lack nothing");
     // The answer to the probe itself does count, also where it is no news.
     leader.receive(2, 2, Body::Appended { upto: 3 });
-    assert_eq!(progress(&leader, 2).pace(), Pace::Replicate);
+    assert_eq!(progress(&leader, 2).pace(), ReplicationMode::Replicate);
 }
 
 #[test]

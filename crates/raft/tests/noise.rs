@@ -6,7 +6,7 @@
 use crate::support::{Disk, Out, Single, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, How, Input, Instant, Link, Output, Persist, Position, ReadId, Role, Snapshot,
+    Chance, Configuration, Consensus as _, Input, Instant, Link, LinkLoss, Output, Persist, Position, ReadId, Role, Snapshot,
 };
 use raft::{Body, Config, Message};
 use std::collections::VecDeque;
@@ -179,7 +179,7 @@ impl Member {
                 self.step(Input::Connected { peer, link: Link::Peer, incarnation });
             }
             15 => {
-                let how = if self.chance.one_in(1, 2) { How::Refused } else { How::Lost };
+                let how = if self.chance.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 let peer = self.peer();
                 self.step(Input::Disconnected { peer, link: Link::Peer, how });
             }

@@ -2,7 +2,7 @@
 //!
 //! A command that takes long is applied in parts, one a turn ([`StateMachine::begin_apply`]): heartbeats, votes and reads go on in between.
 
-use crate::{Codec, Decoded, Effect, Effects, Replica, RequestId};
+use crate::{Codec, DecodedEntry, Effect, Effects, Replica, RequestId};
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::vec::Vec;
@@ -12,28 +12,28 @@ use consensus::{Consensus, Entry, EntryKind, Input, Position, Role, StateMachine
 const APPLY_BYTES_PER_EVENT: usize = 4 << 20;
 
 /// Entries on their way into the machine.
-pub(crate) struct Applying<Event> {
+pub(crate) struct ApplyQueue<Event> {
     /// Those that it has not begun with.
     entries: VecDeque<Entry>,
-    unfinished: Option<Unfinished<Event>>,
+    unfinished: Option<UnfinishedCommand<Event>>,
     /// Whether a part was applied in this turn.
     had_part: bool,
 }
 
 /// A command that the machine has begun to apply.
-struct Unfinished<Event> {
+struct UnfinishedCommand<Event> {
     id: Option<RequestId>,
     position: Position,
     events: Vec<Event>,
 }
 
-impl<Event> Default for Applying<Event> {
+impl<Event> Default for ApplyQueue<Event> {
     fn default() -> Self {
-        Applying { entries: VecDeque::new(), unfinished: None, had_part: false }
+        ApplyQueue { entries: VecDeque::new(), unfinished: None, had_part: false }
     }
 }
 
-impl<Event> Applying<Event> {
+impl<Event> ApplyQueue<Event> {
     /// From now on, there is room for another part.
     pub(crate) fn begin_turn(&mut self) {
         self.had_part = false;
@@ -88,7 +88,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         let before = self.machine.applied();
         let position = entry.position;
         assert!(position.index == before.index + 1 || position.epoch > before.epoch, "applied {position} after {before}");
-        let Decoded { id, command } = match self.codec.decode(entry) {
+        let DecodedEntry { id, command } = match self.codec.decode(entry) {
             Ok(decoded) => decoded,
             Err(why) => {
                 self.stopped = true;
@@ -104,7 +104,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             Some(command) => {
                 let mut events = Vec::new();
                 let response = self.machine.begin_apply(position, command, &mut events);
-                self.finish(Unfinished { id, position, events }, response, effects);
+                self.finish(UnfinishedCommand { id, position, events }, response, effects);
             }
         }
         // A cluster's founders are known once the epoch of their entries is over.
@@ -118,13 +118,18 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Tells of a command that was applied. False if there is more to do for it: it waits for the next turn.
-    fn finish(&mut self, applied: Unfinished<M::Event>, response: Option<M::Response>, effects: &mut Effects<C, M>) -> bool {
+    fn finish(
+        &mut self,
+        applied: UnfinishedCommand<M::Event>,
+        response: Option<M::Response>,
+        effects: &mut Effects<C, M>,
+    ) -> bool {
         let Some(response) = response else {
             self.applying.had_part = true;
             self.applying.unfinished = Some(applied);
             return false;
         };
-        let Unfinished { id, position, events } = applied;
+        let UnfinishedCommand { id, position, events } = applied;
         self.applied_this_event += M::response_weight(&response);
         if !events.is_empty() {
             effects.push(Effect::Happened { position, events });

@@ -5,15 +5,15 @@ use crate::{Answer, Codec, Effect, Effects, Refusal, Replica};
 use consensus::{Consensus, DropReason, Dropped, Input, Output, Position, StateMachine};
 
 /// A leader's changes that the protocol has not taken yet.
-pub(crate) struct Changes<R> {
+pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
     /// The protocol refused the first of them when the machine stood here: an earlier change was not applied yet.
     refused_at: Option<Position>,
 }
 
-impl<R> Default for Changes<R> {
+impl<R> Default for PendingMemberChanges<R> {
     fn default() -> Self {
-        Changes { waiting: UnsentRequests::default(), refused_at: None }
+        PendingMemberChanges { waiting: UnsentRequests::default(), refused_at: None }
     }
 }
 

@@ -43,12 +43,12 @@ pub trait Codec {
     fn encode(&self, id: RequestId, command: &<Self::Machine as StateMachine>::Command, request: Bytes) -> Bytes;
 
     /// What a log entry says.
-    fn decode(&self, entry: &Entry) -> Result<Decoded<<Self::Machine as StateMachine>::Command>, Undecodable>;
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<<Self::Machine as StateMachine>::Command>, Undecodable>;
 }
 
 /// What a log entry says.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Decoded<C> {
+pub struct DecodedEntry<C> {
     /// The request that it came from, if it names one.
     pub id: Option<RequestId>,
     /// `None`: nothing for the machine to do.

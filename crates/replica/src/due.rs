@@ -11,7 +11,7 @@ use alloc::collections::VecDeque;
 use consensus::{Consensus, Instant, StateMachine};
 
 /// What the machine's clocks have brought about and the log has not taken yet. Empty unless leading.
-pub(crate) type Due<R> = VecDeque<Request<R>>;
+pub(crate) type TimerCommands<R> = VecDeque<Request<R>>;
 
 impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     /// When the machine's clocks are to be looked at. Not while the log has yet to take what they brought about before: then it is

@@ -4,7 +4,9 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Configuration, Entry, Fetch, How, Link, NodeId, Persist, Position, Reader, Role, SessionNote, Snapshot, Ticket};
+use consensus::{
+    Configuration, Entry, Fetch, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SessionNote, Snapshot, Ticket,
+};
 
 /// Names a client's pending request or query in its answer. Chosen by the driver, never used twice in a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -38,7 +40,7 @@ pub enum Event<M, Machine, Request, Query> {
         /// Which.
         link: Link,
         /// Why.
-        how: How,
+        how: LinkLoss,
     },
     /// Clients want these written. What arrives together is proposed together.
     Requests(Vec<(Token, Request)>),

@@ -31,24 +31,24 @@ mod respond;
 mod snapshot;
 mod transfer;
 
-pub use codec::{Codec, Decoded, RequestId, Undecodable};
+pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Answer, Effect, Event, Refusal, Token};
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
-use apply::Applying;
-use change::Changes;
+use apply::ApplyQueue;
+use change::PendingMemberChanges;
 use consensus::{
     Configuration, Consensus, Dropped, Input, Instant, Link, NodeId, Output, Position, Role, SmallSet, Snapshot, StateMachine,
-    Wall,
+    WallTime,
 };
 use core::time::Duration;
-use due::Due;
-use read::Reads;
+use due::TimerCommands;
+use read::PendingReads;
 use request::UnsentRequests;
-use respond::Waiting;
+use respond::PendingWrites;
 use snapshot::SnapshotInProgress;
-use transfer::Transfer;
+use transfer::LeaderTransfer;
 
 /// Settings of a replica.
 #[derive(Clone, Debug)]
@@ -131,7 +131,7 @@ pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     codec: K,
 
     now: Instant,
-    wall: Wall,
+    wall: WallTime,
     epoch: u64,
     role: Role,
     /// Whether the machine was told that this member leads.
@@ -147,11 +147,11 @@ pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     given_back_in: Option<u64>,
     /// What this member gave back in this epoch. Go's members send it again as long as they take this one for the leader.
     given_back: BTreeSet<RequestId>,
-    due: Due<M::Request>,
-    changes: Changes<M::Request>,
-    waiting: Waiting,
-    reads: Reads<M::Query>,
-    transfer: Option<Transfer>,
+    due: TimerCommands<M::Request>,
+    changes: PendingMemberChanges<M::Request>,
+    waiting: PendingWrites,
+    reads: PendingReads<M::Query>,
+    transfer: Option<LeaderTransfer>,
     taking: Option<SnapshotInProgress<M::Cursor>>,
     /// What was applied since the last snapshot.
     since_snapshot: snapshot::SinceSnapshot,
@@ -160,7 +160,7 @@ pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     /// before: messages to one peer leave in order.
     outputs: VecDeque<Output<C::Message, C::Decision>>,
     scratch: Vec<Output<C::Message, C::Decision>>,
-    applying: Applying<M::Event>,
+    applying: ApplyQueue<M::Event>,
     /// The machine holds this, but the protocol has not been told yet: catching up goes on with the next event.
     owed: Option<Position>,
     applied_this_event: usize,
@@ -179,7 +179,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             machine,
             codec,
             now: Instant::ZERO,
-            wall: Wall::default(),
+            wall: WallTime::default(),
             role: Role::Follower { leader: None },
             leading: false,
             served: false,
@@ -188,16 +188,16 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             unsent: UnsentRequests::default(),
             given_back_in: None,
             given_back: BTreeSet::new(),
-            changes: Changes::default(),
-            due: Due::new(),
-            waiting: Waiting::default(),
-            reads: Reads::default(),
+            changes: PendingMemberChanges::default(),
+            due: TimerCommands::new(),
+            waiting: PendingWrites::default(),
+            reads: PendingReads::default(),
             transfer: None,
             taking: None,
             since_snapshot: snapshot::SinceSnapshot::default(),
             outputs: VecDeque::new(),
             scratch: Vec::new(),
-            applying: Applying::default(),
+            applying: ApplyQueue::default(),
             owed: None,
             applied_this_event: 0,
             stopped: false,
@@ -208,7 +208,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     pub fn handle(
         &mut self,
         now: Instant,
-        wall: Wall,
+        wall: WallTime,
         event: Event<C::Message, M, M::Request, M::Query>,
         effects: &mut Effects<C, M>,
     ) {

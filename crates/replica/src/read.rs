@@ -27,15 +27,15 @@ const ACCOUNT: usize = 256;
 const LONG_MAX: usize = 8;
 
 /// Reads that wait.
-pub(crate) struct Reads<Q> {
+pub(crate) struct PendingReads<Q> {
     next: u64,
     waiting: usize,
     /// What the queries that wait take.
     bytes: usize,
     /// Those that wait for confirmation, in order of arrival, so the first is the first to be overdue.
-    batches: BTreeMap<ReadId, Batch<Q>>,
+    batches: BTreeMap<ReadId, ReadBatch<Q>>,
     /// Those that wait for their turn to be answered.
-    ready: VecDeque<Read<Q>>,
+    ready: VecDeque<PendingRead<Q>>,
     /// Those whose answers are made in parts. The first goes on.
     long: VecDeque<LongRead>,
     /// Whether there was a part in this turn.
@@ -46,12 +46,12 @@ pub(crate) struct Reads<Q> {
     shedding: bool,
 }
 
-struct Batch<Q> {
+struct ReadBatch<Q> {
     deadline: Instant,
-    reads: Vec<Read<Q>>,
+    reads: Vec<PendingRead<Q>>,
 }
 
-struct Read<Q> {
+struct PendingRead<Q> {
     token: Token,
     query: Q,
     bytes: usize,
@@ -66,9 +66,9 @@ struct LongRead {
     query: LongQuery,
 }
 
-impl<Q> Default for Reads<Q> {
+impl<Q> Default for PendingReads<Q> {
     fn default() -> Self {
-        Reads {
+        PendingReads {
             next: 0,
             waiting: 0,
             bytes: 0,
@@ -82,7 +82,7 @@ impl<Q> Default for Reads<Q> {
     }
 }
 
-impl<Q> Reads<Q> {
+impl<Q> PendingReads<Q> {
     pub(crate) fn deadline(&self) -> Instant {
         if !self.ready.is_empty() || !self.long.is_empty() {
             return Instant::ZERO;
@@ -99,31 +99,31 @@ impl<Q> Reads<Q> {
         self.shedding = shedding;
     }
 
-    fn note_arrival(&mut self, read: &Read<Q>) {
+    fn note_arrival(&mut self, read: &PendingRead<Q>) {
         self.waiting += 1;
         self.bytes += read.bytes;
     }
 
-    fn note_departure(&mut self, read: &Read<Q>) {
+    fn note_departure(&mut self, read: &PendingRead<Q>) {
         self.waiting -= 1;
         self.bytes -= read.bytes;
     }
 
-    fn remove(&mut self, id: ReadId) -> Vec<Read<Q>> {
+    fn remove(&mut self, id: ReadId) -> Vec<PendingRead<Q>> {
         self.batches.remove(&id).map_or_else(Vec::new, |batch| batch.reads)
     }
 }
 
 impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     pub(crate) fn on_queries(&mut self, queries: Vec<(Token, M::Query)>, effects: &mut Effects<C, M>) {
-        let reads: Vec<Read<M::Query>> =
+        let reads: Vec<PendingRead<M::Query>> =
             queries.into_iter().filter_map(|(token, query)| self.admit_read(token, query, effects)).collect();
         if reads.is_empty() {
             return;
         }
         self.reads.next += 1;
         let id = ReadId(self.reads.next);
-        self.reads.batches.insert(id, Batch { deadline: self.now + self.options.request_timeout, reads });
+        self.reads.batches.insert(id, ReadBatch { deadline: self.now + self.options.request_timeout, reads });
         self.step(Input::Read { id });
     }
 
@@ -135,13 +135,13 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn admit_read(&mut self, token: Token, query: M::Query, effects: &mut Effects<C, M>) -> Option<Read<M::Query>> {
+    fn admit_read(&mut self, token: Token, query: M::Query, effects: &mut Effects<C, M>) -> Option<PendingRead<M::Query>> {
         if self.reads.waiting >= READS_MAX || self.reads.bytes > self.options.waiting_bytes_max {
             effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
             return None;
         }
         let bytes = M::query_bytes(&query) + ACCOUNT;
-        let read = Read { token, query, bytes, deadline: self.now + self.options.request_timeout };
+        let read = PendingRead { token, query, bytes, deadline: self.now + self.options.request_timeout };
         self.reads.note_arrival(&read);
         Some(read)
     }
@@ -154,7 +154,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// What has a short answer passes those that may have to wait: a sign of life must not come late because others read much.
-    fn make_ready(&mut self, read: Read<M::Query>, effects: &mut Effects<C, M>) {
+    fn make_ready(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<C, M>) {
         if M::takes_turns(&read.query) { self.reads.ready.push_back(read) } else { self.answer_read(read, effects) }
     }
 
@@ -173,7 +173,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn answer_read(&mut self, read: Read<M::Query>, effects: &mut Effects<C, M>) {
+    fn answer_read(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<C, M>) {
         self.reads.note_departure(&read);
         let (token, applied) = (read.token, self.machine.applied());
         match self.machine.begin_attend(read.query) {
@@ -207,7 +207,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn refuse_read(&mut self, read: Read<M::Query>, refusal: Refusal, effects: &mut Effects<C, M>) {
+    fn refuse_read(&mut self, read: PendingRead<M::Query>, refusal: Refusal, effects: &mut Effects<C, M>) {
         self.reads.note_departure(&read);
         effects.push(Effect::Answer { token: read.token, answer: Answer::Refused(refusal) });
     }

@@ -4,7 +4,7 @@ use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, Token};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Consensus, EntryKind, Input, Instant, NodeId, Note, Position, Role, SessionNote, StateMachine};
+use consensus::{Consensus, EntryKind, Input, Instant, NodeId, Position, Role, SessionNote, SideMessage, StateMachine};
 
 /// How many requests a member gives back in an epoch. Members hear of another leader long before.
 const GIVEN_BACK_MAX: usize = 100_000;
@@ -107,10 +107,10 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// A member forwarded its clients' writes to us, its leader; or gives back ours, which it has not proposed and never will.
-    pub(crate) fn on_told(&mut self, from: NodeId, note: Note, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_told(&mut self, from: NodeId, note: SideMessage, effects: &mut Effects<C, M>) {
         let proposals = match note {
-            Note::Request(proposals) => proposals,
-            Note::Sessions(note) => return self.hear_of_sessions(from, note, effects),
+            SideMessage::Request(proposals) => proposals,
+            SideMessage::Sessions(note) => return self.hear_of_sessions(from, note, effects),
         };
         for (kind, data) in proposals {
             // What cannot be understood is refused by silence: its sender's own deadline answers the client.
@@ -146,7 +146,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             }
         }
         for (to, proposals) in by_member {
-            self.step(Input::Tell { to, note: Note::Request(proposals) });
+            self.step(Input::Tell { to, note: SideMessage::Request(proposals) });
         }
     }
 
@@ -154,7 +154,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     pub(crate) fn tell_of_sessions(&mut self, note: SessionNote, effects: &mut Effects<C, M>) {
         match self.leader() {
             Some(leader) if leader == self.me => self.hear_of_sessions(self.me, note, effects),
-            Some(leader) => self.step(Input::Tell { to: leader, note: Note::Sessions(note) }),
+            Some(leader) => self.step(Input::Tell { to: leader, note: SideMessage::Sessions(note) }),
             None => {}
         }
     }
@@ -168,7 +168,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
         match self.machine.hear(self.now, from, note) {
             Some(answer) if from == self.me => effects.push(Effect::HeardOfSession(answer)),
-            Some(answer) => self.step(Input::Tell { to: from, note: Note::Sessions(answer) }),
+            Some(answer) => self.step(Input::Tell { to: from, note: SideMessage::Sessions(answer) }),
             None => {}
         }
     }
@@ -265,7 +265,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             proposals.push((kind, encoded.clone()));
             self.waiting.insert(id, token, self.epoch, Some(leader), deadline, encoded);
         }
-        self.step(Input::Tell { to: leader, note: Note::Request(proposals) });
+        self.step(Input::Tell { to: leader, note: SideMessage::Request(proposals) });
         // Carry out what the protocol says before telling it more: a refusal concerns this message only.
         false
     }

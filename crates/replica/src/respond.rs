@@ -12,8 +12,8 @@ const RETURN_PART: u32 = 4;
 
 /// Requests that have left for the log and were not applied yet.
 #[derive(Default)]
-pub(crate) struct Waiting {
-    pending: BTreeMap<RequestId, Pending>,
+pub(crate) struct PendingWrites {
+    pending: BTreeMap<RequestId, PendingWrite>,
     /// Deadlines, so that the next one is found without looking at all.
     deadlines: BTreeSet<(Instant, RequestId)>,
     bytes: usize,
@@ -21,7 +21,7 @@ pub(crate) struct Waiting {
     last_forwarded: Vec<RequestId>,
 }
 
-struct Pending {
+struct PendingWrite {
     token: Option<Token>,
     /// The epoch of the leader that it was handed to.
     epoch: u64,
@@ -36,7 +36,7 @@ struct Pending {
 }
 
 /// Brings a deadline forward.
-fn hurry(deadlines: &mut BTreeSet<(Instant, RequestId)>, id: RequestId, pending: &mut Pending, deadline: Instant) {
+fn hurry(deadlines: &mut BTreeSet<(Instant, RequestId)>, id: RequestId, pending: &mut PendingWrite, deadline: Instant) {
     if pending.deadline > deadline {
         deadlines.remove(&(pending.deadline, id));
         pending.deadline = deadline;
@@ -44,7 +44,7 @@ fn hurry(deadlines: &mut BTreeSet<(Instant, RequestId)>, id: RequestId, pending:
     }
 }
 
-impl Waiting {
+impl PendingWrites {
     pub(crate) fn len(&self) -> usize {
         self.pending.len()
     }
@@ -80,11 +80,11 @@ impl Waiting {
         self.bytes += weight(&encoded);
         self.deadlines.insert((deadline, id));
         let earlier =
-            self.pending.insert(id, Pending { token, epoch, forwarded, is_late: false, deadline, until: deadline, encoded });
+            self.pending.insert(id, PendingWrite { token, epoch, forwarded, is_late: false, deadline, until: deadline, encoded });
         assert!(earlier.is_none(), "a request id was used twice: {id:?}");
     }
 
-    fn remove(&mut self, id: RequestId) -> Option<Pending> {
+    fn remove(&mut self, id: RequestId) -> Option<PendingWrite> {
         let pending = self.pending.remove(&id)?;
         self.deadlines.remove(&(pending.deadline, id));
         self.bytes -= weight(&pending.encoded);
@@ -124,7 +124,7 @@ impl Waiting {
 impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     /// The entry of request `id` was applied.
     pub(crate) fn respond(&mut self, id: RequestId, response: M::Response, effects: &mut Effects<C, M>) {
-        if let Some(Pending { token: Some(token), .. }) = self.waiting.remove(id) {
+        if let Some(PendingWrite { token: Some(token), .. }) = self.waiting.remove(id) {
             effects.push(Effect::Answer { token, answer: Answer::Applied(self.machine.applied(), response) });
         }
     }

@@ -1,6 +1,6 @@
 //! Snapshots are taken piece by piece between other work, and arrive whole.
 
-use crate::apply::Applying;
+use crate::apply::ApplyQueue;
 use crate::{Codec, Effect, Effects, Replica};
 use alloc::vec::Vec;
 use consensus::{Consensus, Entry, Input, Snapshot, StateMachine};
@@ -93,7 +93,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         assert_eq!(machine.applied(), snapshot.position, "a snapshot holds something else than it says");
         self.refuse_long(effects);
         self.machine = machine;
-        self.applying = Applying::default();
+        self.applying = ApplyQueue::default();
         self.taking = None;
         self.configuration = snapshot.configuration.clone();
         self.since_snapshot = SinceSnapshot::default();

@@ -4,7 +4,7 @@ use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, Token};
 use consensus::{Consensus, DropReason, Input, Instant, NodeId, Role, StateMachine};
 
 /// A transfer that somebody waits for.
-pub(crate) struct Transfer {
+pub(crate) struct LeaderTransfer {
     token: Token,
     to: Option<NodeId>,
     /// The target may have been told to stand, and nobody may ever win: then nothing ends it but time.
@@ -20,7 +20,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         } else {
             // A later wish replaces an earlier one, as in the protocol.
             self.end_transfer(Answer::Refused(Refusal::TimedOut), effects);
-            self.transfer = Some(Transfer { token, to, deadline: self.now + self.options.request_timeout });
+            self.transfer = Some(LeaderTransfer { token, to, deadline: self.now + self.options.request_timeout });
             self.step(Input::TransferLeadership { to });
             return;
         };
@@ -36,7 +36,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     pub(crate) fn end_transfer(&mut self, answer: Answer<M::Response>, effects: &mut Effects<C, M>) {
-        if let Some(Transfer { token, .. }) = self.transfer.take() {
+        if let Some(LeaderTransfer { token, .. }) = self.transfer.take() {
             effects.push(Effect::Answer { token, answer });
         }
     }

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Entry, EntryKind, How, Instant, Link, LongQuery, NodeId, Persist, Position, Restore, RestoreError,
-    Role, StateMachine, Wall,
+    Append, Configuration, Entry, EntryKind, Instant, Link, LinkLoss, LongQuery, NodeId, Persist, Position, Restore,
+    RestoreError, Role, StateMachine, WallTime,
 };
 use raft::{Config, Message, Raft, Recovered};
-use replica::{Answer, Codec, Decoded, Effect, Event, Options, Replica, RequestId, Token, Undecodable};
+use replica::{Answer, Codec, DecodedEntry, Effect, Event, Options, Replica, RequestId, Token, Undecodable};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ impl StateMachine for List {
     type Event = std::convert::Infallible;
     type Cursor = VecDeque<Bytes>;
 
-    fn prepare(&mut self, _: Position, _: Wall, _: NodeId, request: Bytes) -> Bytes {
+    fn prepare(&mut self, _: Position, _: WallTime, _: NodeId, request: Bytes) -> Bytes {
         request
     }
     fn abandon(&mut self) {}
@@ -160,12 +160,16 @@ impl Codec for Plain {
     fn encode(&self, _: RequestId, _: &Bytes, request: Bytes) -> Bytes {
         request
     }
-    fn decode(&self, entry: &Entry) -> Result<Decoded<Bytes>, Undecodable> {
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Bytes>, Undecodable> {
         if entry.data.is_empty() {
-            return Ok(Decoded { id: None, command: None });
+            return Ok(DecodedEntry { id: None, command: None });
         }
         let (id, item) = self.decode_request(entry.kind, &entry.data)?;
-        if item == "poison" { Err(Undecodable("it is poison".into())) } else { Ok(Decoded { id: Some(id), command: Some(item) }) }
+        if item == "poison" {
+            Err(Undecodable("it is poison".into()))
+        } else {
+            Ok(DecodedEntry { id: Some(id), command: Some(item) })
+        }
     }
 }
 
@@ -227,7 +231,7 @@ impl Cluster {
         while let Some(event) = events.pop_front() {
             let member = self.members.get_mut(&id).expect("a member");
             let mut effects = Vec::new();
-            member.replica.handle(self.now, Wall::default(), event, &mut effects);
+            member.replica.handle(self.now, WallTime::default(), event, &mut effects);
             for effect in effects {
                 match effect {
                     Effect::Persist(Persist { ticket, append, .. }) => {
@@ -301,7 +305,7 @@ impl Cluster {
     pub(crate) fn kill(&mut self, victim: NodeId) {
         self.dead.insert(victim);
         for id in ids().into_iter().filter(|&id| id != victim) {
-            self.tell(id, Event::Disconnected { peer: victim, link: Link::Peer, how: How::Refused });
+            self.tell(id, Event::Disconnected { peer: victim, link: Link::Peer, how: LinkLoss::Refused });
         }
     }
 

@@ -3,7 +3,7 @@
 mod harness;
 mod reads;
 
-use consensus::{Configuration, EntryKind, How, Instant, Link, NodeId, Position, Role, Snapshot};
+use consensus::{Configuration, EntryKind, Instant, Link, LinkLoss, NodeId, Position, Role, Snapshot};
 use harness::{Cluster, List, Look, PARTS, ids, is_applied};
 use raft::{Body, Message};
 use replica::{Answer, Event, Options, Refusal, Token};
@@ -230,7 +230,7 @@ fn a_lost_link_to_the_leader_shortens_the_wait() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.silent.insert((follower, leader));
     let token = cluster.write(follower, "x");
-    cluster.tell(follower, Event::Disconnected { peer: leader, link: Link::Peer, how: How::Lost });
+    cluster.tell(follower, Event::Disconnected { peer: leader, link: Link::Peer, how: LinkLoss::Lost });
     cluster.advance(Duration::from_millis(1100));
     assert_eq!(cluster.answer(follower, token), Some(&Answer::Refused(Refusal::ConnectionLost)));
 }

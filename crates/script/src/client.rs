@@ -10,16 +10,16 @@ pub(crate) struct Clients {
     /// Writes that a follower passes on, and the observer whose client wants each.
     pub(crate) passed_on: SmallMap<(NodeId, bytes::Bytes), NodeId>,
     /// Reads by the member that was asked.
-    pub(crate) reads: SmallMap<(NodeId, ReadId), Pending>,
+    pub(crate) reads: SmallMap<(NodeId, ReadId), PendingRead>,
     /// Reads that went into the log like writes, by the text of their entry.
-    pub(crate) log_reads: SmallMap<String, Pending>,
+    pub(crate) log_reads: SmallMap<String, PendingRead>,
     /// How many reads there were.
     pub(crate) count: u64,
 }
 
 /// A read that waits.
 #[derive(Clone, Copy)]
-pub(crate) struct Pending {
+pub(crate) struct PendingRead {
     /// How many entries were committed when it arrived.
     pub(crate) committed: usize,
 }

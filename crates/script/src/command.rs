@@ -25,15 +25,15 @@ pub enum Argument {
 
 /// A line that is no command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Unreadable {
+pub struct SyntaxError {
     /// From where on it makes no sense.
     rest: String,
     wanted: &'static str,
 }
 
-impl fmt::Display for Unreadable {
+impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Unreadable { rest, wanted } = self;
+        let SyntaxError { rest, wanted } = self;
         if rest.is_empty() {
             write!(f, "the line ends where {wanted} was expected")
         } else {
@@ -42,11 +42,11 @@ impl fmt::Display for Unreadable {
     }
 }
 
-impl Error for Unreadable {}
+impl Error for SyntaxError {}
 
 impl Command {
     /// Reads a line of a golden script. It may stand in parentheses, which there keep it from printing, and a comment may follow.
-    pub fn read(line: &str) -> Result<Command, Unreadable> {
+    pub fn read(line: &str) -> Result<Command, SyntaxError> {
         let mut reader = Reader { rest: line.trim() };
         let silent = reader.take('(');
         reader.rest = reader.rest.trim_start();
@@ -82,8 +82,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn wants(&self, wanted: &'static str) -> Unreadable {
-        Unreadable { rest: self.rest.chars().take(40).collect(), wanted }
+    fn wants(&self, wanted: &'static str) -> SyntaxError {
+        SyntaxError { rest: self.rest.chars().take(40).collect(), wanted }
     }
 
     fn is_at_end(&self) -> bool {
@@ -103,7 +103,7 @@ impl Reader<'_> {
     }
 
     /// A word of letters, digits and `_-./@`, or anything in quotes.
-    fn string(&mut self, wanted: &'static str) -> Result<String, Unreadable> {
+    fn string(&mut self, wanted: &'static str) -> Result<String, SyntaxError> {
         let begins = |c: char| c.is_ascii_alphanumeric() || c == '_';
         match self.rest.chars().next() {
             Some(quote @ ('"' | '\'')) => self.quoted(quote),
@@ -117,7 +117,7 @@ impl Reader<'_> {
         }
     }
 
-    fn quoted(&mut self, quote: char) -> Result<String, Unreadable> {
+    fn quoted(&mut self, quote: char) -> Result<String, SyntaxError> {
         self.next();
         let mut text = String::new();
         loop {
@@ -130,7 +130,7 @@ impl Reader<'_> {
         }
     }
 
-    fn escaped(&mut self) -> Result<char, Unreadable> {
+    fn escaped(&mut self) -> Result<char, SyntaxError> {
         let before = self.wants("one of \\n \\r \\t \\0 \\\\ \\' \\\" \\x41 \\u{1f600}");
         let read = match self.next() {
             Some('n') => Some('\n'),

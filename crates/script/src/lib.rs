@@ -78,7 +78,7 @@
 //!
 //! # Who watches
 //!
-//! A [`Stage`] runs the same commands and keeps what everything looked like after each message, each timer and each command ([`Scene`]). Of a
+//! A [`Player`] runs the same commands and keeps what everything looked like after each message, each timer and each command ([`RecordedStep`]). Of a
 //! `(command)` it keeps the end and the members' reasons. `quorate lab` shows that in a browser. What a script prints is the same with and without it.
 //!
 //! # Links that are lost as a whole
@@ -105,13 +105,13 @@ mod machine;
 mod member;
 mod members;
 mod network;
+mod player;
 mod protocol;
 mod raft;
+mod recorded_step;
 mod recorder;
 mod requests;
 mod runner;
-mod scene;
-mod stage;
 mod step;
 mod transcript;
 mod words;
@@ -119,14 +119,14 @@ mod world;
 mod zab;
 
 pub use args::{Args, BadArgument};
-pub use command::{Argument, Command, Unreadable};
-pub use disk::Image;
+pub use command::{Argument, Command, SyntaxError};
+pub use disk::DiskState;
 pub use invariant::Violation;
 pub use members::Members;
-pub use protocol::{Found, Outcome, Protocol};
+pub use player::{Fault, Player, ScriptLimits, on_raft, on_zab};
+pub use protocol::{Outcome, Protocol, RecoveredState};
 pub use raft::Raft;
+pub use recorded_step::{MemberState, RecordedStep, SentMessage, ShownEntry, ShownRole};
 pub use runner::Runner;
-pub use scene::{Scene, Sent, ShownEntry, ShownRole, Standing};
-pub use stage::{Bounds, Fault, Stage, on_raft, on_zab};
 pub use world::World;
 pub use zab::Zab;

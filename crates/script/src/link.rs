@@ -2,14 +2,14 @@
 
 use crate::protocol::{Outcome, Protocol};
 use crate::world::World;
-use consensus::{How, Input, Link, NodeId, SmallMap};
+use consensus::{Input, Link, LinkLoss, NodeId, SmallMap};
 use std::collections::VecDeque;
 
 /// The links that stand, by who opened them and to whom.
 #[derive(Default)]
-pub(crate) struct Links(SmallMap<(NodeId, NodeId), Standing>);
+pub(crate) struct Links(SmallMap<(NodeId, NodeId), OpenLink>);
 
-struct Standing {
+struct OpenLink {
     link: Link,
     /// Whether the other side knows yet: it does with the first message.
     met: bool,
@@ -33,13 +33,13 @@ impl<P: Protocol> World<P> {
         let alive = self.member(peer)?.core.is_some();
         let reaches = self.network.carries(id, peer) && self.network.carries(peer, id);
         if !(alive && reaches) {
-            let how = if reaches { How::Refused } else { How::Lost };
+            let how = if reaches { LinkLoss::Refused } else { LinkLoss::Lost };
             self.say(format!("{id} cannot connect to {peer}: {}", if reaches { "refused" } else { "no answer" }));
             inputs.push_back(Input::Disconnected { peer, link, how });
             return Ok(());
         }
         self.say(format!("{id} connects to {peer}"));
-        self.links.0.insert((id, peer), Standing { link, met: false });
+        self.links.0.insert((id, peer), OpenLink { link, met: false });
         let incarnation = self.member(peer)?.incarnation;
         inputs.push_back(Input::Connected { peer, link, incarnation });
         Ok(())
@@ -61,7 +61,7 @@ impl<P: Protocol> World<P> {
         self.say(format!("{id} closes its link to {peer}"));
         // A stopped process hears nothing; it will find out by its own clock.
         if knows && self.member(peer)?.runs() && self.network.carries(id, peer) {
-            self.step(peer, Input::Disconnected { peer: id, link, how: How::Lost })?;
+            self.step(peer, Input::Disconnected { peer: id, link, how: LinkLoss::Lost })?;
         }
         Ok(())
     }
@@ -95,7 +95,7 @@ impl<P: Protocol> World<P> {
         self.say(format!("the link between {one} and {other} is lost"));
         for (id, peer, opener) in [(one, other, opened_by_one), (other, one, !opened_by_one)] {
             if (met || opener) && self.member(id)?.runs() {
-                self.step(id, Input::Disconnected { peer, link, how: How::Lost })?;
+                self.step(id, Input::Disconnected { peer, link, how: LinkLoss::Lost })?;
             }
         }
         Ok(())

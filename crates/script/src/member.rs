@@ -3,7 +3,7 @@
 use crate::disk::{Disk, SavedSnapshot};
 use crate::machine::Machine;
 use crate::members::Members;
-use crate::protocol::{Found, Protocol};
+use crate::protocol::{Protocol, RecoveredState};
 use consensus::{Configuration, Consensus, Instant, NodeId, Position, Role};
 use core::time::Duration;
 
@@ -62,7 +62,7 @@ impl<P: Protocol> Member<P> {
         self.machine = self.disk.snapshot.as_ref().map_or_else(nothing, |saved| saved.machine.clone());
         let core = P::start(
             &self.settings,
-            Found {
+            RecoveredState {
                 id: self.id,
                 now,
                 timer: self.timer,

@@ -1,7 +1,7 @@
 //! What the runner must know of a protocol, and what it gives a member to start with.
 
 use crate::args::Args;
-use crate::disk::Image;
+use crate::disk::DiskState;
 use crate::members::Members;
 use crate::world::World;
 use consensus::{Configuration, Consensus, Entry, Instant, Link, NodeId, Output, Position, Promise};
@@ -89,7 +89,7 @@ pub trait Protocol: Sized + 'static {
     fn patience(settings: &Self::Settings) -> Duration;
 
     /// Starts a member.
-    fn start(settings: &Self::Settings, found: Found<'_, Self::Kept>) -> Self::Core;
+    fn start(settings: &Self::Settings, found: RecoveredState<'_, Self::Kept>) -> Self::Core;
 
     /// Tells a member that these are the members now.
     fn reconfigure(core: &mut Self::Core, now: Instant, members: &Members, out: &mut Vec<Output<Self::Message, Self::Decision>>) {
@@ -126,7 +126,7 @@ pub trait Protocol: Sized + 'static {
 }
 
 /// What a member finds when it starts.
-pub struct Found<'a, K> {
+pub struct RecoveredState<'a, K> {
     /// Who it is.
     pub id: NodeId,
     /// The moment.
@@ -134,7 +134,7 @@ pub struct Found<'a, K> {
     /// How long exactly it waits for a leader before it stands for election.
     pub timer: Duration,
     /// What its disk holds, all of it synced.
-    pub disk: &'a Image,
+    pub disk: &'a DiskState,
     /// What its state machine holds.
     pub applied: Position,
     /// What it kept.

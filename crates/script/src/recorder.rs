@@ -1,11 +1,11 @@
 //! Keeps what a script looks like while it runs, if somebody watches.
 
-use crate::disk::Image;
+use crate::disk::DiskState;
 use crate::member::Member;
 use crate::network::InFlight;
+use crate::player::{LimitExceeded, ScriptLimits};
 use crate::protocol::Protocol;
-use crate::scene::{Scene, Sent, ShownEntry, ShownRole, Standing};
-use crate::stage::{Bounds, LimitExceeded};
+use crate::recorded_step::{MemberState, RecordedStep, SentMessage, ShownEntry, ShownRole};
 use crate::words;
 use crate::world::World;
 use consensus::{Consensus, Entry, EntryKind, Instant, NodeId, Position, Role, SmallMap};
@@ -22,8 +22,8 @@ const SAME_SHOWN: u32 = 3;
 
 /// What was seen, and how much more may be.
 pub(crate) struct Recorder {
-    bounds: Bounds,
-    scenes: Vec<Scene>,
+    bounds: ScriptLimits,
+    scenes: Vec<RecordedStep>,
     /// Messages and timers so far.
     steps: u64,
     /// Characters kept so far, more or less.
@@ -33,13 +33,13 @@ pub(crate) struct Recorder {
     /// The transcript's first lines, which are in a scene already.
     told: usize,
     /// What was lost meanwhile.
-    lost: Vec<Sent>,
+    lost: Vec<SentMessage>,
     /// How often a message that changed nothing was shown in this command.
     shown: SmallMap<(u64, u64, &'static str, bool), u32>,
 }
 
 impl Recorder {
-    pub(crate) fn new(bounds: Bounds) -> Recorder {
+    pub(crate) fn new(bounds: ScriptLimits) -> Recorder {
         let (scenes, lost, shown) = Default::default();
         Recorder { bounds, scenes, steps: 0, size: 0, depth: 0, told: 0, lost, shown }
     }
@@ -105,7 +105,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// The command is over, or has failed. Returns all that was seen since the last one: at least how things stand now.
-    pub(crate) fn take_scenes(&mut self) -> Vec<Scene> {
+    pub(crate) fn take_scenes(&mut self) -> Vec<RecordedStep> {
         self.transcript.summarize();
         let Some(recorder) = &mut self.recorder else { return Vec::new() };
         recorder.depth = 0;
@@ -123,7 +123,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Keeps how things stand, with the lines since the last scene; but each message that was lost has a scene of its own.
-    fn keep_scene(&mut self, moved: Option<Sent>) {
+    fn keep_scene(&mut self, moved: Option<SentMessage>) {
         let Some(recorder) = &mut self.recorder else { return };
         let from = recorder.told;
         recorder.told = self.transcript.len();
@@ -143,10 +143,10 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn push_scene(&mut self, lines: Vec<String>, moved: Option<Sent>) {
+    fn push_scene(&mut self, lines: Vec<String>, moved: Option<SentMessage>) {
         let flying = self.network.flights().take(FLIGHTS_SHOWN);
         let flying = flying.map(|flight| sent(flight.from, flight.to, P::name(&flight.message), said(flight), None));
-        let scene = Scene {
+        let scene = RecordedStep {
             at: milliseconds(self.now.since(Instant::ZERO)),
             lines,
             moved,
@@ -165,12 +165,12 @@ fn said<P: Protocol>(flight: &InFlight<P>) -> String {
     flight.text.as_deref().unwrap_or_default().to_owned()
 }
 
-fn sent(from: NodeId, to: NodeId, name: &str, text: String, arrived: Option<bool>) -> Sent {
-    Sent { from: from.0, to: to.0, name: name.to_owned(), text, arrived }
+fn sent(from: NodeId, to: NodeId, name: &str, text: String, arrived: Option<bool>) -> SentMessage {
+    SentMessage { from: from.0, to: to.0, name: name.to_owned(), text, arrived }
 }
 
 /// As [`World::lose`] tells it.
-fn lost_line(sent: &Sent) -> String {
+fn lost_line(sent: &SentMessage) -> String {
     format!("{} ✗ {} {}", sent.from, sent.to, sent.text)
 }
 
@@ -179,20 +179,20 @@ fn milliseconds(span: Duration) -> f64 {
 }
 
 /// How long the scene is as JSON, more or less.
-fn size(scene: &Scene) -> usize {
-    let texts = |sent: &Sent| 60 + sent.name.len() + sent.text.len();
+fn size(scene: &RecordedStep) -> usize {
+    let texts = |sent: &SentMessage| 60 + sent.name.len() + sent.text.len();
     let members = scene.members.iter().map(|member| 120 + member.log.iter().map(|entry| 70 + entry.text.len()).sum::<usize>());
     let lines = scene.lines.iter().map(String::len).sum::<usize>();
     80 + lines + members.sum::<usize>() + scene.moved.iter().chain(&scene.flying).map(texts).sum::<usize>()
 }
 
-fn stands<P: Protocol>(member: &Member<P>, now: Instant) -> Standing {
-    let Image { promise, entries, .. } = &member.disk.written;
+fn stands<P: Protocol>(member: &Member<P>, now: Instant) -> MemberState {
+    let DiskState { promise, entries, .. } = &member.disk.written;
     let core = member.core.as_ref();
     let members = &member.machine.members;
     let weighs = members.new.hierarchy.as_ref().is_none_or(|hierarchy| hierarchy.weights.get(&member.id) != Some(&0));
     let deadline = core.filter(|_| !member.paused).map(Consensus::deadline).filter(|deadline| *deadline < Instant::NEVER);
-    Standing {
+    MemberState {
         id: member.id.0,
         role: match member.role {
             _ if core.is_none() => ShownRole::Down,

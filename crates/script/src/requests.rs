@@ -1,13 +1,13 @@
 //! Clients' writes and reads, and their answers.
 
-use crate::client::Pending;
+use crate::client::PendingRead;
 use crate::invariant::Violation;
 use crate::machine::Machine;
 use crate::protocol::{Outcome, Protocol};
 use crate::words;
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Consensus, Entry, EntryKind, Input, NodeId, Note, Position, ReadId, Role};
+use consensus::{Consensus, Entry, EntryKind, Input, NodeId, Position, ReadId, Role, SideMessage};
 use std::error::Error;
 
 impl<P: Protocol> World<P> {
@@ -21,7 +21,7 @@ impl<P: Protocol> World<P> {
                     self.clients.passed_on.extend(commands.iter().map(|data| ((leader, data.clone()), id)));
                 }
                 let requests = commands.into_iter().map(|data| (EntryKind::Command, data)).collect();
-                self.step(id, Input::Tell { to: leader, note: Note::Request(requests) })
+                self.step(id, Input::Tell { to: leader, note: SideMessage::Request(requests) })
             }
             _ => self.propose_here(id, commands, id),
         }
@@ -88,7 +88,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn answer(&mut self, id: NodeId, read: &str, pending: Pending) -> Outcome {
+    fn answer(&mut self, id: NodeId, read: &str, pending: PendingRead) -> Outcome {
         let machine = &self.member(id)?.machine;
         if let Some(entry) = self.ghost.missing(machine.count, pending.committed) {
             return Err(Violation::StaleRead { member: id, entry: entry.clone() }.into());
@@ -97,8 +97,8 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn arrival(&self) -> Pending {
-        Pending { committed: self.ghost.committed() }
+    fn arrival(&self) -> PendingRead {
+        PendingRead { committed: self.ghost.committed() }
     }
 }
 

@@ -24,7 +24,7 @@ impl<P: Protocol> Runner<P> {
         let outcome = self.carry_out(command);
         let told = self.world.transcript.finish();
         // What went before a broken promise is what explains it.
-        outcome.map(|()| told.clone()).map_err(|error| Broken { told, error }.into())
+        outcome.map(|()| told.clone()).map_err(|error| FailedCommand { told, error }.into())
     }
 
     /// Runs a command, whose lines are left in the transcript.
@@ -35,15 +35,15 @@ impl<P: Protocol> Runner<P> {
 
 /// A command that failed, with what it had told until then.
 #[derive(Debug)]
-struct Broken {
+struct FailedCommand {
     told: String,
     error: Box<dyn Error>,
 }
 
-impl core::fmt::Display for Broken {
+impl core::fmt::Display for FailedCommand {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         if self.told.is_empty() { write!(f, "{}", self.error) } else { write!(f, "{}\nafter\n{}", self.error, self.told) }
     }
 }
 
-impl Error for Broken {}
+impl Error for FailedCommand {}

@@ -8,7 +8,8 @@ use crate::words;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::{
-    Append, Consensus, Dropped, Entry, EntryKind, Fetch, Input, NodeId, Note, Output, Persist, Position, Reader, Role, Ticket,
+    Append, Consensus, Dropped, Entry, EntryKind, Fetch, Input, NodeId, Output, Persist, Position, Reader, Role, SideMessage,
+    Ticket,
 };
 use std::collections::VecDeque;
 use std::error::Error;
@@ -18,7 +19,7 @@ type Inputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
 
 /// Messages to several peers that say the same, told in one line.
 #[derive(Default)]
-struct Sending {
+struct Broadcast {
     to: Vec<NodeId>,
     told: String,
 }
@@ -53,7 +54,7 @@ impl<P: Protocol> World<P> {
         inputs: &mut Inputs<P>,
     ) -> Outcome {
         let mut news = self.commits(id, committed)?;
-        let mut sending = Sending::default();
+        let mut sending = Broadcast::default();
         for output in outputs {
             if !matches!(output, Output::Send { .. }) {
                 self.tell_sending(id, &mut sending);
@@ -154,7 +155,7 @@ impl<P: Protocol> World<P> {
         Ok((!parts.is_empty()).then(|| parts.join("; ")))
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, sending: &mut Sending) -> Outcome {
+    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, sending: &mut Broadcast) -> Outcome {
         assert!(from != to, "{from} sends to itself");
         let text = self.scene_text(&message);
         let beside = self.member(from)?.core.as_ref().map(|core| P::beside(core, &message)).unwrap_or_default();
@@ -183,9 +184,9 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn tell_sending(&mut self, from: NodeId, sending: &mut Sending) {
+    fn tell_sending(&mut self, from: NodeId, sending: &mut Broadcast) {
         if !sending.to.is_empty() {
-            let Sending { to, told } = core::mem::take(sending);
+            let Broadcast { to, told } = core::mem::take(sending);
             self.say(format!("{from} sends {}: {told}", words::nodes(to)));
         }
     }
@@ -324,8 +325,8 @@ impl<P: Protocol> World<P> {
     }
 
     /// A follower forwards its clients' writes.
-    fn told(&mut self, id: NodeId, from: NodeId, note: Note) -> Outcome {
-        let Note::Request(requests) = note else { return Ok(()) };
+    fn told(&mut self, id: NodeId, from: NodeId, note: SideMessage) -> Outcome {
+        let SideMessage::Request(requests) = note else { return Ok(()) };
         let commands: Vec<Bytes> =
             requests.into_iter().filter(|(kind, _)| *kind == EntryKind::Command).map(|(_, data)| data).collect();
         self.say(format!("{id} takes what {from} forwards"));

@@ -10,7 +10,7 @@ pub(crate) struct Transcript {
     /// The moment under which the last line stands; a later one gets a heading.
     shown: Instant,
     /// Messages that were not told one by one, by their name and fate.
-    routine: SmallMap<(&'static str, MessageOutcome), Counts>,
+    routine: SmallMap<(&'static str, MessageOutcome), MessageCounts>,
 }
 
 /// What became of a message that is only counted.
@@ -25,7 +25,7 @@ pub(crate) enum MessageOutcome {
 }
 
 /// How many messages went from whom to whom.
-type Counts = SmallMap<(NodeId, NodeId), usize>;
+type MessageCounts = SmallMap<(NodeId, NodeId), usize>;
 
 impl Transcript {
     /// Adds a line about what happened at `now`.

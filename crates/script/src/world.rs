@@ -39,21 +39,21 @@ pub struct World<P: Protocol> {
 
 /// A member that the script names and the cluster does not have, or that cannot do what is asked.
 #[derive(Debug)]
-pub(crate) enum NoSuch {
+pub(crate) enum UnknownMember {
     Member(NodeId),
     Running(NodeId),
 }
 
-impl fmt::Display for NoSuch {
+impl fmt::Display for UnknownMember {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NoSuch::Member(id) => write!(f, "there is no member {id}"),
-            NoSuch::Running(id) => write!(f, "member {id} does not run"),
+            UnknownMember::Member(id) => write!(f, "there is no member {id}"),
+            UnknownMember::Running(id) => write!(f, "member {id} does not run"),
         }
     }
 }
 
-impl Error for NoSuch {}
+impl Error for UnknownMember {}
 
 /// The clocks move, but nothing gets done: the protocol asks to be woken at a moment that has passed.
 #[derive(Debug)]
@@ -96,18 +96,18 @@ impl<P: Protocol> World<P> {
 
     /// The member `id`.
     pub(crate) fn member(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
-        self.members.get(&id).ok_or_else(|| NoSuch::Member(id).into())
+        self.members.get(&id).ok_or_else(|| UnknownMember::Member(id).into())
     }
 
     /// The member `id`, to be changed.
     pub(crate) fn member_mut(&mut self, id: NodeId) -> Result<&mut Member<P>, Box<dyn Error>> {
-        self.members.get_mut(&id).ok_or_else(|| NoSuch::Member(id).into())
+        self.members.get_mut(&id).ok_or_else(|| UnknownMember::Member(id).into())
     }
 
     /// The member `id`, whose process must be alive and not stopped.
     pub(crate) fn running(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
         let member = self.member(id)?;
-        if member.runs() { Ok(member) } else { Err(NoSuch::Running(id).into()) }
+        if member.runs() { Ok(member) } else { Err(UnknownMember::Running(id).into()) }
     }
 
     /// Who there is, in order.

@@ -1,6 +1,6 @@
 //! Time and chance, for code that must not take them from the machine itself.
 
-use consensus::{Instant, Wall};
+use consensus::{Instant, WallTime};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -39,8 +39,8 @@ impl Clock {
 }
 
 /// Wall-clock time. A clock before 1970 shows 1970.
-pub fn wall() -> Wall {
-    Wall(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+pub fn wall() -> WallTime {
+    WallTime(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// A moment since 1970 as people read it: `2026-12-18T16:49:07.123Z`.
@@ -58,7 +58,7 @@ pub fn unforeseen() -> u64 {
 
 /// Notices when somebody sets the machine's clock. Nothing here goes by it, but what is written down has its times.
 #[derive(Debug)]
-pub struct WallWatch {
+pub struct ClockJumpDetector {
     clock: Clock,
     /// By how much the wall clock is ahead of this process's own, in nanoseconds.
     ahead: i128,
@@ -67,14 +67,14 @@ pub struct WallWatch {
 /// A clock that is a little off is corrected little by little. This is not little.
 const JUMP: i128 = 500_000_000;
 
-impl WallWatch {
+impl ClockJumpDetector {
     /// Compares the wall clock with `clock` from now on.
-    pub fn new(clock: Clock) -> WallWatch {
-        WallWatch { clock, ahead: ahead(clock.now(), wall()) }
+    pub fn new(clock: Clock) -> ClockJumpDetector {
+        ClockJumpDetector { clock, ahead: ahead(clock.now(), wall()) }
     }
 
     /// Says what happened if the wall clock has jumped since the last look. `now` and `wall` were read one after the other.
-    pub fn look(&mut self, now: Instant, wall: Wall) -> Option<String> {
+    pub fn look(&mut self, now: Instant, wall: WallTime) -> Option<String> {
         let found = ahead(now, wall);
         if (found - self.ahead).abs() < JUMP {
             self.ahead = found;
@@ -92,7 +92,7 @@ impl WallWatch {
     }
 }
 
-fn ahead(now: Instant, wall: Wall) -> i128 {
+fn ahead(now: Instant, wall: WallTime) -> i128 {
     let nanos = |span: Duration| i128::try_from(span.as_nanos()).unwrap_or(i128::MAX);
     nanos(wall.0) - i128::from(now.as_nanos())
 }
@@ -104,10 +104,10 @@ mod tests {
     #[test]
     fn a_clock_that_was_set_is_told_from_a_process_that_stood_still() {
         let clock = Clock::new();
-        let mut watch = WallWatch::new(clock);
+        let mut watch = ClockJumpDetector::new(clock);
         assert_eq!(watch.look(clock.now(), wall()), None);
         // It was stopped between reading the one clock and the other.
-        assert_eq!(watch.look(clock.now(), Wall(wall().0 + Duration::from_secs(9))), None);
+        assert_eq!(watch.look(clock.now(), WallTime(wall().0 + Duration::from_secs(9))), None);
         // Since the last look somebody has set the clock back.
         watch.ahead += 3_600 * 1_000_000_000;
         let told = watch.look(clock.now(), wall()).expect("a jump");

@@ -94,18 +94,18 @@ impl CutSwitches {
 
 /// The way to one address. Clones are the same.
 #[derive(Clone, Debug, Default)]
-pub struct CutSwitch(Arc<WayState>);
+pub struct CutSwitch(Arc<DirectionState>);
 
 #[derive(Debug)]
-struct WayState {
+struct DirectionState {
     is_cut: watch::Sender<bool>,
     /// Connections that this side gave up while the way was cut: the other side does not hear of it before it is healed.
     given_up: Mutex<Vec<Box<dyn Any + Send>>>,
 }
 
-impl Default for WayState {
-    fn default() -> WayState {
-        WayState { is_cut: watch::Sender::new(false), given_up: Mutex::default() }
+impl Default for DirectionState {
+    fn default() -> DirectionState {
+        DirectionState { is_cut: watch::Sender::new(false), given_up: Mutex::default() }
     }
 }
 
@@ -115,7 +115,7 @@ impl CutSwitch {
     where
         S: Send + 'static,
     {
-        let gate = || Gate { way: self.clone(), healing: None };
+        let gate = || CuttableDirection { way: self.clone(), healing: None };
         CuttableStream { socket: Some(socket), reads: gate(), writes: gate() }
     }
 
@@ -158,24 +158,24 @@ impl CutSwitch {
 pub struct CuttableStream<S: Send + 'static> {
     /// There until it is dropped.
     socket: Option<S>,
-    reads: Gate,
-    writes: Gate,
+    reads: CuttableDirection,
+    writes: CuttableDirection,
 }
 
 /// One direction of a connection.
-struct Gate {
+struct CuttableDirection {
     way: CutSwitch,
     /// While it waits for the way to be healed.
     healing: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
-impl Debug for Gate {
+impl Debug for CuttableDirection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Gate").field(&self.way.is_cut()).finish()
     }
 }
 
-impl Gate {
+impl CuttableDirection {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.healing.is_some() || self.way.is_cut() {
             let way = self.way.clone();

@@ -7,11 +7,11 @@ pub mod busy;
 pub mod clock;
 pub mod cuts;
 pub mod disk_thread;
-pub mod notes;
+pub mod journal_queue;
+pub mod leader_probe;
 pub mod page;
 pub mod panic_watch;
 pub mod process_usage;
-pub mod sight;
 pub mod task;
 pub mod threads;
 

@@ -2,12 +2,12 @@
 //!
 //! `quorate dev` serves it with buttons. A running member serves it to look at, at [`PATH`], with what that member knows.
 
-mod reigns;
+mod leader_history;
 mod view;
 mod vote;
 
-pub use reigns::{Reign, Reigns};
-pub use view::{Link, LinkState, Member, Sentence, View, Vote, wall_ms};
+pub use leader_history::{LeaderHistory, LeaderPeriod};
+pub use view::{ClusterView, EventText, Link, LinkState, Member, Vote, wall_ms};
 pub use vote::vote_in;
 
 use std::borrow::Cow;
@@ -45,7 +45,7 @@ const FILES: [(&str, &str, &str); 8] = [
 
 /// A part of the page.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Part {
+pub struct PageSection {
     /// Its content type.
     pub kind: &'static str,
     /// What it says.
@@ -53,21 +53,21 @@ pub struct Part {
 }
 
 /// The file of this name; the page itself has none.
-pub fn file(name: &str) -> Option<Part> {
+pub fn file(name: &str) -> Option<PageSection> {
     let (_, kind, text) = FILES.iter().find(|(known, ..)| *known == name)?;
-    Some(Part { kind, text: Cow::Borrowed(text) })
+    Some(PageSection { kind, text: Cow::Borrowed(text) })
 }
 
 /// What a running member answers at this path, if it is one of the page's. `view` is made only for whoever looks.
 ///
 /// A browser gets one event at a time and asks again: no connection of a port for monitors is taken for long.
-pub async fn at(path: &str, view: impl AsyncFnOnce() -> View) -> Option<Part> {
+pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageSection> {
     let name = path.strip_prefix(PATH)?;
     if name != "events" {
         return file(name);
     }
     let event = format!("retry: {AGAIN_MS}\ndata: {}\n\n", etcd::json::to_string(&view().await));
-    Some(Part { kind: "text/event-stream", text: event.into() })
+    Some(PageSection { kind: "text/event-stream", text: event.into() })
 }
 
 #[cfg(test)]
@@ -81,10 +81,12 @@ mod tests {
         for (name, ..) in FILES.iter().filter(|(name, ..)| !name.is_empty()) {
             assert!(page.contains(name) || scripts.contains(&format!("\"./{name}\"")), "{name}");
         }
-        let event = at("/quorate/events", async || View { title: "m1".to_owned(), ..View::default() }).await.expect("an event");
+        let event = at("/quorate/events", async || ClusterView { title: "m1".to_owned(), ..ClusterView::default() })
+            .await
+            .expect("an event");
         assert!(event.text.starts_with("retry: 100\ndata: {\"title\":\"m1\"") && event.text.ends_with("}\n\n"), "{event:?}");
         for other in ["/quorate/status", "/quorate", "/metrics", "/quorate/../etc/passwd"] {
-            assert_eq!(at(other, async || View::default()).await, None, "{other}");
+            assert_eq!(at(other, async || ClusterView::default()).await, None, "{other}");
         }
     }
 }

@@ -16,7 +16,7 @@ pub struct PanicWatch(Arc<Notify>);
 impl PanicWatch {
     /// The same task, of which it is told if it panics. That it ends is no fault.
     pub fn task<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
-        Watched { task: Box::pin(task), panics: self.0.clone() }
+        PanicState { task: Box::pin(task), panics: self.0.clone() }
     }
 
     /// Returns when one of them has panicked.
@@ -25,16 +25,16 @@ impl PanicWatch {
     }
 }
 
-struct Watched<F> {
+struct PanicState<F> {
     task: Pin<Box<F>>,
     panics: Arc<Notify>,
 }
 
-impl<F: Future> Future for Watched<F> {
+impl<F: Future> Future for PanicState<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
-        let Watched { task, panics } = &mut *self;
+        let PanicState { task, panics } = &mut *self;
         let _guard = PanicGuard(panics);
         task.as_mut().poll(cx)
     }

@@ -5,7 +5,7 @@ use crate::fault::Fault;
 use crate::member;
 use crate::network::PathConditions;
 use crate::system_under_test::SystemUnderTest;
-use crate::topology::{self, Cuts};
+use crate::topology::{self, BlockedPaths};
 use crate::world::{FaultEnd, Phase, SimEvent, World, id};
 use replica::{Event, Token};
 use std::time::Duration;
@@ -79,7 +79,7 @@ impl<P: SystemUnderTest> World<P> {
         let members = self.members.len();
         let everywhere = self.chance.one_in(1, 2);
         let one = self.pick_member();
-        let paths: Cuts = (0..members)
+        let paths: BlockedPaths = (0..members)
             .flat_map(|a| (0..members).map(move |b| (a, b)))
             .filter(|&(a, b)| a != b && (everywhere || a == one || b == one))
             .collect();
@@ -336,14 +336,14 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Blocks these paths.
-    pub(crate) fn cut(&mut self, cuts: &Cuts) {
+    pub(crate) fn cut(&mut self, cuts: &BlockedPaths) {
         for &(from, to) in cuts {
             self.network.cut(from, to);
             P::on_cut(self, from, to);
         }
     }
 
-    pub(crate) fn mend(&mut self, cuts: &Cuts) {
+    pub(crate) fn mend(&mut self, cuts: &BlockedPaths) {
         for &(from, to) in cuts {
             self.network.mend(from, to);
         }
@@ -359,6 +359,6 @@ impl<P: SystemUnderTest> World<P> {
     }
 }
 
-pub(crate) fn pairs(cuts: &Cuts) -> String {
+pub(crate) fn pairs(cuts: &BlockedPaths) -> String {
     cuts.iter().map(|(from, to)| format!("m{}→m{}", from + 1, to + 1)).collect::<Vec<_>>().join(" ")
 }

@@ -4,7 +4,7 @@ use crate::member_change::MemberChange;
 use crate::registers::{Change, Command, PlainFormat, RegisterMap, ServerList};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{Entry, EntryKind, NodeId, Position};
-use replica::{Codec, Decoded, RequestId, Undecodable};
+use replica::{Codec, DecodedEntry, RequestId, Undecodable};
 
 /// Command ⇄ bytes:
 ///
@@ -106,12 +106,12 @@ impl Codec for RegisterMapCodec {
         request
     }
 
-    fn decode(&self, entry: &Entry) -> Result<Decoded<Command>, Undecodable> {
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
         if entry.data.is_empty() {
-            return Ok(Decoded { id: None, command: None });
+            return Ok(DecodedEntry { id: None, command: None });
         }
         let command = RegisterMapCodec::read(&entry.data)?;
-        Ok(Decoded { id: Some(RequestId(u128::from(command.op))), command: Some(command) })
+        Ok(DecodedEntry { id: Some(RequestId(u128::from(command.op))), command: Some(command) })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::fault::Fault;
 use crate::system_under_test::SystemUnderTest;
-use crate::topology::{self, Cuts, shuffle};
+use crate::topology::{self, BlockedPaths, shuffle};
 use crate::world::{FaultEnd, SimEvent, World};
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ impl<P: SystemUnderTest> World<P> {
         };
         let together = |one: usize| one == leader || one == member;
         let everybody = 0..self.members.len();
-        let cuts: Cuts = everybody
+        let cuts: BlockedPaths = everybody
             .clone()
             .flat_map(|from| everybody.clone().map(move |to| (from, to)))
             .filter(|&(from, to)| together(from) != together(to))
@@ -70,7 +70,7 @@ impl<P: SystemUnderTest> World<P> {
         self.cut_for(cuts, timeout, timeout * 4);
     }
 
-    fn cut_for(&mut self, cuts: Cuts, low: Duration, high: Duration) {
+    fn cut_for(&mut self, cuts: BlockedPaths, low: Duration, high: Duration) {
         self.cut(&cuts);
         let span = self.chance.between(low, high);
         self.after(span, SimEvent::FaultEnds(FaultEnd::Reconnect(cuts)));

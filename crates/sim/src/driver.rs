@@ -5,7 +5,7 @@ use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Member};
 use crate::system_under_test::{Decision, FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, Store, SystemUnderTest};
 use crate::world::{SimEvent, World, member_index};
-use consensus::{Instant, StateMachine, Wall};
+use consensus::{Instant, StateMachine, WallTime};
 use replica::{Answer, Effect, Event};
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ impl<P: SystemUnderTest> World<P> {
         let now = self.members[member].clock.read(self.now);
         let Some(process) = &mut self.members[member].process else { return };
         let mut effects = std::mem::take(&mut self.effects);
-        let wall = Wall(now.since(Instant::ZERO));
+        let wall = WallTime(now.since(Instant::ZERO));
         process.replica.handle(now, wall, event, &mut effects);
         let incarnation = self.members[member].incarnation;
         if !P::is_intact(self, member) {

@@ -40,7 +40,6 @@ mod disk;
 mod driver;
 mod event_queue;
 mod fault;
-mod film;
 mod history;
 mod invariant;
 mod lifecycle;
@@ -55,6 +54,7 @@ mod on_raft;
 mod on_zab;
 mod options;
 mod plan;
+mod recording;
 mod registers;
 mod run;
 mod search;
@@ -66,10 +66,10 @@ mod workload;
 mod world;
 
 pub use fault::{Fault, FaultCounts};
-pub use film::film;
 pub use invariant::{Invariant, Violation};
 #[cfg(feature = "mutants")]
 pub use options::Mutant;
 pub use options::{Mechanism, Protocol, SimOptions, UnknownName};
+pub use recording::film;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

@@ -10,7 +10,7 @@
 use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
 use crate::world::{Phase, SimEvent, World, id, member_index};
-use consensus::{Chance, Consensus, How, Input, Instant, Link, Output};
+use consensus::{Chance, Consensus, Input, Instant, Link, LinkLoss, Output};
 use replica::Event;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -104,7 +104,7 @@ impl<P: SystemUnderTest> World<P> {
             CopyEvent::Start => self.begin_copy(),
             CopyEvent::LinkLost { member, of, incarnation } => {
                 if self.is_running(member, incarnation) {
-                    self.feed(member, Event::Disconnected { peer: id(of), link: P::LINK, how: How::Lost });
+                    self.feed(member, Event::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
                 }
             }
             _ if self.copies.running.is_none() || self.copies.incarnation != incarnation => {}
@@ -250,7 +250,7 @@ impl<P: SystemUnderTest> World<P> {
             return;
         }
         if !P::accepts_copy(self, member, of, self.copies.incarnation) {
-            let refused = Input::Disconnected { peer: id(member), link: P::LINK, how: How::Lost };
+            let refused = Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost };
             return self.schedule_copy_event(DELAY, CopyEvent::Receive(refused));
         }
         self.trace
@@ -299,8 +299,8 @@ impl<P: SystemUnderTest> World<P> {
         }
         self.schedule_copy_event(
             DELAY,
-            CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, how: How::Lost }),
+            CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost }),
         );
-        self.feed(member, Event::Disconnected { peer: id(of), link: P::LINK, how: How::Lost });
+        self.feed(member, Event::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::member_change::MemberChange;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use consensus::{Configuration, Instant, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, Wall};
+use consensus::{Configuration, Instant, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
 use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::rc::Rc;
@@ -273,7 +273,7 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
     type Event = Infallible;
     type Cursor = Cursor;
 
-    fn prepare(&mut self, next: Position, _wall: Wall, _from: NodeId, request: Command) -> Command {
+    fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
         Command { at: next, ..request }
     }
 

@@ -8,7 +8,7 @@ use crate::options::{Protocol, SimOptions};
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
 use consensus::SmallMap;
-use script::Scene;
+use script::RecordedStep;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The result of a run.
@@ -35,7 +35,7 @@ pub struct Outcome {
     /// How many events there were.
     pub(crate) events: u64,
     /// The run's end, if it was filmed.
-    pub(crate) scenes: Vec<Scene>,
+    pub(crate) scenes: Vec<RecordedStep>,
 }
 
 /// Runs one seed: first the chaos, then the liveness check, then the check of the clients' answers.

@@ -3,29 +3,29 @@
 use consensus::Chance;
 
 /// Blocked paths: (sender, receiver).
-pub(crate) type Cuts = Vec<(usize, usize)>;
+pub(crate) type BlockedPaths = Vec<(usize, usize)>;
 
 /// Blocks all paths between two random groups.
-pub(crate) fn partition(members: usize, chance: &mut Chance) -> Cuts {
+pub(crate) fn partition(members: usize, chance: &mut Chance) -> BlockedPaths {
     let side = sides(members, chance);
     all_pairs(members).filter(|&(a, b)| side[a] != side[b]).collect()
 }
 
 /// Blocks all paths between two random groups, except those of one member that reaches both.
-pub(crate) fn bridge(members: usize, chance: &mut Chance) -> Cuts {
+pub(crate) fn bridge(members: usize, chance: &mut Chance) -> BlockedPaths {
     let side = sides(members, chance);
     let joint = chance.below(members as u64) as usize;
     all_pairs(members).filter(|&(a, b)| side[a] != side[b] && a != joint && b != joint).collect()
 }
 
 /// Blocks all paths except those between neighbours.
-pub(crate) fn ring(members: usize) -> Cuts {
+pub(crate) fn ring(members: usize) -> BlockedPaths {
     let next = |a: usize| (a + 1) % members;
     all_pairs(members).filter(|&(a, b)| next(a) != b && next(b) != a).collect()
 }
 
 /// Blocks all paths of one member, or only those to it, or only those from it.
-pub(crate) fn isolate(members: usize, one: usize, chance: &mut Chance) -> Cuts {
+pub(crate) fn isolate(members: usize, one: usize, chance: &mut Chance) -> BlockedPaths {
     let (hears, speaks) = match chance.below(4) {
         0 => (true, false),
         1 => (false, true),
@@ -35,7 +35,7 @@ pub(crate) fn isolate(members: usize, one: usize, chance: &mut Chance) -> Cuts {
 }
 
 /// Blocks one direction between one member and one or more others.
-pub(crate) fn one_way(members: usize, chance: &mut Chance) -> Cuts {
+pub(crate) fn one_way(members: usize, chance: &mut Chance) -> BlockedPaths {
     let from = chance.below(members as u64) as usize;
     let some = 1 + chance.below(members as u64) as usize;
     let mut others: Vec<usize> = (0..members).filter(|&other| other != from).collect();

@@ -2,7 +2,7 @@
 
 use crate::invariant::Invariant;
 use crate::system_under_test::SystemUnderTest;
-use crate::topology::{Cuts, shuffle};
+use crate::topology::{BlockedPaths, shuffle};
 use crate::world::{World, id};
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl<P: SystemUnderTest> World<P> {
         let needed = |one: usize, other: usize| one == leader && quorum.contains(&other);
         let pairs = core.iter().flat_map(|&from| core.iter().map(move |&to| (from, to)));
         let spare = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
-        let cuts: Cuts = spare.collect::<Vec<_>>().into_iter().filter(|_| self.chance.one_in(1, 2)).collect();
+        let cuts: BlockedPaths = spare.collect::<Vec<_>>().into_iter().filter(|_| self.chance.one_in(1, 2)).collect();
         self.trace
             .note(self.now, 26, || format!("** links are down that m{} can spare: {}", leader + 1, crate::chaos::pairs(&cuts)));
         self.cut(&cuts);

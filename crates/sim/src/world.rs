@@ -4,15 +4,15 @@ use crate::checker::{Checker, SharedChecker};
 use crate::compound_faults::CompoundFault;
 use crate::event_queue::EventQueue;
 use crate::fault::{Fault, FaultCounts};
-use crate::film::Film;
 use crate::invariant::{Invariant, Violation};
 use crate::member::{DiskEvent, Member, RestartPolicy};
 use crate::member_copy::{CopyEvent, MemberCopies};
 use crate::network::Network;
 use crate::options::{SimOptions, is_late};
 use crate::plan::Plan;
+use crate::recording::Recording;
 use crate::system_under_test::{LinkEvent, SystemUnderTest};
-use crate::topology::Cuts;
+use crate::topology::BlockedPaths;
 use crate::trace::Trace;
 use crate::workload::{ClientCall, Workload};
 use crate::{clock::Clock, disk::SimDisk};
@@ -41,7 +41,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) workload: Workload,
     pub(crate) trace: Trace,
     /// What is seen of the run's end, if that was requested.
-    pub(crate) film: Option<Film>,
+    pub(crate) film: Option<Recording>,
     pub(crate) faults: FaultCounts,
     pub(crate) chance: Chance,
     pub(crate) copies: MemberCopies<P>,
@@ -103,11 +103,11 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
 #[derive(Clone, Debug)]
 pub(crate) enum FaultEnd {
     /// These paths are open again.
-    Reconnect(Cuts),
+    Reconnect(BlockedPaths),
     /// A flapping partition opens or closes again, and so many more times.
-    Flap { cuts: Cuts, left: u32, cut: bool },
+    Flap { cuts: BlockedPaths, left: u32, cut: bool },
     /// These paths have their normal delays and losses again.
-    RestoreNetwork(Cuts),
+    RestoreNetwork(BlockedPaths),
     /// The disk has its normal speed again.
     RestoreDisk(usize),
     /// The clock has its normal rate again.
@@ -136,7 +136,7 @@ impl<P: SystemUnderTest> World<P> {
             checker,
             workload,
             trace: Trace::new(options.trace),
-            film: options.film_after.map(Film::after),
+            film: options.film_after.map(Recording::after),
             faults: FaultCounts::default(),
             chance,
             copies: MemberCopies::new(options.seed),

@@ -1,12 +1,12 @@
 //! A stopped member's folder that is to be read and to stay as it is: opening one writes to it, so a copy is opened in its place.
 
-use crate::apart::{self, Folders, LogFolder, Owner};
 use crate::births;
 use crate::data::{self, DataFolder, DataOptions};
 use crate::disk::{self, Disk, FileLock, RealFiles, fault};
-use crate::fault::Action;
+use crate::fault::DiskOperation;
 use crate::log::{Log, LogOptions, remove_segments};
-use crate::marker::{self, Marker, Stage};
+use crate::log_folder::{self, Folders, LogFolder, LogOwner};
+use crate::marker::{self, LogMoveStage, MarkerFile};
 use crate::store::{LOCK, OpenError, list, refuse_foreign};
 use consensus::{Position, Promise, StateMachine};
 use std::fs::{self, File, TryLockError};
@@ -20,7 +20,7 @@ const APART: &str = "apart";
 
 /// Whether a folder is for a log alone.
 pub fn is_log_folder(folder: &Path) -> bool {
-    folder.join(apart::FILE).is_file()
+    folder.join(log_folder::FILE).is_file()
 }
 
 /// Copies the folder of a stopped member to `to`, where nothing is yet, to be opened there. What is said of its files names those in `from`,
@@ -31,8 +31,8 @@ pub fn is_log_folder(folder: &Path) -> bool {
 /// As [`crate::open_keyspace`] has them: a member runs in `from`, or it is not a member's.
 pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, OpenError> {
     let (copy, _locked) = duplicate_data(from, to)?;
-    let log = match Marker::read(&copy)? {
-        Some(Marker { identity, log: Some(at), .. }) if at.stage != Stage::Moving => {
+    let log = match MarkerFile::read(&copy)? {
+        Some(MarkerFile { identity, log: Some(at), .. }) if at.stage != LogMoveStage::Moving => {
             let mut place = None;
             for log in logs {
                 if at.goes_with(identity, &owner(log)?) {
@@ -60,15 +60,15 @@ pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, Op
 /// As [`duplicate`].
 pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenError> {
     let (copy, _locked) = duplicate_data(from, to)?;
-    if let Some(Marker { identity, log: Some(at), .. }) = Marker::read(&copy)?
-        && at.stage != Stage::Moving
+    if let Some(MarkerFile { identity, log: Some(at), .. }) = MarkerFile::read(&copy)?
+        && at.stage != LogMoveStage::Moving
     {
         let machine = DataFolder::open(&copy, identity, DataOptions::default())?.load()?;
         let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
         // A move may have been interrupted before these were gone.
         remove_segments(&copy)?;
         Log::create(&copy, LogOptions::default(), identity, applied, Promise::default())?.close()?;
-        Marker { identity, born: true, log: None }.write(&copy)?;
+        MarkerFile { identity, born: true, log: None }.write(&copy)?;
     }
     Ok(copy.into())
 }
@@ -76,16 +76,16 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenErro
 /// Copies all but a log that is in a folder of its own, and keeps members out for as long as the second is there.
 fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), OpenError> {
     let source = Disk::real(from);
-    source.list("").map_err(fault(&source, Action::List, ""))?;
+    source.list("").map_err(fault(&source, DiskOperation::List, ""))?;
     refuse_foreign(&source)?;
     let locked = lock_out(&source, from)?;
     let copy = Disk::new(RealFiles::copy(to, from));
-    copy.create_dir("").map_err(fault(&copy, Action::Create, ""))?;
+    copy.create_dir("").map_err(fault(&copy, DiskOperation::Create, ""))?;
     copy_file(from, &copy, marker::FILE)?;
     copy_file(from, &copy, births::FILE)?;
     for folder in FOLDERS {
         let Some(names) = list(&source, folder)? else { continue };
-        copy.create_dir(folder).map_err(fault(&copy, Action::Create, folder))?;
+        copy.create_dir(folder).map_err(fault(&copy, DiskOperation::Create, folder))?;
         for name in names {
             copy_file(from, &copy, &format!("{folder}/{name}"))?;
         }
@@ -94,10 +94,11 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
 }
 
 /// Whose log is in a folder, which may be one that only can be read.
-fn owner(folder: &Path) -> Result<Owner, OpenError> {
-    let text = fs::read(folder.join(apart::FILE)).map_err(fault(&Disk::real(folder), Action::Read, apart::FILE))?;
-    let owner = std::str::from_utf8(&text).ok().and_then(Owner::parse);
-    owner.ok_or_else(|| OpenError::BadMarker { file: folder.join(apart::FILE).display().to_string() })
+fn owner(folder: &Path) -> Result<LogOwner, OpenError> {
+    let text =
+        fs::read(folder.join(log_folder::FILE)).map_err(fault(&Disk::real(folder), DiskOperation::Read, log_folder::FILE))?;
+    let owner = std::str::from_utf8(&text).ok().and_then(LogOwner::parse);
+    owner.ok_or_else(|| OpenError::BadMarker { file: folder.join(log_folder::FILE).display().to_string() })
 }
 
 /// Copies a log folder.
@@ -105,8 +106,8 @@ fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
     let source = Disk::real(from);
     let _locked = lock_out(&source, from)?;
     let copy = Disk::new(RealFiles::copy(to, from));
-    copy.create_dir("log").map_err(fault(&copy, Action::Create, "log"))?;
-    copy_file(from, &copy, apart::FILE)?;
+    copy.create_dir("log").map_err(fault(&copy, DiskOperation::Create, "log"))?;
+    copy_file(from, &copy, log_folder::FILE)?;
     for name in list(&source, "log")?.unwrap_or_default() {
         copy_file(from, &copy, &format!("log/{name}"))?;
     }
@@ -129,8 +130,8 @@ fn copy_file(from: &Path, copy: &Disk, path: &str) -> Result<(), OpenError> {
     let source: disk::File = match File::open(from.join(path)) {
         // Whoever opens the copy says what is missing.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        opened => Box::new(opened.map_err(fault(copy, Action::Open, path))?),
+        opened => Box::new(opened.map_err(fault(copy, DiskOperation::Open, path))?),
     };
-    let file = copy.create(path).map_err(fault(copy, Action::Create, path))?;
-    Ok(disk::copy_unsynced(&source, &file).map_err(fault(copy, Action::Read, path))?)
+    let file = copy.create(path).map_err(fault(copy, DiskOperation::Create, path))?;
+    Ok(disk::copy_unsynced(&source, &file).map_err(fault(copy, DiskOperation::Read, path))?)
 }

@@ -25,12 +25,12 @@ mod lossy;
 mod over;
 mod real;
 
-pub use access::{Exposed, keep_private};
+pub use access::{LoosePermissions, keep_private};
 pub(crate) use over::{write_again, write_zeros};
 pub use real::FileLock;
 pub(crate) use real::RealFiles;
 
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use lossy::LossyFiles;
 use std::ops::{Deref, Range};
 use std::path::Path;
@@ -192,7 +192,7 @@ pub(crate) fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
 }
 
 /// Turns an error of the disk into a fault that names its file.
-pub(crate) fn fault(disk: &Disk, action: Action, path: &str) -> impl FnOnce(io::Error) -> Fault {
+pub(crate) fn fault(disk: &Disk, action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
     let path = disk.describe(path);
     move |source| Fault { action, path, source }
 }
@@ -202,13 +202,13 @@ pub(crate) fn fault(disk: &Disk, action: Action, path: &str) -> impl FnOnce(io::
 pub(crate) fn replace(disk: &Disk, unfinished: &str, name: &str, bytes: &[u8]) -> Result<(), Fault> {
     match disk.remove(unfinished) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(fault(disk, Action::Remove, unfinished)(error));
+            return Err(fault(disk, DiskOperation::Remove, unfinished)(error));
         }
         _ => {}
     }
-    let file = disk.create(unfinished).map_err(fault(disk, Action::Create, unfinished))?;
-    file.write_at(0, bytes).map_err(fault(disk, Action::Write, unfinished))?;
-    file.sync().map_err(fault(disk, Action::Sync, unfinished))?;
-    disk.rename(unfinished, name).map_err(fault(disk, Action::Rename, unfinished))?;
-    disk.sync_dir("").map_err(fault(disk, Action::Sync, ""))
+    let file = disk.create(unfinished).map_err(fault(disk, DiskOperation::Create, unfinished))?;
+    file.write_at(0, bytes).map_err(fault(disk, DiskOperation::Write, unfinished))?;
+    file.sync().map_err(fault(disk, DiskOperation::Sync, unfinished))?;
+    disk.rename(unfinished, name).map_err(fault(disk, DiskOperation::Rename, unfinished))?;
+    disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
 }

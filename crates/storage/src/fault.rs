@@ -11,7 +11,7 @@ use std::io;
 #[error("could not {action} {path}: {source}")]
 pub struct Fault {
     /// What was tried.
-    pub action: Action,
+    pub action: DiskOperation,
     /// On which file, as a person would look for it.
     pub path: String,
     /// What the system said.
@@ -28,7 +28,7 @@ impl Fault {
 
 /// What was tried on the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Action {
+pub enum DiskOperation {
     /// Create a file or a folder.
     Create,
     /// Open a file.
@@ -49,18 +49,18 @@ pub enum Action {
     Continue,
 }
 
-impl fmt::Display for Action {
+impl fmt::Display for DiskOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Action::Create => "create",
-            Action::Open => "open",
-            Action::List => "list",
-            Action::Read => "read",
-            Action::Write => "write",
-            Action::Sync => "sync",
-            Action::Rename => "rename",
-            Action::Remove => "remove",
-            Action::Continue => "go on with",
+            DiskOperation::Create => "create",
+            DiskOperation::Open => "open",
+            DiskOperation::List => "list",
+            DiskOperation::Read => "read",
+            DiskOperation::Write => "write",
+            DiskOperation::Sync => "sync",
+            DiskOperation::Rename => "rename",
+            DiskOperation::Remove => "remove",
+            DiskOperation::Continue => "go on with",
         })
     }
 }

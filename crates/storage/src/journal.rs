@@ -10,7 +10,7 @@
 //! It is synced when its writer finds the time. A power failure may tear the last line or take the last few; nothing depends on them.
 
 use crate::disk::{Disk, File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::store::LOCK;
 use std::io;
 
@@ -19,7 +19,7 @@ const BYTES_MAX: u64 = 256 << 10;
 
 /// One line of the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Line {
+pub struct JournalLine {
     /// When, as it was written.
     pub time: String,
     /// What was decided.
@@ -52,8 +52,8 @@ impl Journal {
             Err(error) if error.kind() == io::ErrorKind::NotFound => (disk.create(name), true),
             opened => (opened, false),
         };
-        let file = file.map_err(fault(disk, Action::Open, name))?;
-        let length = file.len().map_err(fault(disk, Action::Read, name))?;
+        let file = file.map_err(fault(disk, DiskOperation::Open, name))?;
+        let length = file.len().map_err(fault(disk, DiskOperation::Read, name))?;
         let mut journal = Journal { disk: disk.clone(), name, file, unsynced: None, length, heading: None, is_new };
         if length > 0 {
             // The last line may be torn: whatever is left of it ends here.
@@ -83,8 +83,8 @@ impl Journal {
     /// Appends a line. Line breaks in `text` become spaces.
     pub fn append(&mut self, time: &str, text: &str) -> Result<(), Fault> {
         if self.length >= BYTES_MAX {
-            self.disk.rename(self.name, &old(self.name)).map_err(fault(&self.disk, Action::Rename, self.name))?;
-            let file = self.disk.create(self.name).map_err(fault(&self.disk, Action::Create, self.name))?;
+            self.disk.rename(self.name, &old(self.name)).map_err(fault(&self.disk, DiskOperation::Rename, self.name))?;
+            let file = self.disk.create(self.name).map_err(fault(&self.disk, DiskOperation::Create, self.name))?;
             self.unsynced = Some(std::mem::replace(&mut self.file, file));
             (self.length, self.is_new) = (0, true);
             if let Some(heading) = self.heading.clone() {
@@ -104,23 +104,23 @@ impl Journal {
     /// What was written survives a power failure from now on.
     pub fn sync(&mut self) -> Result<(), Fault> {
         if let Some(file) = self.unsynced.take() {
-            file.sync().map_err(fault(&self.disk, Action::Sync, &old(self.name)))?;
+            file.sync().map_err(fault(&self.disk, DiskOperation::Sync, &old(self.name)))?;
         }
-        self.file.sync().map_err(fault(&self.disk, Action::Sync, self.name))?;
+        self.file.sync().map_err(fault(&self.disk, DiskOperation::Sync, self.name))?;
         if self.is_new {
-            self.disk.sync_dir("").map_err(fault(&self.disk, Action::Sync, ""))?;
+            self.disk.sync_dir("").map_err(fault(&self.disk, DiskOperation::Sync, ""))?;
             self.is_new = false;
         }
         Ok(())
     }
 
     /// The last `count` lines of a member's journal, oldest first. Needs no lock: the member may be running.
-    pub fn tail(disk: &Disk, count: usize) -> Result<Vec<Line>, Fault> {
+    pub fn tail(disk: &Disk, count: usize) -> Result<Vec<JournalLine>, Fault> {
         Journal::tail_of(disk, FILE, count)
     }
 
     /// The last lines of the journal that goes by the name `name`.
-    pub(crate) fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<Line>, Fault> {
+    pub(crate) fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<JournalLine>, Fault> {
         let mut lines = Vec::new();
         for path in [&*old(name), name] {
             let bytes = match disk.open(path) {
@@ -132,7 +132,7 @@ impl Journal {
                     Ok(bytes)
                 }),
             };
-            let bytes = bytes.map_err(fault(disk, Action::Read, path))?;
+            let bytes = bytes.map_err(fault(disk, DiskOperation::Read, path))?;
             lines.extend(bytes.split(|&byte| byte == b'\n').filter_map(parse));
         }
         lines.drain(..lines.len().saturating_sub(count));
@@ -140,7 +140,7 @@ impl Journal {
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        self.file.write_at(self.length, bytes).map_err(fault(&self.disk, Action::Write, self.name))?;
+        self.file.write_at(self.length, bytes).map_err(fault(&self.disk, DiskOperation::Write, self.name))?;
         self.length += bytes.len() as u64;
         Ok(())
     }
@@ -160,7 +160,7 @@ fn old(name: &str) -> String {
 }
 
 /// A line; `None` if a crash has left only a part of it.
-fn parse(line: &[u8]) -> Option<Line> {
+fn parse(line: &[u8]) -> Option<JournalLine> {
     let (time, text) = std::str::from_utf8(line).ok()?.split_once(' ')?;
-    Some(Line { time: time.to_owned(), text: text.to_owned() })
+    Some(JournalLine { time: time.to_owned(), text: text.to_owned() })
 }

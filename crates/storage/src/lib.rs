@@ -28,7 +28,6 @@
 //!
 //! A ZooKeeper server keeps ZooKeeper's own files instead, over the same seam and in the same manner: [`zookeeper`].
 
-mod apart;
 mod births;
 mod copy;
 mod data;
@@ -37,23 +36,24 @@ mod fault;
 mod identity;
 mod journal;
 mod log;
+mod log_folder;
 mod log_schedule;
 mod marker;
 mod store;
 pub mod zookeeper;
 
-pub use apart::{FILE as LOG_MARKER, Folders, LogFolder};
 pub use births::BirthsFile;
 pub use copy::{duplicate, duplicate_without_log, is_log_folder};
 pub use data::{
     DataError, DataFile, DataFolder, DataMoment, DataOptions, DataStream, DataValues, DurablePosition, FrozenValues,
     KeyspaceStore, Machine, OpenedKeyspace, PageReader, ReceiveError, SealedData, UnnamedFile, open_keyspace,
 };
-pub use disk::{Disk, DiskFile, Exposed, File, FileLock, FileSystem, Lock, keep_private};
-pub use fault::{Action, Fault};
+pub use disk::{Disk, DiskFile, File, FileLock, FileSystem, Lock, LoosePermissions, keep_private};
+pub use fault::{DiskOperation, Fault};
 pub use identity::Identity;
-pub use journal::{Journal, Line};
+pub use journal::{Journal, JournalLine};
 pub use log::{Log, LogOptions, LogReader, Recovered, RecoveryError};
+pub use log_folder::{FILE as LOG_MARKER, Folders, LogFolder};
 pub use log_schedule::{LogSchedule, LogStep};
 pub use marker::FILE as MARKER;
-pub use store::{Blank, OpenError};
+pub use store::{BlankFolder, OpenError};

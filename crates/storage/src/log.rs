@@ -35,13 +35,13 @@ pub use recovery::RecoveryError;
 
 use crate::data::{Machine, SealedData};
 use crate::disk::{Disk, Lock, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use consensus::{Append, Entry, Persist, Position, Promise};
 use header::{HEADER, Header, SECTOR};
-use history::History;
+use history::EpochHistory;
 use index::Index;
-use record::{Place, RECORD_HEADER, Seed, encode, encode_mark, entry_bytes};
+use record::{ChecksumSeed, RECORD_HEADER, RecordPlace, encode, encode_mark, entry_bytes};
 use recovery::recover;
 use segment::{FOLDER, Segment};
 use std::collections::VecDeque;
@@ -97,10 +97,10 @@ pub struct Log {
     segments: Vec<Segment>,
     /// Numbers of the segments before those that were cut off and are still to be removed, in order.
     cut_off: VecDeque<u64>,
-    history: History,
+    history: EpochHistory,
     promise: Promise,
     index: Arc<Mutex<Index>>,
-    pending: Pending,
+    pending: PendingRecords,
     /// The last segment's length.
     allocated: u64,
     /// The next record's number.
@@ -117,7 +117,7 @@ pub struct Log {
 }
 
 /// Records on their way to the last segment.
-struct Pending {
+struct PendingRecords {
     /// Where the bytes go.
     offset: u64,
     bytes: Vec<u8>,
@@ -125,7 +125,7 @@ struct Pending {
     appends: Vec<(u64, u64, u64)>,
 }
 
-impl Pending {
+impl PendingRecords {
     fn end(&self) -> u64 {
         self.offset + self.bytes.len() as u64
     }
@@ -134,18 +134,18 @@ impl Pending {
 impl Log {
     /// Makes a log that begins after `base`, in a folder without one. Durable when it returns.
     pub fn create(disk: &Disk, options: LogOptions, identity: Identity, base: Position, promise: Promise) -> Result<Log, Fault> {
-        disk.create_dir(FOLDER).map_err(fault(disk, Action::Create, FOLDER))?;
-        disk.sync_dir("").map_err(fault(disk, Action::Sync, ""))?;
+        disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
+        disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
         let mut log = Log {
             disk: disk.clone(),
             options,
             identity,
             segments: Vec::new(),
             cut_off: VecDeque::new(),
-            history: History::after(base),
+            history: EpochHistory::after(base),
             promise,
             index: Arc::new(Mutex::new(Index::after(base.index))),
-            pending: Pending { offset: 0, bytes: Vec::new(), appends: Vec::new() },
+            pending: PendingRecords { offset: 0, bytes: Vec::new(), appends: Vec::new() },
             allocated: 0,
             next: 1,
             synced: 0,
@@ -172,7 +172,7 @@ impl Log {
             history: found.history,
             promise: found.promise,
             index: Arc::new(Mutex::new(found.index)),
-            pending: Pending { offset: found.tail, bytes: Vec::new(), appends: Vec::new() },
+            pending: PendingRecords { offset: found.tail, bytes: Vec::new(), appends: Vec::new() },
             allocated: found.allocated,
             next: found.next,
             synced: found.next - 1,
@@ -203,10 +203,10 @@ impl Log {
             }
             // In order, so that a crash in between leaves a prefix.
             for number in std::mem::take(&mut log.dirty) {
-                log.segment(number).file.sync().map_err(log.fault_in(Action::Sync, number))?;
+                log.segment(number).file.sync().map_err(log.fault_in(DiskOperation::Sync, number))?;
             }
             if std::mem::take(&mut log.created) {
-                log.disk.sync_dir(FOLDER).map_err(fault(&log.disk, Action::Sync, FOLDER))?;
+                log.disk.sync_dir(FOLDER).map_err(fault(&log.disk, DiskOperation::Sync, FOLDER))?;
             }
             log.synced = log.next - 1;
             log.write_mark()
@@ -238,7 +238,7 @@ impl Log {
         self.sync()?;
         self.unless_failed(|log| {
             let Segment { number, file, .. } = log.last_segment();
-            file.sync().map_err(fault(&log.disk, Action::Sync, &segment::path(*number)))
+            file.sync().map_err(fault(&log.disk, DiskOperation::Sync, &segment::path(*number)))
         })
     }
 
@@ -286,7 +286,7 @@ impl Log {
     fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.failed {
             let source = io::Error::other("an earlier write or sync of it failed");
-            return Err(fault(&self.disk, Action::Continue, FOLDER)(source));
+            return Err(fault(&self.disk, DiskOperation::Continue, FOLDER)(source));
         }
         let result = work(self);
         self.failed = result.is_err();
@@ -331,8 +331,8 @@ impl Log {
             self.begin_segment(false)?;
         }
         let offset = self.pending.end();
-        let seed = Seed::of(self.identity, self.last_segment().number);
-        let place = Place { seed, offset, number: self.next, synced: self.synced };
+        let seed = ChecksumSeed::of(self.identity, self.last_segment().number);
+        let place = RecordPlace { seed, offset, number: self.next, synced: self.synced };
         encode(&mut self.pending.bytes, place, promise, append);
         self.next += 1;
         if let Some(promise) = promise {
@@ -358,7 +358,7 @@ impl Log {
         debug_assert!(self.pending.bytes.is_empty(), "the last segment has all its records");
         let number = self.segments.last().map_or(1, |last| last.number + 1);
         let path = segment::path(number);
-        let file = Arc::new(self.disk.create(&path).map_err(fault(&self.disk, Action::Create, &path))?);
+        let file = Arc::new(self.disk.create(&path).map_err(fault(&self.disk, DiskOperation::Create, &path))?);
         let base = self.history.last();
         self.index.lock().expect("the index is sound").add_segment(number, Arc::clone(&file));
         self.segments.push(Segment { number, base, file });
@@ -383,7 +383,7 @@ impl Log {
         }
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;
-        file.write_at(from, &self.pending.bytes).map_err(self.fault_in(Action::Write, number))?;
+        file.write_at(from, &self.pending.bytes).map_err(self.fault_in(DiskOperation::Write, number))?;
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
         }
@@ -406,13 +406,13 @@ impl Log {
             return Ok(());
         }
         let mut mark = Vec::with_capacity(RECORD_HEADER);
-        let seed = Seed::of(self.identity, *number);
-        encode_mark(&mut mark, Place { seed, offset, number: self.next, synced: self.synced });
-        file.write_at(offset, &mark).map_err(self.fault_in(Action::Write, *number))
+        let seed = ChecksumSeed::of(self.identity, *number);
+        encode_mark(&mut mark, RecordPlace { seed, offset, number: self.next, synced: self.synced });
+        file.write_at(offset, &mark).map_err(self.fault_in(DiskOperation::Write, *number))
     }
 
     fn begin_anew(&mut self, base: Position) -> Result<(), Fault> {
-        self.history = History::after(base);
+        self.history = EpochHistory::after(base);
         if self.promise.epoch < base.epoch {
             // A vote in that epoch would have been durable before it was given, so none was.
             self.promise = Promise { epoch: base.epoch, vote: None, ..self.promise };
@@ -428,13 +428,13 @@ impl Log {
         let last = self.segments.len() - 1;
         for number in self.cut_off.drain(..).chain(self.segments.drain(..last).map(|gone| gone.number)) {
             let path = segment::path(number);
-            self.disk.remove(&path).map_err(fault(&self.disk, Action::Remove, &path))?;
+            self.disk.remove(&path).map_err(fault(&self.disk, DiskOperation::Remove, &path))?;
         }
-        self.disk.sync_dir(FOLDER).map_err(fault(&self.disk, Action::Sync, FOLDER))
+        self.disk.sync_dir(FOLDER).map_err(fault(&self.disk, DiskOperation::Sync, FOLDER))
     }
 
     /// Names the segment only if something goes wrong with it: every write comes here.
-    fn fault_in(&self, action: Action, number: u64) -> impl FnOnce(std::io::Error) -> Fault {
+    fn fault_in(&self, action: DiskOperation, number: u64) -> impl FnOnce(std::io::Error) -> Fault {
         move |error| fault(&self.disk, action, &segment::path(number))(error)
     }
 

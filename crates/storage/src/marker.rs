@@ -18,10 +18,10 @@
 //!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; with two numbers while one follows the other
 //! ```
 
-use crate::apart::Owner;
 use crate::disk::{Disk, fault, replace};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
+use crate::log_folder::LogOwner;
 use crate::store::OpenError;
 use std::fmt::Write;
 use std::io;
@@ -37,7 +37,7 @@ const BYTES_MAX: usize = 64 << 10;
 
 /// What the file says.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Marker {
+pub(crate) struct MarkerFile {
     /// Whose data it is.
     pub(crate) identity: Identity,
     /// Whether the member came to be.
@@ -50,7 +50,7 @@ pub(crate) struct Marker {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct SeparateLogFolder {
     /// How far the log has come there.
-    pub(crate) stage: Stage,
+    pub(crate) stage: LogMoveStage,
     /// The folder has one of these. No other one is accepted.
     pub(crate) numbers: Vec<u64>,
     /// For people: where it was last.
@@ -59,7 +59,7 @@ pub(crate) struct SeparateLogFolder {
 
 /// Which log counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Stage {
+pub(crate) enum LogMoveStage {
     /// The one beside the data. What is in the other folder is a copy that may not be whole.
     Moving,
     /// The one in the other folder. What is beside the data is still to go.
@@ -68,10 +68,10 @@ pub(crate) enum Stage {
     Apart,
 }
 
-impl Marker {
+impl MarkerFile {
     /// Reads the file, if there is one.
-    pub(crate) fn read(disk: &Disk) -> Result<Option<Marker>, OpenError> {
-        read(disk, FILE, TITLE, FORMAT, Marker::parse)
+    pub(crate) fn read(disk: &Disk) -> Result<Option<MarkerFile>, OpenError> {
+        read(disk, FILE, TITLE, FORMAT, MarkerFile::parse)
     }
 
     /// Writes the file, durably, in place of what it said before.
@@ -86,7 +86,7 @@ impl Marker {
         sealed(format!("{TITLE}{format}\nidentity {identity:032x}\nstate {state}\n{log}"))
     }
 
-    fn parse(text: &str) -> Option<Marker> {
+    fn parse(text: &str) -> Option<MarkerFile> {
         // A path may hold line breaks.
         let (said, _) = text.rsplit_once("checksum ")?;
         let mut lines = said.splitn(4, '\n').skip(1);
@@ -96,25 +96,25 @@ impl Marker {
             "" => None,
             line => Some(SeparateLogFolder::parse(line.strip_suffix('\n')?)?),
         };
-        let marker = Marker { identity: Identity(identity.to_be_bytes()), born, log };
+        let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), born, log };
         // What it would say, checksum and all, is what it says.
         (marker.text() == text).then_some(marker)
     }
 }
 
-impl Stage {
+impl LogMoveStage {
     fn word(self) -> &'static str {
         match self {
-            Stage::Moving => "moving",
-            Stage::Moved => "moved",
-            Stage::Apart => "apart",
+            LogMoveStage::Moving => "moving",
+            LogMoveStage::Moved => "moved",
+            LogMoveStage::Apart => "apart",
         }
     }
 }
 
 impl SeparateLogFolder {
     /// Whether this is the folder, and no copy from before another start.
-    pub(crate) fn goes_with(&self, identity: Identity, owner: &Owner) -> bool {
+    pub(crate) fn goes_with(&self, identity: Identity, owner: &LogOwner) -> bool {
         owner.identity == identity && self.numbers.contains(&owner.number)
     }
 
@@ -126,7 +126,8 @@ impl SeparateLogFolder {
     fn parse(line: &str) -> Option<SeparateLogFolder> {
         let mut words = line.strip_prefix("log ")?.splitn(3, ' ');
         let word = words.next()?;
-        let stage = [Stage::Moving, Stage::Moved, Stage::Apart].into_iter().find(|stage| stage.word() == word)?;
+        let stage =
+            [LogMoveStage::Moving, LogMoveStage::Moved, LogMoveStage::Apart].into_iter().find(|stage| stage.word() == word)?;
         let numbers = words.next()?.split(',').map(|number| u64::from_str_radix(number, 16).ok()).collect::<Option<_>>()?;
         Some(SeparateLogFolder { stage, numbers, folder: words.next()?.to_owned() })
     }
@@ -149,10 +150,10 @@ pub(crate) fn read<T>(
 ) -> Result<Option<T>, OpenError> {
     let file = match disk.open(name) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.map_err(fault(disk, Action::Open, name))?,
+        opened => opened.map_err(fault(disk, DiskOperation::Open, name))?,
     };
     let mut bytes = vec![0; BYTES_MAX];
-    let count = file.read_at(0, &mut bytes).map_err(fault(disk, Action::Read, name))?;
+    let count = file.read_at(0, &mut bytes).map_err(fault(disk, DiskOperation::Read, name))?;
     let text = std::str::from_utf8(&bytes[..count]).ok();
     let format = text.and_then(|text| text.strip_prefix(title)?.lines().next()?.parse().ok());
     match format {

@@ -1,21 +1,21 @@
 //! A member's folder as a whole.
 
-use crate::apart::{self, Folders, LogLocation};
 use crate::data::{self, DataError};
 use crate::disk::{Disk, Lock, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use crate::log::{Log, LogOptions, RecoveryError};
-use crate::marker::{self, Marker};
+use crate::log_folder::{self, Folders, LogLocation};
+use crate::marker::{self, MarkerFile};
 use consensus::{Append, Entry, Persist, Position, Promise, Ticket};
 use std::io;
 
 pub(crate) const LOCK: &str = "lock";
 /// What a member keeps beside its marker, or in its log folder, and what a restore leaves that was interrupted.
-pub(crate) const KEPT: [&str; 6] = ["log", data::FOLDER, "journal", "births", ".restoring", apart::FILE];
+pub(crate) const KEPT: [&str; 6] = ["log", data::FOLDER, "journal", "births", ".restoring", log_folder::FILE];
 
 /// A folder that this process has locked and in which there is no member yet.
-pub struct Blank {
+pub struct BlankFolder {
     disk: Disk,
     lock: Lock,
     options: LogOptions,
@@ -177,7 +177,7 @@ pub enum OpenError {
 
 /// A folder that is locked, and known to be ours.
 pub(crate) enum LockedFolder {
-    Blank(Blank),
+    Blank(BlankFolder),
     Member(LockedMemberFolders),
 }
 
@@ -194,20 +194,22 @@ pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<LockedFolde
     let Folders { data: disk, log } = folders;
     // Before the first file is put there: the folder may not be ours.
     refuse_foreign(&disk)?;
-    disk.create_dir("").map_err(fault(&disk, Action::Create, ""))?;
+    disk.create_dir("").map_err(fault(&disk, DiskOperation::Create, ""))?;
     let lock = lock(&disk)?;
-    let marker = Marker::read(&disk)?;
+    let marker = MarkerFile::read(&disk)?;
     let home = LogLocation::of(&disk, marker.as_ref(), log)?;
     match marker {
-        Some(Marker { identity, born: true, .. }) => Ok(LockedFolder::Member(LockedMemberFolders { disk, lock, identity, home })),
-        Some(Marker { born: false, .. }) => {
+        Some(MarkerFile { identity, born: true, .. }) => {
+            Ok(LockedFolder::Member(LockedMemberFolders { disk, lock, identity, home }))
+        }
+        Some(MarkerFile { born: false, .. }) => {
             // A crash interrupted the creation: nobody was told of this member yet.
             for folder in ["log", data::FOLDER] {
                 remove_files(&disk, folder)?;
             }
-            Ok(LockedFolder::Blank(Blank { disk, lock, options, home }))
+            Ok(LockedFolder::Blank(BlankFolder { disk, lock, options, home }))
         }
-        None => Ok(LockedFolder::Blank(Blank { disk, lock, options, home })),
+        None => Ok(LockedFolder::Blank(BlankFolder { disk, lock, options, home })),
     }
 }
 
@@ -215,7 +217,7 @@ pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<LockedFolde
 pub(crate) fn lock(disk: &Disk) -> Result<Lock, OpenError> {
     match disk.lock(LOCK) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(OpenError::InUse { folder: disk.describe("") }),
-        locked => Ok(locked.map_err(fault(disk, Action::Open, LOCK))?),
+        locked => Ok(locked.map_err(fault(disk, DiskOperation::Open, LOCK))?),
     }
 }
 
@@ -243,7 +245,7 @@ pub(crate) fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
 pub(crate) fn list(disk: &Disk, folder: &str) -> Result<Option<Vec<String>>, Fault> {
     match disk.list(folder) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-        listed => listed.map(Some).map_err(fault(disk, Action::List, folder)),
+        listed => listed.map(Some).map_err(fault(disk, DiskOperation::List, folder)),
     }
 }
 
@@ -253,12 +255,12 @@ fn remove_files(disk: &Disk, folder: &str) -> Result<(), Fault> {
     };
     for name in names {
         let path = format!("{folder}/{name}");
-        disk.remove(&path).map_err(fault(disk, Action::Remove, &path))?;
+        disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
     }
-    disk.sync_dir(folder).map_err(fault(disk, Action::Sync, folder))
+    disk.sync_dir(folder).map_err(fault(disk, DiskOperation::Sync, folder))
 }
 
-impl Blank {
+impl BlankFolder {
     /// Makes what `furnish` makes, and the log, between the two times that the marker is written.
     pub(crate) fn bear<E: From<Fault>>(
         self,
@@ -267,15 +269,15 @@ impl Blank {
         entries: Vec<Entry>,
         furnish: impl FnOnce(&Disk) -> Result<(), E>,
     ) -> Result<(Disk, Lock, Log), E> {
-        let Blank { disk, lock, options, home } = self;
+        let BlankFolder { disk, lock, options, home } = self;
         // A founder may have waited long for the others, and somebody may have put a member there since, or a part of one.
         home.look_again(&disk)?;
-        let taken = |why: String| fault(&disk, Action::Create, "")(io::Error::other(why));
+        let taken = |why: String| fault(&disk, DiskOperation::Create, "")(io::Error::other(why));
         refuse_foreign(&disk).map_err(|error| taken(error.to_string()))?;
-        if !matches!(Marker::read(&disk), Ok(None | Some(Marker { born: false, .. }))) {
+        if !matches!(MarkerFile::read(&disk), Ok(None | Some(MarkerFile { born: false, .. }))) {
             return Err(taken("a member is there by now".to_owned()).into());
         }
-        let marker = |born| Marker { identity, born, log: None };
+        let marker = |born| MarkerFile { identity, born, log: None };
         marker(false).write(&disk)?;
         furnish(&disk)?;
         let mut log = Log::create(&disk, options, identity, Position::ZERO, Promise::default())?;

@@ -38,14 +38,14 @@ mod install;
 mod log;
 mod servers;
 mod snapshot;
-mod solitude;
+mod standalone;
 mod store;
 
 pub use install::{MergeError, merge};
 pub use log::{Log, LogError, LogReader, SetAside};
 pub use servers::{keep_servers, read_servers, servers_file};
 pub use snapshot::{
-    DurableSnapshot, Progress, Receiving, SealedSnapshot, SnapshotError, SnapshotFile, SnapshotReader, SnapshotWriter, Snapshots,
-    UploadedSnapshot,
+    DurableSnapshot, Progress, SealedSnapshot, SnapshotError, SnapshotFile, SnapshotReader, SnapshotReceiver, SnapshotWriter,
+    Snapshots, UploadedSnapshot,
 };
 pub use store::{Lock, OpenError, Options, Recovered, Store, Warning, journal_add, journal_tail, my_id, open};

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::process::Command as Shell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::{
-    Blank, DataOptions, Disk, Folders, KeyspaceStore, LogFolder, OpenError, OpenedKeyspace, duplicate, duplicate_without_log,
-    open_keyspace,
+    BlankFolder, DataOptions, Disk, Folders, KeyspaceStore, LogFolder, OpenError, OpenedKeyspace, duplicate,
+    duplicate_without_log, open_keyspace,
 };
 use tempfile::TempDir;
 
@@ -27,7 +27,7 @@ fn open(root: &Path, apart: bool) -> Result<OpenedKeyspace, OpenError> {
     open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataOptions::default())
 }
 
-fn blank(root: &Path, apart: bool) -> Blank {
+fn blank(root: &Path, apart: bool) -> BlankFolder {
     match open(root, apart) {
         Ok(OpenedKeyspace::Blank(blank)) => blank,
         Ok(OpenedKeyspace::Member(_)) => panic!("there is a member already"),

@@ -149,7 +149,7 @@ fn after_a_failed_sync_the_log_refuses_everything() {
     disk.fail_syncs();
     assert!(log.sync().is_err());
     let error = log.sync().unwrap_err();
-    assert_eq!(error.action, storage::Action::Continue, "a sync is never tried again");
+    assert_eq!(error.action, storage::DiskOperation::Continue, "a sync is never tried again");
     assert!(log.write(&[persist]).is_err());
 }
 

@@ -5,7 +5,7 @@ mod java_folders;
 use crate::java_server::Java;
 use crate::trees::{apply, exists, open, restore, tree};
 use bytes::Bytes;
-use consensus::{Append, Entry, EntryKind, NodeId, Persist, Position, Promise, StateMachine, Ticket, Wall};
+use consensus::{Append, Entry, EntryKind, NodeId, Persist, Position, Promise, StateMachine, Ticket, WallTime};
 use std::time::Duration;
 use storage::zookeeper::Store;
 use znodes::{Acl, CreateMode, Id, Op, Permissions, Request, Tree};
@@ -33,7 +33,7 @@ impl Writer {
         let promise = Promise { epoch, current: epoch, ..Promise::default() };
         for request in requests {
             position = if position.epoch == epoch { Position::new(epoch, position.index + 1) } else { Position::new(epoch, 1) };
-            let wall = Wall(Duration::from_millis(1_700_000_000_000 + position.index));
+            let wall = WallTime(Duration::from_millis(1_700_000_000_000 + position.index));
             let txn = self.tree.prepare(position, wall, NodeId(1), request);
             let data: Bytes = ::zookeeper::txn::encode(&txn);
             let entry = Entry { position, kind: EntryKind::Command, data };

@@ -253,7 +253,7 @@ impl StateMachine for Lines {
     type Event = ();
     type Cursor = Option<Vec<u8>>;
 
-    fn prepare(&mut self, _: Position, _: consensus::Wall, _: NodeId, (): ()) -> Line {
+    fn prepare(&mut self, _: Position, _: consensus::WallTime, _: NodeId, (): ()) -> Line {
         unreachable!("nobody leads here")
     }
     fn abandon(&mut self) {}

@@ -3,16 +3,16 @@
 use super::address;
 use super::certificate::Certificate;
 use super::der::{day, unix_seconds};
+use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsError;
 use super::explain::explain;
-use super::fresh::Reloading;
-use super::material::Material;
-use super::secured::Secured;
+use super::material::TlsFiles;
+use super::reload::Reloading;
 use super::settings::Settings;
 use super::shown::ShownCertificate;
-use super::stream::{Carrier, Greeting, LastAlert, Socket, Stream};
+use super::stream::{HandshakeSocket, HandshakeTransport, LastAlert, Socket, Stream};
 use super::thread::HandshakeThread;
-use super::verifier::Clients;
+use super::verifier::ClientVerifier;
 use rustls::pki_types::UnixTime;
 use rustls::sign::SingleCertAndKey;
 use rustls::{HandshakeKind, ServerConfig};
@@ -40,20 +40,20 @@ impl fmt::Debug for Acceptor {
 /// Takes encrypted connections.
 #[derive(Clone)]
 pub struct Acceptor {
-    port: Arc<Reloading<Port>>,
+    port: Arc<Reloading<AcceptorState>>,
     thread: HandshakeThread,
 }
 
 /// What follows from the files.
-struct Port {
+struct AcceptorState {
     config: Arc<ServerConfig>,
     /// If they have to show a certificate.
-    clients: Option<Arc<Clients>>,
+    clients: Option<Arc<ClientVerifier>>,
 }
 
 /// Who called.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Caller {
+pub struct PeerIdentity {
     /// The common name in the certificate that it showed.
     pub common_name: Option<String>,
 }
@@ -61,7 +61,7 @@ pub struct Caller {
 impl Acceptor {
     /// With these settings.
     pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsError> {
-        Ok(Acceptor { port: Arc::new(Reloading::new(settings, Material::of_server, port)?), thread })
+        Ok(Acceptor { port: Arc::new(Reloading::new(settings, TlsFiles::of_server, port)?), thread })
     }
 
     /// Agrees with whoever called on how to encrypt. From then on the bytes travel on what `carry` makes of the socket.
@@ -70,29 +70,33 @@ impl Acceptor {
         socket: TcpStream,
         from: IpAddr,
         carry: impl FnOnce(TcpStream) -> S,
-    ) -> Result<(Stream, Caller)> {
+    ) -> Result<(Stream, PeerIdentity)> {
         let socket = socket.into_std()?;
         let (mut stream, socket, caller) = self.thread.run(greet(self.port.clone(), socket, from)).await??;
-        *stream.get_mut().0 = Carrier::Carrying(Box::new(carry(TcpStream::from_std(socket)?)));
+        *stream.get_mut().0 = HandshakeTransport::Carrying(Box::new(carry(TcpStream::from_std(socket)?)));
         Ok((Stream::secure(stream, LastAlert::default()), caller))
     }
 
     /// The same, for whoever writes only what is taken at once; and the certificate that was shown.
-    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(Secured, Option<ShownCertificate>)> {
+    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<ShownCertificate>)> {
         let (stream, socket, _) = self.thread.run(greet(self.port.clone(), socket.into_std()?, from)).await??;
         let TlsStream::Server(stream) = stream else { return Err(ErrorKind::NotConnected.into()) };
         let (_, session) = stream.into_inner();
         let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| ShownCertificate(own.to_vec()));
-        Ok((Secured::new(TcpStream::from_std(socket)?, session.into()), shown))
+        Ok((EncryptedSocket::new(TcpStream::from_std(socket)?, session.into()), shown))
     }
 }
 
 /// The handshake, on its own thread.
-async fn greet(port: Arc<Reloading<Port>>, socket: StdStream, from: IpAddr) -> Result<(TlsStream<Carrier>, StdStream, Caller)> {
+async fn greet(
+    port: Arc<Reloading<AcceptorState>>,
+    socket: StdStream,
+    from: IpAddr,
+) -> Result<(TlsStream<HandshakeTransport>, StdStream, PeerIdentity)> {
     let port_settings = port.settings().clone();
     let port = port.get();
-    let Port { config, clients } = &*port;
-    let carrier = Carrier::Greeting(Greeting::new(TcpStream::from_std(socket)?, PATIENCE));
+    let AcceptorState { config, clients } = &*port;
+    let carrier = HandshakeTransport::Greeting(HandshakeSocket::new(TcpStream::from_std(socket)?, PATIENCE));
     let shaken = timeout(PATIENCE_IN_ALL, TlsAcceptor::from(config.clone()).accept(carrier)).await;
     let mut stream = shaken.map_err(|_| Error::new(ErrorKind::TimedOut, "its handshake does not end"))?.map_err(explain)?;
     let session = stream.get_ref().1;
@@ -115,13 +119,13 @@ async fn greet(port: Arc<Reloading<Port>>, socket: StdStream, from: IpAddr) -> R
         }
     }
     let common_name = shown.first().and_then(|own| Certificate::parse(own)?.common_name());
-    let Carrier::Greeting(greeting) = std::mem::replace(stream.get_mut().0, Carrier::Moving) else {
+    let HandshakeTransport::Greeting(greeting) = std::mem::replace(stream.get_mut().0, HandshakeTransport::Moving) else {
         return Err(ErrorKind::NotConnected.into());
     };
-    Ok((stream.into(), greeting.into_socket().into_std()?, Caller { common_name }))
+    Ok((stream.into(), greeting.into_socket().into_std()?, PeerIdentity { common_name }))
 }
 
-fn port(settings: &Settings, material: &Material) -> std::result::Result<Port, TlsError> {
+fn port(settings: &Settings, material: &TlsFiles) -> std::result::Result<AcceptorState, TlsError> {
     let provider = settings.protocol.provider();
     let Some(own) = material.own()? else {
         return Err(TlsError::Settings("a certificate and its key are needed to be called over TLS".to_owned()));
@@ -135,12 +139,12 @@ fn port(settings: &Settings, material: &Material) -> std::result::Result<Port, T
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&settings.protocol.versions())
         .map_err(wrong)?;
-    let clients = settings.asks_clients().then(|| Clients::new(settings, material, &provider)).transpose()?.map(Arc::new);
+    let clients = settings.asks_clients().then(|| ClientVerifier::new(settings, material, &provider)).transpose()?.map(Arc::new);
     let builder = match &clients {
         Some(clients) => builder.with_client_cert_verifier(clients.clone()),
         None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
     config.alpn_protocols = settings.application_protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-    Ok(Port { config: Arc::new(config), clients })
+    Ok(AcceptorState { config: Arc::new(config), clients })
 }

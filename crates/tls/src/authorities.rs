@@ -3,7 +3,7 @@
 //! webpki judges chains. Beside that there is what Go takes, and webpki does not: a certificate of version 1, as OpenSSL makes it of a request; one
 //! that could itself sign others; and one that is its own authority. Those are taken if an authority has signed them with its own hand, or is them.
 
-use super::certificate::{Certificate, PublicKey, Usage, Validity};
+use super::certificate::{Certificate, CertificateUsage, PublicKey, Validity};
 use super::error::TlsError;
 use super::material::File;
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -53,14 +53,14 @@ impl Authorities {
         &self,
         bytes: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
-        usage: Usage,
+        usage: CertificateUsage,
         now: UnixTime,
         algorithms: &WebPkiSupportedAlgorithms,
     ) -> Result<(), Error> {
         let moment = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         let purpose = match usage {
-            Usage::Server => KeyUsage::server_auth(),
-            Usage::Client => KeyUsage::client_auth(),
+            CertificateUsage::Server => KeyUsage::server_auth(),
+            CertificateUsage::Client => KeyUsage::client_auth(),
         };
         let anchors = self.anchors_at(moment);
         let judged = EndEntityCert::try_from(bytes).and_then(|certificate| {
@@ -76,7 +76,13 @@ impl Authorities {
         }
     }
 
-    fn vouch_directly(&self, bytes: &CertificateDer<'_>, usage: Usage, now: i64, algorithms: &WebPkiSupportedAlgorithms) -> bool {
+    fn vouch_directly(
+        &self,
+        bytes: &CertificateDer<'_>,
+        usage: CertificateUsage,
+        now: i64,
+        algorithms: &WebPkiSupportedAlgorithms,
+    ) -> bool {
         let Some(certificate) = Certificate::parse(bytes) else { return false };
         if !certificate.validity.holds(now) || !certificate.is_for(usage) {
             return false;

@@ -6,7 +6,9 @@
 //!                └─ the signature
 //! ```
 
-use super::der::{BIT_STRING, BOOLEAN, Der, Element, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, TIME, UTC_TIME, seconds};
+use super::der::{
+    BIT_STRING, BOOLEAN, DerElement, DerReader, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, TIME, UTC_TIME, seconds,
+};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -45,7 +47,7 @@ pub(crate) struct Certificate<'a> {
     pub(crate) key: PublicKey<'a>,
     /// Of the third version, the only one with extensions.
     is_third: bool,
-    extensions: Der<'a>,
+    extensions: DerReader<'a>,
 }
 
 /// Seconds since 1970, both included.
@@ -67,17 +69,17 @@ pub(crate) struct PublicKey<'a> {
 
 /// For what a certificate is shown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Usage {
+pub(crate) enum CertificateUsage {
     Server,
     Client,
 }
 
-impl Usage {
+impl CertificateUsage {
     /// 1.3.6.1.5.5.7.3.1 and .2
     fn id(self) -> &'static [u8] {
         match self {
-            Usage::Server => &[0x2b, 6, 1, 5, 5, 7, 3, 1],
-            Usage::Client => &[0x2b, 6, 1, 5, 5, 7, 3, 2],
+            CertificateUsage::Server => &[0x2b, 6, 1, 5, 5, 7, 3, 1],
+            CertificateUsage::Client => &[0x2b, 6, 1, 5, 5, 7, 3, 2],
         }
     }
 }
@@ -91,11 +93,11 @@ impl Validity {
 impl<'a> Certificate<'a> {
     /// Reads a certificate; `None` if it is none.
     pub(crate) fn parse(bytes: &'a [u8]) -> Option<Certificate<'a>> {
-        let mut certificate = Der(bytes).within(SEQUENCE)?;
+        let mut certificate = DerReader(bytes).within(SEQUENCE)?;
         let signed = certificate.take(SEQUENCE)?;
         let algorithm = certificate.take(SEQUENCE)?.contents;
         let signature = bits(certificate.take(BIT_STRING)?)?;
-        let mut fields = Der(signed.contents);
+        let mut fields = DerReader(signed.contents);
         // The first version has none.
         let is_third = fields.take(VERSION).is_some_and(|version| version.contents.last() == Some(&2));
         let serial = without_zeros(fields.take(INTEGER)?.contents);
@@ -106,7 +108,7 @@ impl<'a> Certificate<'a> {
         let subject = fields.take(SEQUENCE)?.contents;
         let key = PublicKey::parse(fields.take(SEQUENCE)?)?;
         let extensions = fields.rest().find(|field| field.tag == EXTENSIONS);
-        let extensions = extensions.and_then(|field| Der(field.contents).within(SEQUENCE)).unwrap_or(Der(&[]));
+        let extensions = extensions.and_then(|field| DerReader(field.contents).within(SEQUENCE)).unwrap_or(DerReader(&[]));
         Some(Certificate {
             signed: signed.whole,
             algorithm,
@@ -123,9 +125,10 @@ impl<'a> Certificate<'a> {
 
     /// The name in the subject that is called common; the last of several, as Go takes it.
     pub(crate) fn common_name(&self) -> Option<String> {
-        let parts = Der(self.subject).rest().filter(|part| part.tag == SET).flat_map(|part| Der(part.contents).rest());
+        let parts =
+            DerReader(self.subject).rest().filter(|part| part.tag == SET).flat_map(|part| DerReader(part.contents).rest());
         let named = parts.filter_map(|part| {
-            let mut part = Der(part.contents);
+            let mut part = DerReader(part.contents);
             let kind = part.take(OID)?.contents;
             (kind == COMMON_NAME).then(|| part.next())?
         });
@@ -135,7 +138,7 @@ impl<'a> Certificate<'a> {
     /// Its other names, as far as they are hosts': names and addresses.
     pub(crate) fn hosts(&self) -> (Vec<String>, Vec<IpAddr>) {
         let (mut names, mut addresses) = (Vec::new(), Vec::new());
-        for name in self.extension(NAMES).and_then(|mut names| names.within(SEQUENCE)).into_iter().flat_map(Der::rest) {
+        for name in self.extension(NAMES).and_then(|mut names| names.within(SEQUENCE)).into_iter().flat_map(DerReader::rest) {
             match name.tag {
                 DNS_NAME => names.push(String::from_utf8_lossy(name.contents).into_owned()),
                 IP_ADDRESS => addresses.extend(address(name.contents)),
@@ -146,9 +149,9 @@ impl<'a> Certificate<'a> {
     }
 
     /// Whether it may be shown for this. Who says nothing about it may be.
-    pub(crate) fn is_for(&self, usage: Usage) -> bool {
+    pub(crate) fn is_for(&self, usage: CertificateUsage) -> bool {
         let Some(usages) = self.extension(USAGES) else { return true };
-        let mut usages = { usages }.within(SEQUENCE).into_iter().flat_map(Der::rest);
+        let mut usages = { usages }.within(SEQUENCE).into_iter().flat_map(DerReader::rest);
         usages.any(|known| known.contents == usage.id() || known.contents == ANY_USAGE)
     }
 
@@ -164,9 +167,9 @@ impl<'a> Certificate<'a> {
         is_authority && bits.first().is_none_or(|first| first & SIGNS_CERTIFICATES != 0 || bits.iter().all(|bits| *bits == 0))
     }
 
-    fn extension(&self, id: &[u8]) -> Option<Der<'a>> {
+    fn extension(&self, id: &[u8]) -> Option<DerReader<'a>> {
         self.extensions.rest().find_map(|extension| {
-            let mut extension = Der(extension.contents);
+            let mut extension = DerReader(extension.contents);
             let found = extension.take(OID)?.contents == id;
             extension.take(BOOLEAN); // whether it is critical
             found.then(|| extension.within(OCTET_STRING))?
@@ -175,32 +178,32 @@ impl<'a> Certificate<'a> {
 }
 
 impl<'a> PublicKey<'a> {
-    fn parse(key: Element<'a>) -> Option<PublicKey<'a>> {
-        let mut parts = Der(key.contents);
+    fn parse(key: DerElement<'a>) -> Option<PublicKey<'a>> {
+        let mut parts = DerReader(key.contents);
         let algorithm = parts.take(SEQUENCE)?.contents;
         Some(PublicKey { whole: key.whole, algorithm, bits: bits(parts.take(BIT_STRING)?)? })
     }
 
     /// One that stands alone, without the tag around it.
     pub(crate) fn of_parts(contents: &'a [u8]) -> Option<PublicKey<'a>> {
-        PublicKey::parse(Element { tag: SEQUENCE, contents, whole: contents })
+        PublicKey::parse(DerElement { tag: SEQUENCE, contents, whole: contents })
     }
 }
 
 /// The serial numbers that a list of revoked certificates names (§5.1); `None` if it is none.
 pub(crate) fn revoked_serials(list: &[u8]) -> Option<BTreeSet<Vec<u8>>> {
-    let mut list = Der(list).within(SEQUENCE)?.within(SEQUENCE)?;
+    let mut list = DerReader(list).within(SEQUENCE)?.within(SEQUENCE)?;
     list.take(INTEGER); // its version
     list.take(SEQUENCE)?; // how it is signed
     list.take(SEQUENCE)?; // by whom
     list.take(UTC_TIME).or_else(|| list.take(TIME))?;
     let _next = list.take(UTC_TIME).or_else(|| list.take(TIME));
-    let revoked = list.within(SEQUENCE).into_iter().flat_map(Der::rest);
-    revoked.map(|entry| Some(without_zeros(Der(entry.contents).take(INTEGER)?.contents).to_vec())).collect()
+    let revoked = list.within(SEQUENCE).into_iter().flat_map(DerReader::rest);
+    revoked.map(|entry| Some(without_zeros(DerReader(entry.contents).take(INTEGER)?.contents).to_vec())).collect()
 }
 
 /// Keys and signatures are whole bytes.
-fn bits(string: Element<'_>) -> Option<&[u8]> {
+fn bits(string: DerElement<'_>) -> Option<&[u8]> {
     string.contents.strip_prefix(&[0])
 }
 
@@ -227,7 +230,11 @@ mod tests {
         let (names, addresses) = certificate.hosts();
         assert_eq!(names, ["*.etcd.example"]);
         assert_eq!(addresses.iter().map(ToString::to_string).collect::<Vec<_>>(), ["127.0.0.1", "::1"]);
-        assert!(certificate.is_for(Usage::Server) && certificate.is_for(Usage::Client) && !certificate.may_sign());
+        assert!(
+            certificate.is_for(CertificateUsage::Server)
+                && certificate.is_for(CertificateUsage::Client)
+                && !certificate.may_sign()
+        );
         let revoked = revoked_serials(include_bytes!("../tests/captured/revoked.der")).expect("it is whole");
         assert_eq!(revoked.into_iter().collect::<Vec<_>>(), [certificate.serial]);
     }

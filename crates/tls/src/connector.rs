@@ -1,15 +1,15 @@
 //! The side that calls.
 
+use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsError;
 use super::explain::explain;
-use super::fresh::Reloading;
-use super::material::Material;
-use super::secured::Secured;
+use super::material::TlsFiles;
+use super::reload::Reloading;
 use super::settings::Settings;
 use super::shown::ShownCertificate;
-use super::stream::{Carrier, Greeting, LastAlert, Stream};
+use super::stream::{HandshakeSocket, HandshakeTransport, LastAlert, Stream};
 use super::thread::HandshakeThread;
-use super::verifier::Servers;
+use super::verifier::ServerVerifier;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
@@ -58,7 +58,7 @@ impl Connector {
         if let Some(known) = self.config.get() {
             return Ok(known.get());
         }
-        let first = Reloading::new(Settings::clone(&self.settings), Material::of_client, make)?;
+        let first = Reloading::new(Settings::clone(&self.settings), TlsFiles::of_client, make)?;
         Ok(self.config.get_or_init(|| first).get())
     }
 
@@ -69,19 +69,20 @@ impl Connector {
 
     /// Agrees with the server at the other end on how to encrypt; it must be `host`, a name or an address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
-        let stream = self.greet(Carrier::Carrying(Box::new(socket)), host).await?;
+        let stream = self.greet(HandshakeTransport::Carrying(Box::new(socket)), host).await?;
         Ok(Stream::secure(stream.into(), self.last_words.clone()))
     }
 
     /// The same, for whoever writes only what is taken at once; and the certificate that was shown.
-    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(Secured, Option<ShownCertificate>)> {
-        let (carrier, session) = self.greet(Carrier::Greeting(Greeting::new(socket, PATIENCE)), host).await?.into_inner();
-        let Carrier::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
+    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<ShownCertificate>)> {
+        let (carrier, session) =
+            self.greet(HandshakeTransport::Greeting(HandshakeSocket::new(socket, PATIENCE)), host).await?.into_inner();
+        let HandshakeTransport::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
         let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| ShownCertificate(own.to_vec()));
-        Ok((Secured::new(greeting.into_socket(), session.into()), shown))
+        Ok((EncryptedSocket::new(greeting.into_socket(), session.into()), shown))
     }
 
-    async fn greet(&self, carrier: Carrier, host: &str) -> Result<TlsStream<Carrier>> {
+    async fn greet(&self, carrier: HandshakeTransport, host: &str) -> Result<TlsStream<HandshakeTransport>> {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
@@ -98,10 +99,10 @@ impl Connector {
     }
 }
 
-fn make(settings: &Settings, material: &Material) -> std::result::Result<ClientConfig, TlsError> {
+fn make(settings: &Settings, material: &TlsFiles) -> std::result::Result<ClientConfig, TlsError> {
     let provider = settings.protocol.provider();
     let wrong = |error: rustls::Error| TlsError::Settings(error.to_string());
-    let servers = Arc::new(Servers::new(settings, material, &provider)?);
+    let servers = Arc::new(ServerVerifier::new(settings, material, &provider)?);
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&settings.protocol.versions())
         .map_err(wrong)?

@@ -4,11 +4,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// What is left to be read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Der<'a>(pub(crate) &'a [u8]);
+pub(crate) struct DerReader<'a>(pub(crate) &'a [u8]);
 
 /// One element.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Element<'a> {
+pub(crate) struct DerElement<'a> {
     pub(crate) tag: u8,
     pub(crate) contents: &'a [u8],
     /// With tag and length.
@@ -26,9 +26,9 @@ pub(crate) const TIME: u8 = 0x18;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
 
-impl<'a> Der<'a> {
+impl<'a> DerReader<'a> {
     /// The next element; `None` at the end, and where none is whole.
-    pub(crate) fn next(&mut self) -> Option<Element<'a>> {
+    pub(crate) fn next(&mut self) -> Option<DerElement<'a>> {
         let [tag, length, rest @ ..] = self.0 else { return None };
         let (length, rest) = match length {
             0..=0x7f => (usize::from(*length), rest),
@@ -42,27 +42,27 @@ impl<'a> Der<'a> {
         let (contents, after) = rest.split_at_checked(length)?;
         let whole = &self.0[..self.0.len() - after.len()];
         self.0 = after;
-        Some(Element { tag: *tag, contents, whole })
+        Some(DerElement { tag: *tag, contents, whole })
     }
 
     /// The next element if it has this tag; if not, it stays where it is.
-    pub(crate) fn take(&mut self, tag: u8) -> Option<Element<'a>> {
+    pub(crate) fn take(&mut self, tag: u8) -> Option<DerElement<'a>> {
         if self.0.first() == Some(&tag) { self.next() } else { None }
     }
 
     /// What is in the next element, which must have this tag.
-    pub(crate) fn within(&mut self, tag: u8) -> Option<Der<'a>> {
-        self.take(tag).map(|element| Der(element.contents))
+    pub(crate) fn within(&mut self, tag: u8) -> Option<DerReader<'a>> {
+        self.take(tag).map(|element| DerReader(element.contents))
     }
 
     /// All elements from here on.
-    pub(crate) fn rest(mut self) -> impl Iterator<Item = Element<'a>> {
+    pub(crate) fn rest(mut self) -> impl Iterator<Item = DerElement<'a>> {
         std::iter::from_fn(move || self.next())
     }
 }
 
 /// Seconds since 1970 of a UTCTime or a GeneralizedTime (RFC 5280 §4.1.2.5).
-pub(crate) fn seconds(time: Element<'_>) -> Option<i64> {
+pub(crate) fn seconds(time: DerElement<'_>) -> Option<i64> {
     let text = std::str::from_utf8(time.contents).ok()?.strip_suffix('Z')?;
     if !text.bytes().all(|digit| digit.is_ascii_digit()) {
         return None;
@@ -155,12 +155,12 @@ mod tests {
         for length in [0, 1, 127, 128, 255, 256, 70_000] {
             let contents = vec![7; length];
             let written = element(OCTET_STRING, &contents);
-            let mut reader = Der(&written);
+            let mut reader = DerReader(&written);
             let read = reader.take(OCTET_STRING).expect("it is whole");
             assert_eq!((read.contents, read.whole.len(), reader.0.len()), (&contents[..], written.len(), 0));
-            assert!(Der(&written[..written.len() - 1]).next().is_none(), "cut short");
+            assert!(DerReader(&written[..written.len() - 1]).next().is_none(), "cut short");
         }
-        assert!(Der(&[SEQUENCE, 0x80]).next().is_none() && Der(&[SEQUENCE, 0x85, 1, 1, 1, 1, 1]).next().is_none());
+        assert!(DerReader(&[SEQUENCE, 0x80]).next().is_none() && DerReader(&[SEQUENCE, 0x85, 1, 1, 1, 1, 1]).next().is_none());
     }
 
     #[test]
@@ -176,11 +176,11 @@ mod tests {
             (253_402_300_799, "99991231235959Z"),
         ] {
             let written = time(seconds_then);
-            let read = Der(&written).next().expect("it is whole");
+            let read = DerReader(&written).next().expect("it is whole");
             assert_eq!((std::str::from_utf8(read.contents), seconds(read)), (Ok(text), Some(seconds_then)));
         }
         for wrong in ["", "Z", "2402292359Z", "240229235959", "+40229235959Z"] {
-            assert_eq!(seconds(Element { tag: UTC_TIME, contents: wrong.as_bytes(), whole: &[] }), None, "{wrong}");
+            assert_eq!(seconds(DerElement { tag: UTC_TIME, contents: wrong.as_bytes(), whole: &[] }), None, "{wrong}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, BOOLEAN, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, UTF8, element, group, time, unix_seconds};
 use super::error::TlsError;
-use super::material::Material;
+use super::material::TlsFiles;
 use super::settings::{KeyPair as Files, Settings};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -40,7 +40,7 @@ const FOREVER: i64 = 253_402_300_799;
 
 /// A certificate and its key, in PEM.
 #[derive(Clone, Debug)]
-pub struct Issued {
+pub struct IssuedCertificate {
     /// The certificate.
     pub certificate: String,
     /// Its key.
@@ -49,7 +49,7 @@ pub struct Issued {
 
 /// For whom a certificate is to be.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct CertificateRequest<'a> {
     /// Its common name; may be empty.
     pub common_name: &'a str,
     /// Names and addresses of its host.
@@ -64,19 +64,19 @@ pub struct Issuer {
     key: EcdsaKeyPair,
     random: SystemRandom,
     /// Its own certificate, and its key.
-    pub issued: Issued,
+    pub issued: IssuedCertificate,
 }
 
 /// A certificate that nobody stands behind but itself.
-fn self_signed(wanted: Wanted<'_>) -> Result<Issued, TlsError> {
+fn self_signed(wanted: CertificateRequest<'_>) -> Result<IssuedCertificate, TlsError> {
     let random = SystemRandom::new();
     let (key, pem) = new_key(&random)?;
     let name = name(wanted.common_name);
     let certificate = sign(&random, &key, &name, &name, &key, &extensions(wanted.hosts, false), wanted.good_for)?;
-    Ok(Issued { certificate, key: pem })
+    Ok(IssuedCertificate { certificate, key: pem })
 }
 
-impl Issued {
+impl IssuedCertificate {
     /// Writes both into a folder, as `NAME.pem` and `NAME-key.pem`; the key only for its owner.
     pub fn write(&self, folder: &Path, name: &str) -> Result<Files, TlsError> {
         self.write_as(folder, &format!("{name}.pem"), &format!("{name}-key.pem"))
@@ -98,10 +98,10 @@ impl Issued {
 }
 
 /// The certificate of its own making that a folder holds: `cert.pem` and `key.pem`, as in etcd. Where there is none, or it is good no more, one is made.
-pub fn keep_self_signed(folder: &Path, wanted: Wanted<'_>) -> Result<Files, TlsError> {
+pub fn keep_self_signed(folder: &Path, wanted: CertificateRequest<'_>) -> Result<Files, TlsError> {
     let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
     let settings = Settings { own: Some(files.clone()), ..Settings::default() };
-    let known = Material::of_server(&settings).and_then(|known| known.own());
+    let known = TlsFiles::of_server(&settings).and_then(|known| known.own());
     // Go's have keys that cannot be used here.
     let is_good = |known: &CertifiedKey| Certificate::parse(&known.cert[0]).is_some_and(|own| own.validity.holds(unix_seconds()));
     let good = known.is_ok_and(|known| known.is_some_and(|known| is_good(&known)));
@@ -115,15 +115,15 @@ impl Issuer {
         let (key, pem) = new_key(&random)?;
         let name = name(common_name);
         let certificate = sign(&random, &key, &name, &name, &key, &extensions(&[], true), good_for)?;
-        Ok(Issuer { name, key, random, issued: Issued { certificate, key: pem } })
+        Ok(Issuer { name, key, random, issued: IssuedCertificate { certificate, key: pem } })
     }
 
     /// Makes a certificate for servers and clients.
-    pub fn issue(&self, wanted: Wanted<'_>) -> Result<Issued, TlsError> {
+    pub fn issue(&self, wanted: CertificateRequest<'_>) -> Result<IssuedCertificate, TlsError> {
         let (key, pem) = new_key(&self.random)?;
         let (subject, more) = (name(wanted.common_name), extensions(wanted.hosts, false));
         let certificate = sign(&self.random, &self.key, &self.name, &subject, &key, &more, wanted.good_for)?;
-        Ok(Issued { certificate, key: pem })
+        Ok(IssuedCertificate { certificate, key: pem })
     }
 }
 
@@ -216,7 +216,7 @@ fn pem(kind: &str, bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::super::authorities::Authorities;
-    use super::super::certificate::Usage;
+    use super::super::certificate::CertificateUsage;
     use super::super::material::File;
     use super::*;
     use rustls::pki_types::pem::PemObject;
@@ -238,7 +238,7 @@ mod tests {
             let vouches = |text: &str| {
                 let certificate = CertificateDer::from_pem_slice(text.as_bytes()).unwrap();
                 let algorithms = Settings::default().protocol.provider().signature_verification_algorithms;
-                authorities.vouch(&certificate, &[], Usage::Client, UnixTime::now(), &algorithms).is_ok()
+                authorities.vouch(&certificate, &[], CertificateUsage::Client, UnixTime::now(), &algorithms).is_ok()
             };
             assert_eq!((vouches(&own), vouches(&forged)), (true, is_authority));
         }

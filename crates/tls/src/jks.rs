@@ -8,8 +8,8 @@
 //!
 //! All numbers are big-endian; passwords are taken in UTF-16.
 
-use super::der::{Der, OCTET_STRING, SEQUENCE};
-use super::store::Contents;
+use super::der::{DerReader, OCTET_STRING, SEQUENCE};
+use super::store::KeyStoreContents;
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
@@ -24,9 +24,9 @@ const DAMAGED: &str = "it is cut short, or damaged";
 const WRONG_PASSWORD: &str = "it does not open with the password that was given, or it is damaged";
 
 /// Reads a store. Without a password only what is not encrypted is read.
-pub(crate) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
+pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let mut rest = Rest(bytes);
+    let mut rest = JksReader(bytes);
     match rest.number() {
         Some(MAGIC) => {}
         Some(OTHER_MAGIC) => {
@@ -42,8 +42,8 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
 }
 
 /// `None`: it is damaged.
-fn entries(rest: &mut Rest<'_>, password: &[u8]) -> Option<Result<Contents, String>> {
-    let mut contents = Contents::default();
+fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, String>> {
+    let mut contents = KeyStoreContents::default();
     let version = rest.number()?;
     for _ in 0..rest.number()? {
         let kind = rest.number()?;
@@ -69,7 +69,7 @@ fn entries(rest: &mut Rest<'_>, password: &[u8]) -> Option<Result<Contents, Stri
 
 /// A key as Java's `KeyProtector` keeps it: salt, the key under a stream of digests, and a digest of the key.
 fn open(sealed: &[u8], password: &[u8]) -> Option<Vec<u8>> {
-    let mut parts = Der(sealed).within(SEQUENCE)?;
+    let mut parts = DerReader(sealed).within(SEQUENCE)?;
     parts.take(SEQUENCE)?; // how it is sealed
     let sealed = parts.take(OCTET_STRING)?.contents;
     let (salt, rest) = sealed.split_at_checked(DIGEST_BYTES)?;
@@ -89,9 +89,9 @@ fn sha1(parts: &[&[u8]]) -> Vec<u8> {
 }
 
 /// What is left to be read.
-struct Rest<'a>(&'a [u8]);
+struct JksReader<'a>(&'a [u8]);
 
-impl<'a> Rest<'a> {
+impl<'a> JksReader<'a> {
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;

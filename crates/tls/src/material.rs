@@ -1,10 +1,10 @@
 //! What the files hold that settings name.
 
 use super::certificate::Certificate;
-use super::der::{BIT_STRING, Der, INTEGER, OCTET_STRING, SEQUENCE, element, group};
+use super::der::{BIT_STRING, DerReader, INTEGER, OCTET_STRING, SEQUENCE, element, group};
 use super::error::TlsError;
 use super::settings::{KeyPair, Settings};
-use super::store::{Store, StoreKind};
+use super::store::{KeyStoreOptions, StoreKind};
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// The bytes of all files that one side of a connection needs.
 #[derive(PartialEq, Eq)]
-pub(crate) struct Material {
+pub(crate) struct TlsFiles {
     pub(crate) own: Option<(File, File)>,
     pub(crate) authorities: Option<File>,
     pub(crate) revoked: Option<File>,
@@ -26,16 +26,16 @@ pub(crate) struct Material {
 pub(crate) struct File {
     pub(crate) path: PathBuf,
     pub(crate) bytes: Vec<u8>,
-    store: Store,
+    store: KeyStoreOptions,
 }
 
 impl File {
     #[cfg(test)]
     pub(crate) fn text(path: &str, text: &str) -> File {
-        File { path: path.into(), bytes: text.as_bytes().to_vec(), store: Store::default() }
+        File { path: path.into(), bytes: text.as_bytes().to_vec(), store: KeyStoreOptions::default() }
     }
 
-    fn read(path: &Path, store: &Store) -> Result<File, TlsError> {
+    fn read(path: &Path, store: &KeyStoreOptions) -> Result<File, TlsError> {
         let bytes = fs::read(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })?;
         let bytes = if store.kind == StoreKind::Pem { plain(bytes) } else { bytes };
         Ok(File { path: path.to_owned(), bytes, store: store.clone() })
@@ -69,18 +69,18 @@ impl File {
     }
 }
 
-impl Material {
+impl TlsFiles {
     /// Of whoever is called.
-    pub(crate) fn of_server(settings: &Settings) -> Result<Material, TlsError> {
+    pub(crate) fn of_server(settings: &Settings) -> Result<TlsFiles, TlsError> {
         let authorities = settings.asks_clients().then(|| settings.authorities()).flatten();
-        Material::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
+        TlsFiles::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
     }
 
     /// Of whoever calls.
-    pub(crate) fn of_client(settings: &Settings) -> Result<Material, TlsError> {
+    pub(crate) fn of_client(settings: &Settings) -> Result<TlsFiles, TlsError> {
         let authorities = (!settings.trust_any_server).then(|| settings.authorities()).flatten();
         let revoked = settings.revoked.as_deref().filter(|_| settings.are_servers_revoked);
-        Material::read(settings, settings.own_to_servers.as_ref().or(settings.own.as_ref()), authorities, revoked)
+        TlsFiles::read(settings, settings.own_to_servers.as_ref().or(settings.own.as_ref()), authorities, revoked)
     }
 
     fn read(
@@ -88,13 +88,13 @@ impl Material {
         own: Option<&KeyPair>,
         authorities: Option<PathBuf>,
         revoked: Option<&Path>,
-    ) -> Result<Material, TlsError> {
+    ) -> Result<TlsFiles, TlsError> {
         let own_file = |path| File::read(path, &settings.own_store);
         let own = own.map(|own| Ok::<_, TlsError>((own_file(&own.certificate)?, own_file(&own.key)?))).transpose()?;
-        Ok(Material {
+        Ok(TlsFiles {
             own,
             authorities: authorities.map(|path| File::read(&path, &settings.authorities_store)).transpose()?,
-            revoked: revoked.map(|path| File::read(path, &Store::default())).transpose()?,
+            revoked: revoked.map(|path| File::read(path, &KeyStoreOptions::default())).transpose()?,
         })
     }
 
@@ -154,7 +154,7 @@ fn private_key(key: &File) -> Result<PrivateKeyDer<'static>, TlsError> {
 fn with_public_key(key: &PrivateKeyDer<'_>, certificate: &[u8]) -> Option<PrivateKeyDer<'static>> {
     /// [1] of an ECPrivateKey.
     const PUBLIC: u8 = 0xa1;
-    let mut outer = Der(key.secret_der()).within(SEQUENCE)?;
+    let mut outer = DerReader(key.secret_der()).within(SEQUENCE)?;
     let (version, algorithm) = (outer.take(INTEGER)?, outer.take(SEQUENCE)?);
     let mut inner = outer.within(OCTET_STRING)?.within(SEQUENCE)?;
     let (inner_version, private) = (inner.take(INTEGER)?, inner.take(OCTET_STRING)?);

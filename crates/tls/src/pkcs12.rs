@@ -7,9 +7,9 @@
 //! ```
 
 use super::certificate::Certificate;
-use super::der::{Der, INTEGER, OCTET_STRING, OID, SEQUENCE, SET};
-use super::sealed::{DecryptError, Purpose, derive, open, rounds};
-use super::store::Contents;
+use super::decrypt::{DecryptError, KeyPurpose, derive, open, rounds};
+use super::der::{DerReader, INTEGER, OCTET_STRING, OID, SEQUENCE, SET};
+use super::store::KeyStoreContents;
 use ring::digest::{Algorithm, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384, SHA512};
 use ring::hmac;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
@@ -33,19 +33,19 @@ const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
 /// What is in the bags.
 #[derive(Default)]
-struct Bags {
+struct Pkcs12Contents {
     keys: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    certificates: Vec<Shown>,
+    certificates: Vec<CertificateBag>,
 }
 
-struct Shown {
+struct CertificateBag {
     bytes: Vec<u8>,
     key_id: Option<Vec<u8>>,
     is_trusted: bool,
 }
 
 /// Reads a store.
-pub(crate) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
+pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
     let bags = bags(bytes, password).map_err(|why| match why {
         DecryptError::WrongPassword => "it does not open with the password that was given".to_owned(),
         DecryptError::Damaged => "it is cut short or damaged, or no PKCS12".to_owned(),
@@ -56,10 +56,10 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
     })?;
     let keys = bags.keys.iter().map(|(key, id)| (PrivatePkcs8KeyDer::from(key.clone()).into(), bags.chain(id.as_deref())));
     let trusted = bags.certificates.iter().filter(|shown| shown.is_trusted && shown.key_id.is_none());
-    Ok(Contents { keys: keys.collect(), trusted: trusted.map(|shown| shown.bytes.clone().into()).collect() })
+    Ok(KeyStoreContents { keys: keys.collect(), trusted: trusted.map(|shown| shown.bytes.clone().into()).collect() })
 }
 
-impl Bags {
+impl Pkcs12Contents {
     /// The certificate of a key, and those that lead to its authority.
     fn chain(&self, key_id: Option<&[u8]>) -> Vec<CertificateDer<'static>> {
         let mut chain: Vec<&[u8]> = Vec::new();
@@ -73,11 +73,11 @@ impl Bags {
         chain.into_iter().map(|bytes| bytes.to_vec().into()).collect()
     }
 
-    fn add(&mut self, bag: Der<'_>, password: &str) -> Result<(), DecryptError> {
+    fn add(&mut self, bag: DerReader<'_>, password: &str) -> Result<(), DecryptError> {
         let mut bag = bag;
         let kind = bag.take(OID).ok_or(DecryptError::Damaged)?.contents;
         let value = bag.within(AROUND).ok_or(DecryptError::Damaged)?;
-        let marks = Marks::parse(bag);
+        let marks = BagAttributes::parse(bag);
         match kind.strip_prefix(BAG) {
             Some([1]) => self.keys.push((value.0.to_vec(), marks.key_id)),
             Some([2]) => {
@@ -92,7 +92,7 @@ impl Bags {
                 let bytes =
                     certificate.within(AROUND).and_then(|mut bytes| bytes.take(OCTET_STRING)).ok_or(DecryptError::Damaged)?;
                 let bytes = bytes.contents.to_vec();
-                self.certificates.push(Shown { bytes, key_id: marks.key_id, is_trusted: marks.is_trusted });
+                self.certificates.push(CertificateBag { bytes, key_id: marks.key_id, is_trusted: marks.is_trusted });
             }
             // Revocations, secrets, and bags in bags.
             _ => {}
@@ -103,16 +103,16 @@ impl Bags {
 
 /// What is written beside the contents of a bag.
 #[derive(Default)]
-struct Marks {
+struct BagAttributes {
     key_id: Option<Vec<u8>>,
     is_trusted: bool,
 }
 
-impl Marks {
-    fn parse(mut bag: Der<'_>) -> Marks {
-        let mut marks = Marks::default();
-        for mark in bag.within(SET).into_iter().flat_map(Der::rest) {
-            let mut mark = Der(mark.contents);
+impl BagAttributes {
+    fn parse(mut bag: DerReader<'_>) -> BagAttributes {
+        let mut marks = BagAttributes::default();
+        for mark in bag.within(SET).into_iter().flat_map(DerReader::rest) {
+            let mut mark = DerReader(mark.contents);
             match mark.take(OID).map(|kind| kind.contents) {
                 Some(KEY_ID) => marks.key_id = mark.within(SET).and_then(|mut id| id.next()).map(|id| id.contents.to_vec()),
                 Some(TRUSTED) => marks.is_trusted = true,
@@ -123,33 +123,33 @@ impl Marks {
     }
 }
 
-fn bags(bytes: &[u8], password: &str) -> Result<Bags, DecryptError> {
-    let mut store = Der(bytes).within(SEQUENCE).ok_or(DecryptError::Damaged)?;
+fn bags(bytes: &[u8], password: &str) -> Result<Pkcs12Contents, DecryptError> {
+    let mut store = DerReader(bytes).within(SEQUENCE).ok_or(DecryptError::Damaged)?;
     store.take(INTEGER).ok_or(DecryptError::Damaged)?; // its version, which has been 3 since 1999
     let safes = data(store.within(SEQUENCE).ok_or(DecryptError::Damaged)?)?;
     // Java leaves the digest out if it is told to.
     if let Some(digest) = store.within(SEQUENCE) {
         check(digest, safes, password)?;
     }
-    let mut bags = Bags::default();
-    for safe in Der(safes).within(SEQUENCE).ok_or(DecryptError::Damaged)?.rest() {
+    let mut bags = Pkcs12Contents::default();
+    for safe in DerReader(safes).within(SEQUENCE).ok_or(DecryptError::Damaged)?.rest() {
         let opened;
-        let safe = Der(safe.contents);
+        let safe = DerReader(safe.contents);
         let contents = if { safe }.take(OID).is_some_and(|kind| kind.contents == ENCRYPTED) {
             opened = decrypted(safe, password)?;
             &opened[..]
         } else {
             data(safe)?
         };
-        for bag in Der(contents).within(SEQUENCE).ok_or(DecryptError::WrongPassword)?.rest() {
-            bags.add(Der(bag.contents), password)?;
+        for bag in DerReader(contents).within(SEQUENCE).ok_or(DecryptError::WrongPassword)?.rest() {
+            bags.add(DerReader(bag.contents), password)?;
         }
     }
     Ok(bags)
 }
 
 /// What is in a ContentInfo that is not encrypted.
-fn data(mut info: Der<'_>) -> Result<&[u8], DecryptError> {
+fn data(mut info: DerReader<'_>) -> Result<&[u8], DecryptError> {
     if info.take(OID).ok_or(DecryptError::Damaged)?.contents != DATA {
         return Err(DecryptError::Unknown); // encrypted with a public key, or signed
     }
@@ -158,7 +158,7 @@ fn data(mut info: Der<'_>) -> Result<&[u8], DecryptError> {
 }
 
 /// What is in one that is (RFC 5652 §8).
-fn decrypted(mut info: Der<'_>, password: &str) -> Result<Vec<u8>, DecryptError> {
+fn decrypted(mut info: DerReader<'_>, password: &str) -> Result<Vec<u8>, DecryptError> {
     info.take(OID);
     let mut encrypted = info.within(AROUND).and_then(|mut data| data.within(SEQUENCE)).ok_or(DecryptError::Damaged)?;
     encrypted.take(INTEGER).ok_or(DecryptError::Damaged)?; // its version
@@ -169,7 +169,7 @@ fn decrypted(mut info: Der<'_>, password: &str) -> Result<Vec<u8>, DecryptError>
 }
 
 /// Compares the digest (RFC 7292, §5.1 and appendix B.4).
-fn check(mut written: Der<'_>, safes: &[u8], password: &str) -> Result<(), DecryptError> {
+fn check(mut written: DerReader<'_>, safes: &[u8], password: &str) -> Result<(), DecryptError> {
     let mut digest = written.within(SEQUENCE).ok_or(DecryptError::Damaged)?;
     let kind = digest.within(SEQUENCE).and_then(|mut kind| kind.take(OID)).ok_or(DecryptError::Damaged)?.contents;
     let (hmac, hash): (_, &'static Algorithm) = match kind.strip_prefix(SHA2) {
@@ -182,6 +182,6 @@ fn check(mut written: Der<'_>, safes: &[u8], password: &str) -> Result<(), Decry
     let digest = digest.take(OCTET_STRING).ok_or(DecryptError::Damaged)?.contents;
     let salt = written.take(OCTET_STRING).ok_or(DecryptError::Damaged)?.contents;
     let rounds = written.take(INTEGER).map_or(Ok(NonZeroU32::MIN), |digits| rounds(digits.contents))?;
-    let key = derive(hash, Purpose::Integrity, password, salt, rounds, hash.output_len());
+    let key = derive(hash, KeyPurpose::Integrity, password, salt, rounds, hash.output_len());
     hmac::verify(&hmac::Key::new(hmac, &key), safes, digest).map_err(|_| DecryptError::WrongPassword)
 }

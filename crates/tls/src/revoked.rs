@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 
 /// Serial numbers, without leading zeros.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Revoked(BTreeSet<Vec<u8>>);
+pub(crate) struct RevocationList(BTreeSet<Vec<u8>>);
 
-impl Revoked {
-    pub(crate) fn of(file: &File) -> Result<Revoked, TlsError> {
+impl RevocationList {
+    pub(crate) fn of(file: &File) -> Result<RevocationList, TlsError> {
         let lists: Vec<Vec<u8>> = if file.bytes.first() == Some(&SEQUENCE) {
             vec![file.bytes.clone()]
         } else {
@@ -22,7 +22,7 @@ impl Revoked {
         };
         let numbers: Option<Vec<BTreeSet<Vec<u8>>>> = lists.iter().map(|list| revoked_serials(list)).collect();
         match numbers.filter(|lists| !lists.is_empty()) {
-            Some(lists) => Ok(Revoked(lists.into_iter().flatten().collect())),
+            Some(lists) => Ok(RevocationList(lists.into_iter().flatten().collect())),
             None => Err(TlsError::file(
                 &file.path,
                 "it holds no list of revoked certificates; expected DER, or PEM with a line -----BEGIN X509 CRL-----",

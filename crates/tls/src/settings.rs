@@ -1,7 +1,7 @@
 //! Where certificates are, and who is let in.
 
 use super::ciphers::Protocol;
-use super::store::Store;
+use super::store::KeyStoreOptions;
 use std::path::PathBuf;
 
 /// One side's settings. Files are PEM unless it is said how they are kept.
@@ -10,13 +10,13 @@ pub struct Settings {
     /// What is shown to whoever connects; and to servers, unless there is another for them.
     pub own: Option<KeyPair>,
     /// How both of its files are kept.
-    pub own_store: Store,
+    pub own_store: KeyStoreOptions,
     /// What is shown to servers instead.
     pub own_to_servers: Option<KeyPair>,
     /// Authorities whose word is taken for others. Without, those that the system trusts.
     pub authorities: Option<PathBuf>,
     /// How these are kept.
-    pub authorities_store: Store,
+    pub authorities_store: KeyStoreOptions,
     /// A client that is asked for a certificate may have none.
     pub is_client_certificate_optional: bool,
     /// Clients must show a certificate.

@@ -1,7 +1,7 @@
 //! The certificate that somebody has shown, for those who know people by it.
 
 use super::certificate::Certificate;
-use super::der::{Der, OID, SET};
+use super::der::{DerReader, OID, SET};
 use std::fmt::Write;
 use std::net::IpAddr;
 
@@ -32,11 +32,11 @@ impl ShownCertificate {
     /// Whom it is for, as Java writes it: `CN=alice,OU=staff,O=example`.
     pub fn subject(&self) -> String {
         let Some(certificate) = Certificate::parse(&self.0) else { return String::new() };
-        let mut parts: Vec<String> = Der(certificate.subject)
+        let mut parts: Vec<String> = DerReader(certificate.subject)
             .rest()
             .filter(|part| part.tag == SET)
             .map(|part| {
-                let several: Vec<String> = Der(part.contents).rest().filter_map(|part| attribute(part.contents)).collect();
+                let several: Vec<String> = DerReader(part.contents).rest().filter_map(|part| attribute(part.contents)).collect();
                 several.join("+")
             })
             .collect();
@@ -69,7 +69,7 @@ fn covers(name: &str, host: &str) -> bool {
 
 /// `CN=alice`.
 fn attribute(part: &[u8]) -> Option<String> {
-    let mut part = Der(part);
+    let mut part = DerReader(part);
     let kind = part.take(OID)?.contents;
     let value = part.next()?;
     let text = match value.tag {

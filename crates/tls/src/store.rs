@@ -1,8 +1,8 @@
 //! Certificates and keys as Java keeps them: many in one file, behind a password.
 
-use super::der::{Der, OCTET_STRING, SEQUENCE};
+use super::decrypt::{self, DecryptError};
+use super::der::{DerReader, OCTET_STRING, SEQUENCE};
 use super::error::TlsError;
-use super::sealed::{self, DecryptError};
 use super::{jks, pkcs12};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// How a file holds certificates and keys, and what opens it.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct Store {
+pub struct KeyStoreOptions {
     /// Its format.
     pub kind: StoreKind,
     /// What opens it.
@@ -57,7 +57,7 @@ impl fmt::Debug for Password {
 
 /// What a store holds.
 #[derive(Default)]
-pub(crate) struct Contents {
+pub(crate) struct KeyStoreContents {
     /// Each with its certificate, and those that lead to its authority.
     pub(crate) keys: Vec<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>)>,
     /// Certificates that are trusted.
@@ -78,12 +78,12 @@ impl Password {
     }
 }
 
-impl Store {
+impl KeyStoreOptions {
     /// Opens one that is not text. `bytes` are those of the file at `path`.
-    pub(crate) fn open(&self, path: &Path, bytes: &[u8]) -> Result<Contents, TlsError> {
+    pub(crate) fn open(&self, path: &Path, bytes: &[u8]) -> Result<KeyStoreContents, TlsError> {
         let password = self.password.read()?;
         match self.kind {
-            StoreKind::Pem => Ok(Contents::default()),
+            StoreKind::Pem => Ok(KeyStoreContents::default()),
             StoreKind::Jks => jks::read(bytes, &password).map_err(|why| TlsError::file(path, why)),
             StoreKind::Pkcs12 => pkcs12::read(bytes, &password).map_err(|why| TlsError::file(path, why)),
         }
@@ -98,9 +98,9 @@ impl Store {
         let letters: String = rest.split("-----").next().unwrap_or_default().split_whitespace().collect();
         let damaged = || TlsError::file(path, "its encrypted key is damaged");
         let bytes = STANDARD.decode(letters).map_err(|_| damaged())?;
-        let mut key = Der(&bytes).within(SEQUENCE).ok_or_else(damaged)?;
+        let mut key = DerReader(&bytes).within(SEQUENCE).ok_or_else(damaged)?;
         let (how, sealed) = key.within(SEQUENCE).zip(key.take(OCTET_STRING)).ok_or_else(damaged)?;
-        let opened = sealed::open(how, sealed.contents, &self.password.read()?);
+        let opened = decrypt::open(how, sealed.contents, &self.password.read()?);
         let key = opened.map_err(|why| match why {
             DecryptError::Damaged => damaged(),
             DecryptError::WrongPassword => TlsError::file(path, "its key does not open with the password that was given"),

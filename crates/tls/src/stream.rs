@@ -42,7 +42,7 @@ impl LastAlert {
 #[derive(Debug)]
 enum Kind {
     Plain(Box<dyn Socket>),
-    Secure(Box<TlsStream<Carrier>>),
+    Secure(Box<TlsStream<HandshakeTransport>>),
 }
 
 impl Stream {
@@ -51,7 +51,7 @@ impl Stream {
         Stream { kind: Kind::Plain(Box::new(socket)), last_words: LastAlert::default() }
     }
 
-    pub(crate) fn secure(stream: TlsStream<Carrier>, last_words: LastAlert) -> Stream {
+    pub(crate) fn secure(stream: TlsStream<HandshakeTransport>, last_words: LastAlert) -> Stream {
         Stream { kind: Kind::Secure(Box::new(stream)), last_words }
     }
 
@@ -149,9 +149,9 @@ impl Connection for Stream {
 
 /// What encrypted bytes travel on. A handshake happens on a thread of its own, and the socket moves from there to whoever serves it.
 #[derive(Debug)]
-pub(crate) enum Carrier {
+pub(crate) enum HandshakeTransport {
     /// During the handshake.
-    Greeting(Greeting),
+    Greeting(HandshakeSocket),
     /// Between threads.
     Moving,
     /// From then on.
@@ -160,15 +160,15 @@ pub(crate) enum Carrier {
 
 /// A socket whose other end may not be silent for long.
 #[derive(Debug)]
-pub(crate) struct Greeting {
+pub(crate) struct HandshakeSocket {
     socket: TcpStream,
     patience: Duration,
     deadline: Pin<Box<Sleep>>,
 }
 
-impl Greeting {
-    pub(crate) fn new(socket: TcpStream, patience: Duration) -> Greeting {
-        Greeting { socket, patience, deadline: Box::pin(sleep(patience)) }
+impl HandshakeSocket {
+    pub(crate) fn new(socket: TcpStream, patience: Duration) -> HandshakeSocket {
+        HandshakeSocket { socket, patience, deadline: Box::pin(sleep(patience)) }
     }
 
     pub(crate) fn into_socket(self) -> TcpStream {
@@ -176,7 +176,7 @@ impl Greeting {
     }
 }
 
-impl AsyncRead for Greeting {
+impl AsyncRead for HandshakeSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let read = Pin::new(&mut self.socket).poll_read(cx, buffer);
         if read.is_ready() {
@@ -191,12 +191,12 @@ impl AsyncRead for Greeting {
     }
 }
 
-impl Carrier {
+impl HandshakeTransport {
     fn socket(&mut self) -> Option<Pin<&mut dyn Socket>> {
         match self {
-            Carrier::Carrying(socket) => Some(Pin::new(&mut **socket)),
-            Carrier::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
-            Carrier::Moving => None,
+            HandshakeTransport::Carrying(socket) => Some(Pin::new(&mut **socket)),
+            HandshakeTransport::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
+            HandshakeTransport::Moving => None,
         }
     }
 }
@@ -205,17 +205,17 @@ fn nowhere<T>() -> Poll<Result<T>> {
     Poll::Ready(Err(ErrorKind::NotConnected.into()))
 }
 
-impl AsyncRead for Carrier {
+impl AsyncRead for HandshakeTransport {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         match &mut *self {
-            Carrier::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
-            Carrier::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
-            Carrier::Moving => nowhere(),
+            HandshakeTransport::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
+            HandshakeTransport::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
+            HandshakeTransport::Moving => nowhere(),
         }
     }
 }
 
-impl AsyncWrite for Carrier {
+impl AsyncWrite for HandshakeTransport {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         self.socket().map_or_else(nowhere, |socket| socket.poll_write(cx, bytes))
     }

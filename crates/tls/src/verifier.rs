@@ -2,10 +2,10 @@
 
 use super::allowed;
 use super::authorities::Authorities;
-use super::certificate::{Certificate, Usage};
+use super::certificate::{Certificate, CertificateUsage};
 use super::error::TlsError;
-use super::material::Material;
-use super::revoked::Revoked;
+use super::material::TlsFiles;
+use super::revoked::RevocationList;
 use super::settings::{AllowedNames, Settings};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -18,8 +18,8 @@ use webpki::EndEntityCert;
 
 /// Judges those who call.
 #[derive(Debug)]
-pub(crate) struct Clients {
-    judge: Judge,
+pub(crate) struct ClientVerifier {
+    judge: ChainVerifier,
     names: Vec<DistinguishedName>,
     /// Who has none is let in.
     is_optional: bool,
@@ -27,8 +27,8 @@ pub(crate) struct Clients {
 
 /// Judges those who are called.
 #[derive(Debug)]
-pub(crate) struct Servers {
-    judge: Judge,
+pub(crate) struct ServerVerifier {
+    judge: ChainVerifier,
     /// Whoever answers is as good as any.
     any: bool,
     /// Wherever it is.
@@ -36,9 +36,9 @@ pub(crate) struct Servers {
 }
 
 #[derive(Debug)]
-struct Judge {
+struct ChainVerifier {
     authorities: Authorities,
-    revoked: Revoked,
+    revoked: RevocationList,
     allowed: AllowedNames,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -55,11 +55,11 @@ impl fmt::Display for NotAllowed {
 
 impl std::error::Error for NotAllowed {}
 
-impl Judge {
-    fn new(settings: &Settings, material: &Material, provider: &CryptoProvider) -> Result<Judge, TlsError> {
-        Ok(Judge {
+impl ChainVerifier {
+    fn new(settings: &Settings, material: &TlsFiles, provider: &CryptoProvider) -> Result<ChainVerifier, TlsError> {
+        Ok(ChainVerifier {
             authorities: Authorities::of(material.authorities.as_ref())?,
-            revoked: material.revoked.as_ref().map(Revoked::of).transpose()?.unwrap_or_default(),
+            revoked: material.revoked.as_ref().map(RevocationList::of).transpose()?.unwrap_or_default(),
             allowed: settings.allowed.clone(),
             algorithms: provider.signature_verification_algorithms,
         })
@@ -69,7 +69,7 @@ impl Judge {
         &self,
         shown: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
-        usage: Usage,
+        usage: CertificateUsage,
         now: UnixTime,
     ) -> Result<(), Error> {
         self.authorities.vouch(shown, between, usage, now, &self.algorithms)?;
@@ -118,21 +118,21 @@ fn not_allowed(why: String) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(NotAllowed(why)))))
 }
 
-impl Clients {
-    pub(crate) fn new(settings: &Settings, material: &Material, provider: &CryptoProvider) -> Result<Clients, TlsError> {
-        let judge = Judge::new(settings, material, provider)?;
+impl ClientVerifier {
+    pub(crate) fn new(settings: &Settings, material: &TlsFiles, provider: &CryptoProvider) -> Result<ClientVerifier, TlsError> {
+        let judge = ChainVerifier::new(settings, material, provider)?;
         let is_optional = settings.is_client_certificate_optional;
-        Ok(Clients { names: judge.authorities.names(), judge, is_optional })
+        Ok(ClientVerifier { names: judge.authorities.names(), judge, is_optional })
     }
 
     /// Judges what a client has shown, now or when it was here before.
     pub(crate) fn judge(&self, shown: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
         let Some((own, between)) = shown.split_first() else { return Err(Error::NoCertificatesPresented) };
-        self.judge.judge(own, between, Usage::Client, now)
+        self.judge.judge(own, between, CertificateUsage::Client, now)
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &self.names
     }
@@ -174,17 +174,17 @@ impl ClientCertVerifier for Clients {
     }
 }
 
-impl Servers {
-    pub(crate) fn new(settings: &Settings, material: &Material, provider: &CryptoProvider) -> Result<Servers, TlsError> {
-        Ok(Servers {
-            judge: Judge::new(settings, material, provider)?,
+impl ServerVerifier {
+    pub(crate) fn new(settings: &Settings, material: &TlsFiles, provider: &CryptoProvider) -> Result<ServerVerifier, TlsError> {
+        Ok(ServerVerifier {
+            judge: ChainVerifier::new(settings, material, provider)?,
             any: settings.trust_any_server,
             any_host: settings.is_any_host_good,
         })
     }
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -194,7 +194,7 @@ impl ServerCertVerifier for Servers {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if !self.any {
-            self.judge.judge(own, between, Usage::Server, now)?;
+            self.judge.judge(own, between, CertificateUsage::Server, now)?;
             // Go, too, looks for the name among the subject's other names alone.
             let named =
                 self.any_host || EndEntityCert::try_from(own).is_ok_and(|own| own.verify_is_valid_for_subject_name(name).is_ok());

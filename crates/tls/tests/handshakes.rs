@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tls::{Acceptor, AllowedNames, Caller, Connector, HandshakeThread, Issuer, KeyPair, Settings, Wanted};
+use tls::{Acceptor, AllowedNames, CertificateRequest, Connector, HandshakeThread, Issuer, KeyPair, PeerIdentity, Settings};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -29,7 +29,8 @@ impl Pki {
 
     fn issue(&self, common_name: &str, hosts: &[&str]) -> KeyPair {
         let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
-        let issued = self.issuer.issue(Wanted { common_name, hosts: &hosts, good_for: HOUR }).expect("random numbers");
+        let issued =
+            self.issuer.issue(CertificateRequest { common_name, hosts: &hosts, good_for: HOUR }).expect("random numbers");
         issued.write(self.folder.path(), common_name).expect("the folder can be written")
     }
 
@@ -51,7 +52,7 @@ fn acceptor(settings: Settings) -> Acceptor {
 }
 
 /// Lets the two talk: what each of them has in the end.
-async fn meet(server: &Acceptor, client: &Connector, name: &str) -> (Result<Caller>, Result<()>) {
+async fn meet(server: &Acceptor, client: &Connector, name: &str) -> (Result<PeerIdentity>, Result<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
     let there = listener.local_addr().expect("it is bound");
     let serving = async {

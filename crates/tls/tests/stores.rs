@@ -4,7 +4,9 @@ use std::io::{ErrorKind, IoSlice};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use tls::{Acceptor, Connector, HandshakeThread, KeyPair, Password, Secured, Settings, Store, StoreKind, TlsError};
+use tls::{
+    Acceptor, Connector, EncryptedSocket, HandshakeThread, KeyPair, KeyStoreOptions, Password, Settings, StoreKind, TlsError,
+};
 use tokio::net::{TcpListener, TcpStream};
 
 fn captured(name: &str) -> PathBuf {
@@ -20,7 +22,8 @@ fn kind(name: &str) -> StoreKind {
 }
 
 fn settings(own: &Path, trusted: &Path, password: &str) -> Settings {
-    let store = |path: &Path| Store { kind: kind(&path.display().to_string()), password: Password::Text(password.to_owned()) };
+    let store =
+        |path: &Path| KeyStoreOptions { kind: kind(&path.display().to_string()), password: Password::Text(password.to_owned()) };
     Settings {
         own: Some(KeyPair { certificate: own.to_owned(), key: own.to_owned() }),
         own_store: store(own),
@@ -36,7 +39,7 @@ fn acceptor(settings: Settings) -> Result<Acceptor, TlsError> {
 }
 
 /// Both ends of a connection.
-async fn connect(settings: &Settings) -> (Secured, Secured) {
+async fn connect(settings: &Settings) -> (EncryptedSocket, EncryptedSocket) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
     let there = listener.local_addr().expect("it is bound");
     let (acceptor, connector) =
@@ -94,7 +97,7 @@ async fn what_the_socket_does_not_take_at_once_arrives_later() {
         let end = end.clone();
         local.spawn_local(async move { end.send_rest().await });
     }
-    let write = async |end: &Secured| {
+    let write = async |end: &EncryptedSocket| {
         let piece = vec![7; 100_000];
         let mut left = BYTES;
         while left > 0 {
@@ -106,7 +109,7 @@ async fn what_the_socket_does_not_take_at_once_arrives_later() {
         }
         end.hang_up();
     };
-    let read = async |end: &Secured| {
+    let read = async |end: &EncryptedSocket| {
         let (mut buffer, mut read) = (vec![0; 50_000], 0);
         loop {
             std::future::poll_fn(|context| end.poll_read_ready(context)).await.expect("it is open");

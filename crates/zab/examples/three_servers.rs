@@ -5,7 +5,9 @@
 //! Disks, network and clock are plain values here, so every run prints the same story.
 
 use bytes::Bytes;
-use consensus::{Append, Configuration, Consensus, Entry, How, Input, Instant, Link, NodeId, Output, Persist, Position, Promise};
+use consensus::{
+    Append, Configuration, Consensus, Entry, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position, Promise,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use zab::{Config, Message, Recovered, Zab};
@@ -113,7 +115,7 @@ impl Ensemble {
     }
 
     /// `id` closes its quorum link to `peer`, or dies. It reads no more of it. The peer reads what was sent before, then the end.
-    fn close(&mut self, id: NodeId, peer: NodeId, how: How) {
+    fn close(&mut self, id: NodeId, peer: NodeId, how: LinkLoss) {
         if self.links.remove(&(id, peer)) && self.links.remove(&(peer, id)) {
             let unread = |input: &_| matches!(input, Input::Receive { from, message: Message::Packet(_) } if *from == peer);
             self.events.retain(|(to, input)| *to != id || !unread(input));
@@ -135,7 +137,7 @@ impl Ensemble {
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for peer in SERVERS {
-            self.close(id, peer, How::Refused);
+            self.close(id, peer, LinkLoss::Refused);
         }
     }
 
@@ -166,7 +168,7 @@ impl Ensemble {
 
 /// The connection was refused: no process listens there.
 fn refused(peer: NodeId, link: Link) -> Input<Message> {
-    Input::Disconnected { peer, link, how: How::Refused }
+    Input::Disconnected { peer, link, how: LinkLoss::Refused }
 }
 
 /// What a server must find again after a crash: its promise, and the whole log.

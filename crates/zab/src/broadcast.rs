@@ -4,10 +4,10 @@
 use crate::learner::Stage;
 use crate::memberships::Memberships;
 use crate::role::RoleState;
-use crate::{Dismissal, Packet, Zab};
+use crate::{DropLearnerReason, Packet, Zab};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Dropped, Entry, EntryKind, NodeId, Note, Output, Position, SessionNote};
+use consensus::{DropReason, Dropped, Entry, EntryKind, NodeId, Output, Position, SessionNote, SideMessage};
 
 impl Zab {
     /// The position of the next proposal.
@@ -76,7 +76,7 @@ impl Zab {
                     learner.acked_bytes = self.history.bytes_upto(position);
                 }
             }
-            _ => return self.dismiss(from, Dismissal::Nonsense { what: "ACK out of turn" }),
+            _ => return self.dismiss(from, DropLearnerReason::Nonsense { what: "ACK out of turn" }),
         }
         self.advance_commit();
     }
@@ -149,7 +149,7 @@ impl Zab {
     pub(crate) fn on_ping_answer(&mut self, from: NodeId, last: Position, touched: Vec<(i64, i32)>) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
-            return self.dismiss(from, Dismissal::Nonsense { what: "PING out of turn" });
+            return self.dismiss(from, DropLearnerReason::Nonsense { what: "PING out of turn" });
         };
         // An observer acknowledges nothing; but what it answers came after all that was sent before.
         if !learner.counts && last > learner.acked && last <= self.history.last() {
@@ -157,12 +157,12 @@ impl Zab {
             learner.acked_bytes = self.history.bytes_upto(last);
         }
         if !touched.is_empty() {
-            self.out.push(Output::Told { from, note: Note::Sessions(SessionNote::Touched(touched)) });
+            self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionNote::Touched(touched)) });
         }
     }
 
     /// A learner's client wants something.
-    pub(crate) fn on_learner_note(&mut self, from: NodeId, note: Note) {
+    pub(crate) fn on_learner_note(&mut self, from: NodeId, note: SideMessage) {
         if self.serves(from) {
             self.out.push(Output::Told { from, note });
         }
@@ -187,7 +187,7 @@ impl Zab {
         let RoleState::Leading(leading) = &self.is else { return false };
         let serves = leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
         if !serves {
-            self.dismiss(learner, Dismissal::Nonsense { what: "a client's request before UPTODATE" });
+            self.dismiss(learner, DropLearnerReason::Nonsense { what: "a client's request before UPTODATE" });
         }
         serves
     }
@@ -205,12 +205,12 @@ impl Zab {
             .filter(|&(_, bytes)| bytes > self.config.inflight_bytes_max)
             .collect();
         for (learner, bytes) in lagging {
-            self.dismiss(learner, Dismissal::Lags { bytes });
+            self.dismiss(learner, DropLearnerReason::Lags { bytes });
         }
     }
 }
 
 /// A packet over the quorum link.
-pub(crate) fn packet_to(to: NodeId, packet: Packet) -> crate::Out {
+pub(crate) fn packet_to(to: NodeId, packet: Packet) -> crate::Outputs {
     Output::Send { to, message: crate::Message::Packet(packet) }
 }

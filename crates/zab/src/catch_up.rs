@@ -16,7 +16,7 @@ use crate::broadcast::packet_to;
 use crate::follow::Stage;
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, Leaving, Message, Packet, Sync, Zab};
+use crate::{Decision, LeaveReason, Message, Packet, Sync, Zab};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Entry, NodeId, Output, Position, Snapshot};
 
@@ -34,11 +34,11 @@ impl Zab {
         let last = self.history.last();
         let Some(leader) = self.begin_catching_up(to) else { return };
         if to > last {
-            return self.leave(Leaving::Nonsense { what: "TRUNC beyond this server's history" });
+            return self.leave(LeaveReason::Nonsense { what: "TRUNC beyond this server's history" });
         }
         // All of an epoch comes from one leader, so a follower that lacks some of it only lags (`LearnerHandler.syncFollower` cuts all the same).
         if self.observer_master().is_some() && last.epoch == self.accepted && last.index > 0 && to < last {
-            return self.leave(Leaving::Nonsense { what: "it has less of this epoch than this server" });
+            return self.leave(LeaveReason::Nonsense { what: "it has less of this epoch than this server" });
         }
         // Only what is in memory is known to be there; and what is applied cannot be undone. It can have been applied without being
         // committed: a snapshot from a leader that was never established, or one that Java's server took.
@@ -64,7 +64,7 @@ impl Zab {
         if !expected || !sane {
             self.refuse_snapshot();
             if matches!(&self.is, RoleState::Following(following) if following.leader == from) {
-                self.leave(Leaving::Nonsense { what: "SNAP out of turn" });
+                self.leave(LeaveReason::Nonsense { what: "SNAP out of turn" });
             }
             return;
         }
@@ -83,7 +83,7 @@ impl Zab {
     fn begin_catching_up(&mut self, from: Position) -> Option<NodeId> {
         let RoleState::Following(following) = &mut self.is else { return None };
         if following.stage != Stage::Sync {
-            self.leave(Leaving::Nonsense { what: "DIFF or TRUNC out of turn" });
+            self.leave(LeaveReason::Nonsense { what: "DIFF or TRUNC out of turn" });
             return None;
         }
         following.stage = Stage::CatchingUp;
@@ -96,7 +96,7 @@ impl Zab {
         let RoleState::Following(following) = &self.is else { return };
         // An observer that serves is sent INFORMs only.
         if !self.takes_part && following.stage == Stage::Serving {
-            return self.leave(Leaving::Nonsense { what: "PROPOSAL to an observer" });
+            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL to an observer" });
         }
         self.log(entry);
     }
@@ -107,7 +107,7 @@ impl Zab {
         let (observes, end) = (!self.takes_part, self.end_of_history());
         let RoleState::Following(following) = &mut self.is else { return };
         if matches!(following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
-            return self.leave(Leaving::Nonsense { what: "PROPOSAL out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL out of turn" });
         }
         // Java begins to forward before it writes the snapshot: what that holds already may come once more.
         if position <= following.skip_upto {
@@ -122,7 +122,7 @@ impl Zab {
             return self.acknowledge();
         }
         if position.epoch > following.epoch || position.index > u64::from(u32::MAX) || !end.precedes_zxid(position) {
-            return self.leave(Leaving::Nonsense { what: "PROPOSAL with a gap before it" });
+            return self.leave(LeaveReason::Nonsense { what: "PROPOSAL with a gap before it" });
         }
         self.note_change(&entry);
         let RoleState::Following(following) = &mut self.is else { return };
@@ -163,7 +163,7 @@ impl Zab {
             following.open.pop_front();
         }
         if following.open.front() != Some(&position) {
-            return self.leave(Leaving::Nonsense { what: "COMMIT of something else than the oldest proposal" });
+            return self.leave(LeaveReason::Nonsense { what: "COMMIT of something else than the oldest proposal" });
         }
         following.open.pop_front();
         following.told_committed = position;
@@ -180,7 +180,7 @@ impl Zab {
     /// another leader takes over, who will say it (`Learner.syncWithLeader`).
     pub(crate) fn on_activate(&mut self, position: Position) {
         if self.memberships.is_none() {
-            return self.leave(Leaving::Nonsense { what: "it changes the configuration while all run" });
+            return self.leave(LeaveReason::Nonsense { what: "it changes the configuration while all run" });
         }
         self.on_commit(position);
         if self.is_handed_on() {
@@ -192,7 +192,7 @@ impl Zab {
     /// INFORM: proposal and commit in one, for observers.
     pub(crate) fn on_inform(&mut self, entry: Entry) {
         if self.takes_part {
-            return self.leave(Leaving::Nonsense { what: "INFORM to a voter" });
+            return self.leave(LeaveReason::Nonsense { what: "INFORM to a voter" });
         }
         let position = entry.position;
         self.log(entry);
@@ -204,7 +204,7 @@ impl Zab {
         self.hear_of_leaders_membership();
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::CatchingUp || epoch != following.epoch {
-            return self.leave(Leaving::Nonsense { what: "NEWLEADER out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "NEWLEADER out of turn" });
         }
         // What is not committed is acknowledged by itself.
         if self.takes_part {
@@ -292,7 +292,7 @@ impl Zab {
     pub(crate) fn on_up_to_date(&mut self) {
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::Acked {
-            return self.leave(Leaving::Nonsense { what: "UPTODATE out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "UPTODATE out of turn" });
         }
         let (leader, elected, epoch) = (following.leader, following.elected, following.epoch);
         following.stage = Stage::Serving;

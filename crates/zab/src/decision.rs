@@ -1,7 +1,7 @@
 //! Why this server did what it did: data first, plain sentences through `Display`.
 
 use crate::Vote;
-use crate::reason::{Believed, Dismissal, Downfall, Leaving, Span, Sync, Zxid};
+use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, Sync, Zxid};
 use consensus::{NodeId, Position};
 use core::fmt;
 use core::time::Duration;
@@ -63,7 +63,7 @@ pub enum Decision {
         /// The number of voters.
         of: usize,
         /// Why this server no longer waits for a better vote.
-        because: Believed,
+        because: ElectionEndReason,
     },
     /// This server found a leader that a quorum follows already, and follows it, too.
     Joins {
@@ -138,21 +138,21 @@ pub enum Decision {
         /// The leader.
         leader: NodeId,
         /// Why.
-        because: Leaving,
+        because: LeaveReason,
     },
     /// This server stopped leading.
     StoppedLeading {
         /// The epoch that it led; `None` if it had not begun one yet.
         epoch: Option<u64>,
         /// Why.
-        because: Downfall,
+        because: StepDownReason,
     },
     /// This server closed the link of a learner, or of a server that took it for the leader.
     Dismissed {
         /// The other server.
         learner: NodeId,
         /// Why.
-        because: Dismissal,
+        because: DropLearnerReason,
     },
     /// This server ignored a message that no correct server sends there.
     Nonsense {
@@ -174,7 +174,7 @@ impl fmt::Display for Decision {
                 write!(f, "looks for a leader in round {round}, without a vote: does not trust its empty database")
             }
             Decision::WasAway { lasted } => {
-                write!(f, "stood still for {} or more: waits for the others' next sign of life", Span(*lasted))
+                write!(f, "stood still for {} or more: waits for the others' next sign of life", ShownDuration(*lasted))
             }
             Decision::JoinedRound { round, left, from: NodeId(from) } => {
                 write!(f, "left round {left} for {from}'s round {round}")
@@ -188,7 +188,7 @@ impl fmt::Display for Decision {
                 write!(f, "joins {leader}: it leads since round {round}, and a quorum follows it")
             }
             Decision::KeepsAway { leader: NodeId(leader), times, pause } => {
-                write!(f, "was not kept by {leader}, {times} times in a row: joins it again in {}", Span(*pause))
+                write!(f, "was not kept by {leader}, {times} times in a row: joins it again in {}", ShownDuration(*pause))
             }
             Decision::Leads { epoch, last, have, of } => {
                 write!(f, "leads epoch {epoch}: {have} of {of} have its history up to {}", Zxid(*last))
@@ -258,9 +258,9 @@ mod tests {
         let prefers = Decision::Prefers { vote: vote(2, 0x2_0000_0005), over: vote(3, 0x2_0000_0003) };
         assert_eq!(prefers.to_string(), "2 is better than my 3: fresher data, zxid 0x200000005 > 0x200000003");
         assert_eq!(Decision::NotEnough { agree: 2, of: 5 }.to_string(), "not enough: 2 of 5 vote as I do");
-        let left = Decision::Left { leader: NodeId(3), because: Leaving::LinkLost };
+        let left = Decision::Left { leader: NodeId(3), because: LeaveReason::LinkLost };
         assert_eq!(left.to_string(), "left 3: its quorum link is gone");
-        let because = Downfall::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(4_000) };
+        let because = StepDownReason::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(4_000) };
         let stopped = Decision::StoppedLeading { epoch: Some(7), because };
         assert_eq!(stopped.to_string(), "stopped leading epoch 7: heard from 1 of 3 for 4.0 s");
     }

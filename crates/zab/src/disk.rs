@@ -17,8 +17,8 @@ pub(crate) struct Disk {
     /// The ticket that the next Persist gets.
     next: Ticket,
     confirmed: Ticket,
-    open: VecDeque<Open>,
-    withheld: Vec<Withheld>,
+    open: VecDeque<PendingWrite>,
+    withheld: Vec<MessageAwaitingSync>,
     /// The log is synced up to here.
     synced: Position,
     /// What this step wants persisted.
@@ -27,7 +27,7 @@ pub(crate) struct Disk {
 }
 
 #[derive(Clone, Debug)]
-struct Open {
+struct PendingWrite {
     ticket: Ticket,
     since: Instant,
     /// The log will be synced up to here, unless it was cut meanwhile.
@@ -35,7 +35,7 @@ struct Open {
 }
 
 #[derive(Clone, Debug)]
-struct Withheld {
+struct MessageAwaitingSync {
     until: Ticket,
     to: NodeId,
     packet: Packet,
@@ -123,7 +123,7 @@ impl Disk {
 
     /// Keeps a packet until `until` is confirmed.
     pub(crate) fn withhold(&mut self, until: Ticket, to: NodeId, packet: Packet) {
-        self.withheld.push(Withheld { until, to, packet });
+        self.withheld.push(MessageAwaitingSync { until, to, packet });
     }
 
     /// The link to `to` is gone, and with it what was to be said over it.
@@ -142,7 +142,7 @@ impl Disk {
         self.next = Ticket(ticket.0 + 1);
         let append = self.append.take();
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position));
-        self.open.push_back(Open { ticket, since: now, upto });
+        self.open.push_back(PendingWrite { ticket, since: now, upto });
         Some(Persist { ticket, promise, append })
     }
 

@@ -7,7 +7,7 @@
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Believed, Decision, Message, Notification, State, Vote, Zab};
+use crate::{Decision, ElectionEndReason, Message, Notification, State, Vote, Zab};
 use consensus::{Instant, NodeId, Output, SmallMap};
 use core::time::Duration;
 
@@ -98,7 +98,7 @@ impl Zab {
             return;
         };
         if begun.agreed.is_some_and(|since| since + self.config.finalize_wait <= self.now) {
-            return self.believe(Believed::Silence { lasted: self.config.finalize_wait });
+            return self.believe(ElectionEndReason::Silence { lasted: self.config.finalize_wait });
         }
         if begun.ask_at <= self.now {
             self.asks_again_at(Instant::NEVER);
@@ -407,12 +407,12 @@ impl Zab {
             let voted = self.lists.voters().filter(|id| begun.votes.contains_key(id)).count();
             let absent = self.lists.voters().filter(|id| !begun.votes.contains_key(id) && self.refused.contains(id)).count();
             if voted + absent == self.lists.voters().count() {
-                self.believe(Believed::NobodyLeft { voted, absent });
+                self.believe(ElectionEndReason::NobodyLeft { voted, absent });
             }
         }
     }
 
-    fn believe(&mut self, because: Believed) {
+    fn believe(&mut self, because: ElectionEndReason) {
         let (agree, of) = (self.agreeing(), self.voters());
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
         let (vote, round) = (begun.proposal, self.round);

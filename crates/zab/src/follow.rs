@@ -4,9 +4,9 @@
 use crate::master::{ObserverMaster, SyncOrigin};
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, EPOCH_LEAP_MAX, EPOCH_MAX, Leaving, Packet, Zab};
+use crate::{Decision, EPOCH_LEAP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
 use alloc::collections::VecDeque;
-use consensus::{Entry, How, Instant, Link, NodeId, Output, Position, ReadId, Ticket};
+use consensus::{Entry, Instant, Link, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
 
 /// A server that was told by an election whom to follow.
 #[derive(Clone, Debug)]
@@ -151,7 +151,7 @@ impl Zab {
                 if self.now.since(following.since) >= self.config.init_time() {
                     let attempts = following.attempts + 1;
                     self.disconnect(leader);
-                    self.leave(Leaving::Unreachable { attempts });
+                    self.leave(LeaveReason::Unreachable { attempts });
                 } else if retry_at.is_some_and(|at| at <= self.now) {
                     following.stage = Stage::Connecting { retry_at: None };
                     self.connect(leader);
@@ -162,10 +162,10 @@ impl Zab {
                 let lasted = self.now.since(following.heard);
                 let stuck = self.disk.open_for(self.now);
                 if lasted >= self.silence_limit(stage) {
-                    self.leave(Leaving::Silence { lasted });
+                    self.leave(LeaveReason::Silence { lasted });
                 } else if stage == Stage::Serving && stuck >= self.config.sync_time() {
                     // What it shows its clients grows old, and what it is told piles up. Of an observer nobody else would notice.
-                    self.leave(Leaving::DiskStuck { lasted: stuck });
+                    self.leave(LeaveReason::DiskStuck { lasted: stuck });
                 }
             }
         }
@@ -189,7 +189,7 @@ impl Zab {
     }
 
     /// The link to the leader is gone, or could not be made.
-    pub(crate) fn on_leader_link_lost(&mut self, how: How) {
+    pub(crate) fn on_leader_link_lost(&mut self, how: LinkLoss) {
         let RoleState::Following(following) = &mut self.is else { return };
         match following.stage {
             // One that was closed on purpose.
@@ -200,11 +200,11 @@ impl Zab {
                 following.attempts += 1;
                 let attempts = following.attempts;
                 if attempts >= self.config.connect_attempts || self.refused.contains(&following.leader) {
-                    return self.leave(Leaving::Unreachable { attempts });
+                    return self.leave(LeaveReason::Unreachable { attempts });
                 }
                 following.stage = Stage::Connecting { retry_at: Some(self.now + self.config.connect_retry) };
             }
-            _ => self.leave(if how == How::Refused { Leaving::LinkRefused } else { Leaving::LinkLost }),
+            _ => self.leave(if how == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
         }
     }
 
@@ -215,7 +215,7 @@ impl Zab {
         let RoleState::Following(following) = &mut self.is else { return };
         let leader = following.leader;
         if following.wants_snapshot {
-            return self.leave(Leaving::Nonsense { what: "it wants to cut an empty history" });
+            return self.leave(LeaveReason::Nonsense { what: "it wants to cut an empty history" });
         }
         following.wants_snapshot = true;
         following.since = self.now;
@@ -231,13 +231,13 @@ impl Zab {
         let last = (self.trusted).then_some(self.history.last());
         let RoleState::Following(following) = &mut self.is else { return };
         if following.stage != Stage::Discovery {
-            return self.leave(Leaving::Nonsense { what: "LEADERINFO out of turn" });
+            return self.leave(LeaveReason::Nonsense { what: "LEADERINFO out of turn" });
         }
         if epoch > EPOCH_MAX.min(accepted + EPOCH_LEAP_MAX) {
-            return self.leave(Leaving::Nonsense { what: "its epoch is beyond all counting" });
+            return self.leave(LeaveReason::Nonsense { what: "its epoch is beyond all counting" });
         }
         if epoch < accepted {
-            return self.leave(Leaving::OldEpoch { theirs: epoch, accepted });
+            return self.leave(LeaveReason::OldEpoch { theirs: epoch, accepted });
         }
         following.epoch = epoch;
         following.stage = Stage::Sync;

@@ -14,7 +14,7 @@
 use crate::learner::{Learner, Stage};
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, Dismissal, Downfall, EPOCH_LEAP_MAX, EPOCH_MAX, Packet, Step, Zab};
+use crate::{Decision, DropLearnerReason, EPOCH_LEAP_MAX, EPOCH_MAX, EpochPhase, Packet, StepDownReason, Zab};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, Position, ReadId, SmallMap, SmallSet, Ticket};
@@ -25,7 +25,7 @@ pub(crate) struct Leading {
     /// When it was elected.
     pub(crate) since: Instant,
     /// `None`: it has its epoch established, and leads.
-    pub(crate) step: Option<Step>,
+    pub(crate) step: Option<EpochPhase>,
     /// When the step began.
     pub(crate) step_since: Instant,
     /// The new epoch, once a quorum has come.
@@ -85,7 +85,7 @@ impl Zab {
         let last = self.history.last();
         self.is = RoleState::Leading(Leading {
             since: self.now,
-            step: Some(Step::Epoch),
+            step: Some(EpochPhase::Epoch),
             step_since: self.now,
             epoch: None,
             // Its own word, and what it was told in vain when it led before.
@@ -121,7 +121,7 @@ impl Zab {
         self.early.remove(&from);
         // A single lie must not use up the epochs.
         if accepted >= EPOCH_MAX || accepted > self.accepted + EPOCH_LEAP_MAX {
-            return self.dismiss(from, Dismissal::Nonsense { what: "its epoch is beyond all counting" });
+            return self.dismiss(from, DropLearnerReason::Nonsense { what: "its epoch is beyond all counting" });
         }
         // Also somebody who is not on this server's list: it may have been started with the next one (`LearnerHandler.run`: "not in the
         // current config"). Whose word counts for what is for the lists to say.
@@ -131,15 +131,15 @@ impl Zab {
         // election; this one begins an epoch beyond.
         if leading.epoch.is_some_and(|epoch| accepted > epoch) {
             self.epoch_floor = self.epoch_floor.max(accepted);
-            return self.stop_leading(Downfall::PromisedElsewhere { peer: from, accepted });
+            return self.stop_leading(StepDownReason::PromisedElsewhere { peer: from, accepted });
         }
         // `LearnerHandler.run`: "Follower is ahead of the leader". Looking for a leader again, this server hears of that list.
         if self.memberships.is_some() && config_version > self.config.configuration_version {
             let version = Position::from_zxid(config_version);
             if leading.is_established() || self.lists.weight(from) == 0 {
-                return self.dismiss(from, Dismissal::LaterList { version });
+                return self.dismiss(from, DropLearnerReason::LaterList { version });
             }
-            return self.stop_leading(Downfall::OldList { peer: from, version });
+            return self.stop_leading(StepDownReason::OldList { peer: from, version });
         }
         leading.looking.remove(&from);
         self.connections += 1;
@@ -169,7 +169,7 @@ impl Zab {
             return;
         }
         leading.epoch = Some(epoch);
-        leading.step = Some(Step::AckEpoch);
+        leading.step = Some(EpochPhase::AckEpoch);
         leading.step_since = self.now;
         // It must not be forgotten before anybody else hears of it (`QuorumPeer.setAcceptedEpoch`).
         self.accepted = epoch;
@@ -196,13 +196,14 @@ impl Zab {
         let mine = leading.summary;
         let Some(epoch) = leading.epoch else { return };
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
-            return self.dismiss(from, Dismissal::Nonsense { what: "ACKEPOCH out of turn" });
+            return self.dismiss(from, DropLearnerReason::Nonsense { what: "ACKEPOCH out of turn" });
         };
         if current.is_some_and(|current| current > epoch) || last.is_some_and(|last| last.epoch > epoch) {
-            return self.dismiss(from, Dismissal::Nonsense { what: "its data come from a later epoch than it has accepted" });
+            return self
+                .dismiss(from, DropLearnerReason::Nonsense { what: "its data come from a later epoch than it has accepted" });
         }
         learner.stage = Stage::Elected { last };
-        if leading.step != Some(Step::AckEpoch) {
+        if leading.step != Some(EpochPhase::AckEpoch) {
             return self.begin_sync(from);
         }
         // -1 says that the epoch was accepted before, which does not count as accepting it.
@@ -212,9 +213,9 @@ impl Zab {
                 // Whoever has fresher data should lead. Java only closes its link and waits for others; if that one is needed for the
                 // quorum, it waits in vain.
                 if voter {
-                    return self.stop_leading(Downfall::FollowerAhead { follower: from, theirs, mine });
+                    return self.stop_leading(StepDownReason::FollowerAhead { follower: from, theirs, mine });
                 }
-                return self.dismiss(from, Dismissal::Ahead { theirs });
+                return self.dismiss(from, DropLearnerReason::Ahead { theirs });
             }
             // An empty database that is not trusted may have held what was committed.
             if last.is_some() {
@@ -228,7 +229,7 @@ impl Zab {
     fn count_epoch_acks(&mut self) {
         let me = self.id();
         let RoleState::Leading(leading) = &mut self.is else { return };
-        let Some(epoch) = leading.epoch.filter(|_| leading.step == Some(Step::AckEpoch)) else { return };
+        let Some(epoch) = leading.epoch.filter(|_| leading.step == Some(EpochPhase::AckEpoch)) else { return };
         if leading.own_accepted.is_some_and(|ticket| self.disk.is_synced(ticket)) {
             leading.electing.insert(me);
         }
@@ -236,7 +237,7 @@ impl Zab {
         if !electing.contains(&me) || !self.lists.is_quorum(|id| electing.contains(&id)) {
             return;
         }
-        leading.step = Some(Step::NewLeader);
+        leading.step = Some(EpochPhase::NewLeader);
         leading.step_since = self.now;
         // What this server still writes of its history is written before (ZOOKEEPER-4643).
         self.current = epoch;
@@ -267,7 +268,7 @@ impl Zab {
     pub(crate) fn establish(&mut self) {
         let (me, of) = (self.id(), self.voters());
         let RoleState::Leading(leading) = &self.is else { return };
-        if leading.step != Some(Step::NewLeader) {
+        if leading.step != Some(EpochPhase::NewLeader) {
             return;
         }
         let (beginning, own) = (leading.beginning(), self.own_ack(leading));

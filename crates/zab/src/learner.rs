@@ -2,7 +2,7 @@
 
 use crate::lead::Leading;
 use crate::role::RoleState;
-use crate::{Dismissal, Notification, State, Zab};
+use crate::{DropLearnerReason, Notification, State, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Instant, NodeId, Position, SmallMap};
 
@@ -147,7 +147,7 @@ impl Leading {
 
 impl Zab {
     /// Closes a learner's link.
-    pub(crate) fn dismiss(&mut self, learner: NodeId, because: Dismissal) {
+    pub(crate) fn dismiss(&mut self, learner: NodeId, because: DropLearnerReason) {
         self.is.forget_learner(learner);
         self.disk.forget(learner);
         self.turn_away(learner, because);

@@ -91,7 +91,7 @@
 //!
 //! | file | idea |
 //! |---|---|
-//! | `role`, `rebuff` | the roles, and how a server changes its role; a leader that turns this server away again and again |
+//! | `role`, `rejection` | the roles, and how a server changes its role; a leader that turns this server away again and again |
 //! | `election`, `vote` | Fast Leader Election |
 //! | `lead`, `watch` | the leader's discovery and synchronization; its time limits and pings |
 //! | `learner`, `sync` | what a leader knows of a learner; how it brings one up to date |
@@ -121,6 +121,7 @@ mod decision;
 mod disk;
 mod election;
 mod follow;
+mod former_names;
 mod history;
 mod invariant;
 mod lead;
@@ -132,7 +133,7 @@ mod message;
 mod mutant;
 mod observe;
 mod reason;
-mod rebuff;
+mod rejection;
 mod role;
 mod status;
 mod sync;
@@ -142,35 +143,36 @@ mod watch;
 
 pub use config::{Config, Recovered};
 pub use decision::Decision;
-pub use memberships::{Beside, Membership, Reconfiguration};
+pub use former_names::{Believed, Beside, Dismissal, Downfall, Leaving, Step};
+pub use memberships::{Membership, ReconfigInfo, Reconfiguration};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use observe::ObserverConfig;
-pub use reason::{Believed, Dismissal, Downfall, Leaving, Step, Sync};
+pub use reason::{DropLearnerReason, ElectionEndReason, EpochPhase, LeaveReason, StepDownReason, Sync};
 pub use status::LearnerStatus;
 pub use vote::Vote;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use apply::Reading;
+use apply::PendingFetch;
 use broadcast::packet_to;
 use consensus::{
-    Chance, Consensus, DropReason, Dropped, Input, Instant, Link, NodeId, Note, Output, Position, Promise, Reader, SmallMap,
-    SmallSet, Ticket,
+    Chance, Consensus, DropReason, Dropped, Input, Instant, Link, NodeId, Output, Position, Promise, Reader, SideMessage,
+    SmallMap, SmallSet, Ticket,
 };
 use core::mem;
 use disk::Disk;
 use election::Looking;
 use history::History;
-use lists::Lists;
+use lists::ServerLists;
 use memberships::Memberships;
-use observe::Search;
-use rebuff::Rebuff;
+use observe::MasterSearch;
+use rejection::LeaderRejection;
 use role::{EarlyLearner, RoleState};
 use sync::PendingLogRead;
 
-type Out = Output<Message, Decision>;
+type Outputs = Output<Message, Decision>;
 
 /// Epochs are the high halves of zxids, which Java's servers compare as signed numbers.
 const EPOCH_MAX: u64 = i32::MAX as u64;
@@ -185,7 +187,7 @@ const SETTLE_MAX: usize = 16;
 pub struct Zab {
     config: Config,
     observing: ObserverConfig,
-    lists: Lists,
+    lists: ServerLists,
     /// If the log may change the list of servers.
     memberships: Option<Memberships>,
     chance: Chance,
@@ -219,9 +221,9 @@ pub struct Zab {
     /// Voters at whose election port no process listens.
     refused: SmallSet<NodeId>,
     /// The leader that it left last, if that did not keep it.
-    rebuff: Option<Rebuff>,
+    rebuff: Option<LeaderRejection>,
     /// Which followers this observer has tried.
-    search: Option<Search>,
+    search: Option<MasterSearch>,
     /// For whom it votes next, having handed leadership over.
     hands_over_to: Option<Vote>,
     /// An epoch that somebody has accepted who could not follow: the next one that this server begins lies beyond.
@@ -234,7 +236,7 @@ pub struct Zab {
     /// The last entry that the state machine was handed and has not confirmed.
     applying: Option<Position>,
     /// What is being read of the log for the machine.
-    reading: Option<Reading>,
+    reading: Option<PendingFetch>,
     /// Counts the connections of learners, so that what was asked for one is not given to the next.
     connections: u64,
     /// What is asked of the log for peers.
@@ -249,9 +251,9 @@ pub struct Zab {
     /// Epoch and role as they were last shown.
     shown: (u64, consensus::Role),
     /// What this step says to peers.
-    outbox: Vec<Out>,
+    outbox: Vec<Outputs>,
     /// What this step asks for.
-    out: Vec<Out>,
+    out: Vec<Outputs>,
 }
 
 impl Zab {
@@ -275,7 +277,7 @@ impl Zab {
         // between the sync of the transactions and that of currentEpoch, which is then still what counts.
         let accepted = promise.epoch.max(promise.current).max(last.epoch);
         let earlier = if config.is_bent(mutant::Mutant::OnlyOneListCounts) { Vec::new() } else { config.earlier.clone() };
-        let lists = Lists::new(config.id, config.configuration.clone(), earlier);
+        let lists = ServerLists::new(config.id, config.configuration.clone(), earlier);
         let mut zab = Zab {
             votes: false,
             takes_part: false,
@@ -326,7 +328,7 @@ impl Consensus for Zab {
     type Message = Message;
     type Decision = Decision;
 
-    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<Out>) {
+    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<Outputs>) {
         mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
         self.notice_absence();
@@ -435,10 +437,10 @@ impl Zab {
             Packet::Ping { last, touched } => self.on_ping_answer(from, last, touched),
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Request(request) => {
-                self.on_learner_note(from, Note::Request(Vec::from([(consensus::EntryKind::Command, request)])));
+                self.on_learner_note(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
             }
             Packet::SyncRequest => self.on_sync_request(from),
-            _ => self.dismiss(from, Dismissal::Nonsense { what: "a packet that only leaders send" }),
+            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "a packet that only leaders send" }),
         }
     }
 
@@ -461,12 +463,12 @@ impl Zab {
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Sync => self.on_sync(from),
             Packet::Activate { position } => self.on_activate(position),
-            Packet::Snapshot { .. } => self.leave(Leaving::Nonsense { what: "a snapshot without its bytes" }),
+            Packet::Snapshot { .. } => self.leave(LeaveReason::Nonsense { what: "a snapshot without its bytes" }),
             Packet::LearnerInfo { .. }
             | Packet::AckEpoch { .. }
             | Packet::Ack { .. }
             | Packet::Request(_)
-            | Packet::SyncRequest => self.leave(Leaving::Nonsense { what: "a packet that only learners send" }),
+            | Packet::SyncRequest => self.leave(LeaveReason::Nonsense { what: "a packet that only learners send" }),
         }
     }
 
@@ -487,7 +489,7 @@ impl Zab {
                 let early = self.early.get_or_insert_with(from, || EarlyLearner { since: self.now, info: None });
                 early.info = Some(packet);
             }
-            _ => self.turn_away(from, Dismissal::DoesNotLead),
+            _ => self.turn_away(from, DropLearnerReason::DoesNotLead),
         }
     }
 
@@ -501,7 +503,7 @@ impl Zab {
             (Link::Election, _) => self.on_election_link(peer),
             (Link::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link(),
             (Link::Quorum, RoleState::Following(_)) if !self.may_lead_soon() && !self.is_observer_master() => {
-                self.turn_away(peer, Dismissal::DoesNotLead)
+                self.turn_away(peer, DropLearnerReason::DoesNotLead)
             }
             (Link::Quorum, _) => {
                 self.forget_learner(peer);
@@ -511,13 +513,13 @@ impl Zab {
         }
     }
 
-    fn on_disconnected(&mut self, peer: NodeId, link: Link, how: consensus::How) {
+    fn on_disconnected(&mut self, peer: NodeId, link: Link, how: consensus::LinkLoss) {
         if link == Link::Quorum {
             // Nobody tells any more what became of a snapshot that was on its way: nothing of a connection is told after its end.
             self.sending.remove(&peer);
         }
         match (link, &self.is) {
-            (Link::Election, _) if how == consensus::How::Refused => self.on_election_refused(peer),
+            (Link::Election, _) if how == consensus::LinkLoss::Refused => self.on_election_refused(peer),
             (Link::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link_lost(how),
             (Link::Quorum, _) => {
                 self.early.remove(&peer);
@@ -544,7 +546,7 @@ impl Zab {
         let waited = self.config.patience();
         let over = self.early.iter().filter(|(_, early)| self.now.since(early.since) >= waited);
         for peer in over.map(|(&peer, _)| peer).collect::<Vec<_>>() {
-            self.turn_away(peer, Dismissal::CameTooEarly { waited });
+            self.turn_away(peer, DropLearnerReason::CameTooEarly { waited });
         }
     }
 

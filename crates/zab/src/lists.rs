@@ -24,7 +24,7 @@ use consensus::{Configuration, NodeId, Position, SmallMap};
 
 /// The lists of servers that matter here.
 #[derive(Clone, Debug)]
-pub(crate) struct Lists {
+pub(crate) struct ServerLists {
     me: NodeId,
     present: Configuration,
     earlier: Vec<Configuration>,
@@ -43,11 +43,11 @@ fn count_alike(one: &Configuration, other: &Configuration) -> bool {
     one.voters == other.voters && one.voters.iter().all(alike)
 }
 
-impl Lists {
-    pub(crate) fn new(me: NodeId, present: Configuration, earlier: Vec<Configuration>) -> Lists {
+impl ServerLists {
+    pub(crate) fn new(me: NodeId, present: Configuration, earlier: Vec<Configuration>) -> ServerLists {
         let earlier = earlier.into_iter().filter(|earlier| !count_alike(earlier, &present)).collect();
         let (others, held) = (SmallMap::new(), SmallMap::new());
-        let mut lists = Lists { me, present, earlier, others, held, is_one: false };
+        let mut lists = ServerLists { me, present, earlier, others, held, is_one: false };
         lists.compare();
         lists
     }
@@ -244,16 +244,16 @@ mod tests {
         Configuration::of(ids.iter().map(|&id| NodeId(id)))
     }
 
-    fn lists(me: u64, present: &[u64], earlier: &[&[u64]]) -> Lists {
-        Lists::new(NodeId(me), of(present), earlier.iter().map(|ids| of(ids)).collect())
+    fn lists(me: u64, present: &[u64], earlier: &[&[u64]]) -> ServerLists {
+        ServerLists::new(NodeId(me), of(present), earlier.iter().map(|ids| of(ids)).collect())
     }
 
     /// A server with a history hears of another's lists.
-    fn hear(lists: &mut Lists, server: u64, said: &[&[u64]]) {
+    fn hear(lists: &mut ServerLists, server: u64, said: &[&[u64]]) {
         lists.hear(NodeId(server), &said.iter().map(|ids| of(ids)).collect::<Vec<_>>(), false);
     }
 
-    fn quorum(lists: &Lists, ids: &[u64]) -> bool {
+    fn quorum(lists: &ServerLists, ids: &[u64]) -> bool {
         lists.is_quorum(|id| ids.contains(&id.0))
     }
 
@@ -331,7 +331,7 @@ mod tests {
         assert_eq!(reached_of(&three, [0, 9, 0, 9, 0, 0]), Position::new(1, 9));
     }
 
-    fn reached_of(lists: &Lists, acked: [u64; 6]) -> Position {
+    fn reached_of(lists: &ServerLists, acked: [u64; 6]) -> Position {
         lists.reached(|id| Position::new(1, acked[id.0 as usize]))
     }
 

@@ -17,7 +17,7 @@ use crate::broadcast::packet_to;
 use crate::follow::Following;
 use crate::learner::{Learner, Stage};
 use crate::role::RoleState;
-use crate::{Dismissal, LearnerStatus, Packet, Zab};
+use crate::{DropLearnerReason, LearnerStatus, Packet, Zab};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{NodeId, Position, SessionNote, SmallMap};
@@ -76,12 +76,15 @@ impl Zab {
         self.early.remove(&from);
         // `LearnerHandler.run`: "Follower is ahead of the leader".
         if self.memberships.is_some() && config_version > self.config.configuration_version {
-            return self.dismiss(from, Dismissal::LaterList { version: Position::from_zxid(config_version) });
+            return self.dismiss(from, DropLearnerReason::LaterList { version: Position::from_zxid(config_version) });
         }
         let RoleState::Following(following) = &mut self.is else { return };
         let epoch = following.epoch;
         if accepted > epoch {
-            return self.dismiss(from, Dismissal::Nonsense { what: "it has accepted a later epoch than this server follows in" });
+            return self.dismiss(
+                from,
+                DropLearnerReason::Nonsense { what: "it has accepted a later epoch than this server follows in" },
+            );
         }
         self.connections += 1;
         let observer = Learner { stage: Stage::AckEpoch, ..Learner::new(self.now, self.connections, false) };
@@ -127,7 +130,7 @@ impl Zab {
                 following.hosted.ask(session, Some(guest));
                 self.send(leader, Packet::Revalidate(note));
             }
-            _ => self.dismiss(from, Dismissal::Nonsense { what: "a packet that no observer sends at that point" }),
+            _ => self.dismiss(from, DropLearnerReason::Nonsense { what: "a packet that no observer sends at that point" }),
         }
     }
 
@@ -183,11 +186,11 @@ impl Zab {
         let fault = |observer: &Learner| {
             let (lasted, bytes) = (self.now.since(observer.heard), sent.saturating_sub(observer.acked_bytes) as usize);
             match observer.stage {
-                Stage::Serving if bytes > self.config.inflight_bytes_max => Some(Dismissal::Lags { bytes }),
+                Stage::Serving if bytes > self.config.inflight_bytes_max => Some(DropLearnerReason::Lags { bytes }),
                 Stage::Elected { last: Some(last) } if lasted >= self.config.sync_time() => {
-                    Some(Dismissal::Ahead { theirs: (last.epoch, last) })
+                    Some(DropLearnerReason::Ahead { theirs: (last.epoch, last) })
                 }
-                stage if stage.is_awaited() && lasted >= self.limit(stage) => Some(Dismissal::Silence { lasted }),
+                stage if stage.is_awaited() && lasted >= self.limit(stage) => Some(DropLearnerReason::Silence { lasted }),
                 _ => None,
             }
         };

@@ -12,7 +12,7 @@
 //! nobody: any quorum of the old list has a server with the change, whose log is fresher.
 
 use crate::role::RoleState;
-use crate::{Decision, Leaving, Message, Packet, Vote, Zab};
+use crate::{Decision, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, NodeId, Position, SmallMap};
@@ -43,7 +43,7 @@ pub struct Reconfiguration {
 
 /// What goes with a message if the log may change the list of servers. ([`Message`] has no room for it.)
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct Beside {
+pub struct ReconfigInfo {
     /// With a notification: the sender's membership. With NEWLEADER: the latest that the leader wants in force.
     pub membership: Option<Membership>,
     /// With a notification: the lists that are pending for the sender. Whoever does not know them yet can vote for their servers, too.
@@ -57,9 +57,9 @@ pub struct Beside {
 pub(crate) struct Memberships {
     read: fn(&Entry) -> Option<Membership>,
     present: Membership,
-    pending: Vec<Pending>,
+    pending: Vec<PendingReconfig>,
     /// What came with the message that is next.
-    heard: Beside,
+    heard: ReconfigInfo,
     /// The version that came with its leader's NEWLEADER.
     announced: Position,
     /// What is pending for others who look for a leader and vote by a list that counts here.
@@ -69,7 +69,7 @@ pub(crate) struct Memberships {
 }
 
 #[derive(Clone, Debug)]
-struct Pending {
+struct PendingReconfig {
     membership: Membership,
     /// Its transaction is known to be in the log, and it stands or falls with that. Otherwise it stands or falls with a leader that announces it.
     is_logged: bool,
@@ -79,7 +79,7 @@ impl Memberships {
     /// What a server begins with whose log ends at `last`, and whose currentEpoch is `current`.
     pub(crate) fn new(reconfiguration: &Reconfiguration, current: u64, last: Position, tail: &[Entry]) -> Memberships {
         let Reconfiguration { read, present, pending } = reconfiguration.clone();
-        let (heard, announced) = (Beside::default(), Position::ZERO);
+        let (heard, announced) = (ReconfigInfo::default(), Position::ZERO);
         let mut memberships =
             Memberships { read, present, pending: Vec::new(), heard, announced, others: SmallMap::new(), named: None };
         // Kept before its transaction was logged, and that is lost: then nobody was told that it is here.
@@ -109,7 +109,7 @@ impl Memberships {
                 false
             }
             Err(at) => {
-                self.pending.insert(at, Pending { membership, is_logged });
+                self.pending.insert(at, PendingReconfig { membership, is_logged });
                 true
             }
         }
@@ -139,28 +139,32 @@ impl Zab {
     }
 
     /// What the driver sends along with `message`, which this server has just asked it to send. Nothing unless the log may change the list.
-    pub fn beside(&self, message: &Message) -> Beside {
-        let Some(memberships) = &self.memberships else { return Beside::default() };
+    pub fn beside(&self, message: &Message) -> ReconfigInfo {
+        let Some(memberships) = &self.memberships else { return ReconfigInfo::default() };
         let named = |at: Position| memberships.named.filter(|(change, _)| *change == at).map(|(_, successor)| successor);
         match message {
             Message::Notification(_) => {
                 let pending = memberships.pending.iter().map(|pending| pending.membership.configuration.clone());
-                Beside { membership: Some(memberships.present.clone()), pending: pending.collect(), successor: None }
+                ReconfigInfo { membership: Some(memberships.present.clone()), pending: pending.collect(), successor: None }
             }
             // Of a leader that has its epoch, a Java learner would take a pending one for committed (`Learner.syncWithLeader`, UPTODATE).
             Message::Packet(Packet::NewLeader { .. }) => {
                 let leads = self.established().is_some() || self.is_observer_master();
                 let membership = if leads { &memberships.present } else { memberships.latest() };
-                Beside { membership: Some(membership.clone()), ..Beside::default() }
+                ReconfigInfo { membership: Some(membership.clone()), ..ReconfigInfo::default() }
             }
-            Message::Packet(Packet::Activate { position }) => Beside { successor: named(*position), ..Beside::default() },
-            Message::Packet(Packet::Inform { entry }) => Beside { successor: named(entry.position), ..Beside::default() },
-            Message::Packet(_) => Beside::default(),
+            Message::Packet(Packet::Activate { position }) => {
+                ReconfigInfo { successor: named(*position), ..ReconfigInfo::default() }
+            }
+            Message::Packet(Packet::Inform { entry }) => {
+                ReconfigInfo { successor: named(entry.position), ..ReconfigInfo::default() }
+            }
+            Message::Packet(_) => ReconfigInfo::default(),
         }
     }
 
     /// Tells this server what came along with the message that it is given next.
-    pub fn hear_beside(&mut self, beside: Beside) {
+    pub fn hear_beside(&mut self, beside: ReconfigInfo) {
         if let Some(memberships) = &mut self.memberships {
             memberships.heard = beside;
         }
@@ -169,7 +173,7 @@ impl Zab {
     /// Forgets what came with a message that did not want it.
     pub(crate) fn forget_beside(&mut self) {
         if let Some(memberships) = &mut self.memberships {
-            memberships.heard = Beside::default();
+            memberships.heard = ReconfigInfo::default();
         }
     }
 
@@ -217,7 +221,7 @@ impl Zab {
     /// The log is committed up to here, and so are its changes. True if there is one that was not in force.
     pub(crate) fn put_into_force(&mut self, upto: Position) -> bool {
         let Some(memberships) = &self.memberships else { return false };
-        let is_committed = |pending: &&Pending| pending.is_logged && pending.membership.version <= upto;
+        let is_committed = |pending: &&PendingReconfig| pending.is_logged && pending.membership.version <= upto;
         let committed = memberships.pending.iter().rfind(is_committed).map(|pending| pending.membership.clone());
         committed.map(|membership| self.adopt(membership)).is_some()
     }
@@ -237,7 +241,8 @@ impl Zab {
         let Some(memberships) = &mut self.memberships else { return };
         let (beginning, committed) = (Position::new(epoch, 0), self.committed);
         let announced = memberships.announced;
-        let is_meant = |pending: &&Pending| pending.membership.version == announced && announced <= beginning.max(committed);
+        let is_meant =
+            |pending: &&PendingReconfig| pending.membership.version == announced && announced <= beginning.max(committed);
         let meant = memberships.pending.iter().find(is_meant).map(|pending| pending.membership.clone());
         memberships.pending.retain(|pending| pending.is_logged || pending.membership.version > beginning);
         match meant {
@@ -372,9 +377,9 @@ impl Zab {
         let leader = following.elected;
         let next = successor.unwrap_or(leader);
         if next != leader {
-            self.part(Leaving::HandsOver { to: next });
+            self.part(LeaveReason::HandsOver { to: next });
         } else if self.takes_part() != self.takes_part {
-            self.part(Leaving::OtherPart);
+            self.part(LeaveReason::OtherPart);
         } else {
             // It may have become a voter, or be none any more.
             return self.settle_part();
@@ -394,7 +399,7 @@ impl Zab {
             leading.retires_at = self.now + self.config.tick;
             return;
         }
-        self.step_down(crate::Downfall::Replaced { by: successor });
+        self.step_down(crate::StepDownReason::Replaced { by: successor });
         self.go_to(successor);
     }
 

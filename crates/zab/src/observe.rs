@@ -25,7 +25,7 @@ pub struct ObserverConfig {
 
 /// An observer's attempts to find a master, since it was last served.
 #[derive(Clone, Debug)]
-pub(crate) struct Search {
+pub(crate) struct MasterSearch {
     since: Instant,
     /// When the last attempt ended.
     until: Instant,
@@ -63,7 +63,7 @@ impl Zab {
         // The time in which nobody led is no follower's fault.
         let (now, limit) = (self.now, self.config.init_time());
         let search = self.search.take().filter(|search| now.since(search.until) < limit);
-        let search = self.search.insert(search.unwrap_or(Search { since: now, until: now, tried: SmallSet::new() }));
+        let search = self.search.insert(search.unwrap_or(MasterSearch { since: now, until: now, tried: SmallSet::new() }));
         let running = followers.iter().copied().filter(|id| !self.refused.contains(id));
         let mut open: Vec<NodeId> = running.filter(|id| !search.tried.contains(id)).collect();
         let is_round_over = open.is_empty();

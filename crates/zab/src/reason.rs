@@ -6,7 +6,7 @@ use core::time::Duration;
 
 /// Why a server whose vote has a quorum no longer waits for a better one (`finalizeWait`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Believed {
+pub enum ElectionEndReason {
     /// No better vote came in time.
     Silence {
         /// How long the server waited.
@@ -43,7 +43,7 @@ pub enum Sync {
 
 /// Why a server stopped following its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Leaving {
+pub enum LeaveReason {
     /// The quorum link to the leader is lost.
     LinkLost,
     /// The leader's quorum port refuses connections: its process is gone.
@@ -86,7 +86,7 @@ pub enum Leaving {
 
 /// Why a leader stopped leading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Downfall {
+pub enum StepDownReason {
     /// It heard from no quorum.
     QuorumLost {
         /// How many voters it heard from, itself included.
@@ -99,7 +99,7 @@ pub enum Downfall {
     /// It was elected, but no quorum took the next step towards following it in time.
     NotEnoughCame {
         /// The step.
-        step: Step,
+        step: EpochPhase,
         /// How many voters took it, itself included.
         came: usize,
         /// The number of voters.
@@ -163,7 +163,7 @@ pub enum Downfall {
 
 /// The steps between an election and the leader's first proposal. Each needs a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Step {
+pub enum EpochPhase {
     /// Voters connect and tell which epoch they have accepted (FOLLOWERINFO).
     Epoch,
     /// Voters accept the new epoch (ACKEPOCH).
@@ -174,7 +174,7 @@ pub enum Step {
 
 /// Why a server closed the link of a learner. "The server" here is the one that closed it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Dismissal {
+pub enum DropLearnerReason {
     /// The server does not lead.
     DoesNotLead,
     /// The learner took the server for its leader while the server was still in the election, and the server did not win in time.
@@ -223,12 +223,12 @@ pub enum Dismissal {
     },
 }
 
-impl fmt::Display for Believed {
+impl fmt::Display for ElectionEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Believed::Silence { lasted } => write!(f, "no better vote came for {}", Span(*lasted)),
-            Believed::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
-            Believed::NobodyLeft { voted, absent } => {
+            ElectionEndReason::Silence { lasted } => write!(f, "no better vote came for {}", ShownDuration(*lasted)),
+            ElectionEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
+            ElectionEndReason::NobodyLeft { voted, absent } => {
                 write!(f, "nobody is left who could vote better: {voted} have voted, {absent} not running")
             }
         }
@@ -245,80 +245,82 @@ impl fmt::Display for Sync {
     }
 }
 
-impl fmt::Display for Leaving {
+impl fmt::Display for LeaveReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Leaving::LinkLost => f.write_str("its quorum link is gone"),
-            Leaving::LinkRefused => f.write_str("no process listens there any more"),
-            Leaving::Unreachable { attempts } => write!(f, "could not connect in {attempts} attempts"),
-            Leaving::Silence { lasted } => write!(f, "heard nothing for {}", Span(*lasted)),
-            Leaving::DiskStuck { lasted } => write!(f, "its own log write has been open for {}", Span(*lasted)),
-            Leaving::HandsOver { to: NodeId(to) } => write!(f, "the servers have changed, and {to} leads from now on"),
-            Leaving::OtherPart => f.write_str("the servers have changed, and this one comes back in another part"),
-            Leaving::OldEpoch { theirs, accepted } => {
+            LeaveReason::LinkLost => f.write_str("its quorum link is gone"),
+            LeaveReason::LinkRefused => f.write_str("no process listens there any more"),
+            LeaveReason::Unreachable { attempts } => write!(f, "could not connect in {attempts} attempts"),
+            LeaveReason::Silence { lasted } => write!(f, "heard nothing for {}", ShownDuration(*lasted)),
+            LeaveReason::DiskStuck { lasted } => write!(f, "its own log write has been open for {}", ShownDuration(*lasted)),
+            LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "the servers have changed, and {to} leads from now on"),
+            LeaveReason::OtherPart => f.write_str("the servers have changed, and this one comes back in another part"),
+            LeaveReason::OldEpoch { theirs, accepted } => {
                 write!(f, "it leads epoch {theirs}, and this server has accepted {accepted}")
             }
-            Leaving::Nonsense { what } => f.write_str(what),
+            LeaveReason::Nonsense { what } => f.write_str(what),
         }
     }
 }
 
-impl fmt::Display for Downfall {
+impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Downfall::QuorumLost { heard, of, lasted } => write!(f, "heard from {heard} of {of} for {}", Span(*lasted)),
-            Downfall::NotEnoughCame { step, came, of, waited } => {
-                write!(f, "{came} of {of} {step} in {}", Span(*waited))
+            StepDownReason::QuorumLost { heard, of, lasted } => {
+                write!(f, "heard from {heard} of {of} for {}", ShownDuration(*lasted))
             }
-            Downfall::VoterLooksElsewhere { voter: NodeId(voter), connected, of } => {
+            StepDownReason::NotEnoughCame { step, came, of, waited } => {
+                write!(f, "{came} of {of} {step} in {}", ShownDuration(*waited))
+            }
+            StepDownReason::VoterLooksElsewhere { voter: NodeId(voter), connected, of } => {
                 write!(f, "{voter} looks for another leader, and only {connected} of {of} are connected")
             }
-            Downfall::FollowerAhead { follower: NodeId(follower), theirs, mine } => {
+            StepDownReason::FollowerAhead { follower: NodeId(follower), theirs, mine } => {
                 write!(f, "{follower} has fresher data, epoch {} zxid {}", theirs.0, Zxid(theirs.1))?;
                 write!(f, ", mine: epoch {} zxid {}", mine.0, Zxid(mine.1))
             }
-            Downfall::PromisedElsewhere { peer: NodeId(peer), accepted } => {
+            StepDownReason::PromisedElsewhere { peer: NodeId(peer), accepted } => {
                 write!(f, "{peer} has accepted epoch {accepted} and can only follow in a later one")
             }
-            Downfall::DiskStuck { lasted } => write!(f, "its log write has been open for {}", Span(*lasted)),
-            Downfall::EpochFull { last } => write!(f, "the zxids of its epoch are used up at {}", Zxid(*last)),
-            Downfall::Replaced { by: NodeId(by) } => write!(f, "the servers have changed, and {by} leads from now on"),
-            Downfall::OldList { peer: NodeId(peer), version } => {
+            StepDownReason::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
+            StepDownReason::EpochFull { last } => write!(f, "the zxids of its epoch are used up at {}", Zxid(*last)),
+            StepDownReason::Replaced { by: NodeId(by) } => write!(f, "the servers have changed, and {by} leads from now on"),
+            StepDownReason::OldList { peer: NodeId(peer), version } => {
                 write!(f, "{peer} goes by a later list of servers, of {}", Zxid(*version))
             }
-            Downfall::HandsOver { to: Some(NodeId(to)) } => write!(f, "hands over, and votes for {to}"),
-            Downfall::HandsOver { to: None } => f.write_str("hands over"),
+            StepDownReason::HandsOver { to: Some(NodeId(to)) } => write!(f, "hands over, and votes for {to}"),
+            StepDownReason::HandsOver { to: None } => f.write_str("hands over"),
         }
     }
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for EpochPhase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Step::Epoch => "came",
-            Step::AckEpoch => "accepted the epoch",
-            Step::NewLeader => "had its history",
+            EpochPhase::Epoch => "came",
+            EpochPhase::AckEpoch => "accepted the epoch",
+            EpochPhase::NewLeader => "had its history",
         })
     }
 }
 
-impl fmt::Display for Dismissal {
+impl fmt::Display for DropLearnerReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Dismissal::DoesNotLead => f.write_str("does not lead"),
-            Dismissal::CameTooEarly { waited } => write!(f, "did not come to lead within {}", Span(*waited)),
-            Dismissal::Ahead { theirs } => {
+            DropLearnerReason::DoesNotLead => f.write_str("does not lead"),
+            DropLearnerReason::CameTooEarly { waited } => write!(f, "did not come to lead within {}", ShownDuration(*waited)),
+            DropLearnerReason::Ahead { theirs } => {
                 write!(f, "it has fresher data, epoch {} zxid {}, and cannot lead", theirs.0, Zxid(theirs.1))
             }
-            Dismissal::LaterList { version } => write!(f, "it goes by a later list of servers, of {}", Zxid(*version)),
-            Dismissal::Silence { lasted } => write!(f, "heard nothing for {}", Span(*lasted)),
-            Dismissal::NoAck { oldest, lasted } => {
-                write!(f, "it has not acknowledged {} for {}", Zxid(*oldest), Span(*lasted))
+            DropLearnerReason::LaterList { version } => write!(f, "it goes by a later list of servers, of {}", Zxid(*version)),
+            DropLearnerReason::Silence { lasted } => write!(f, "heard nothing for {}", ShownDuration(*lasted)),
+            DropLearnerReason::NoAck { oldest, lasted } => {
+                write!(f, "it has not acknowledged {} for {}", Zxid(*oldest), ShownDuration(*lasted))
             }
-            Dismissal::Lags { bytes } => write!(f, "it has left {bytes} bytes unconfirmed"),
-            Dismissal::LogTooShort { after } => write!(f, "the log no longer holds what follows {}", Zxid(*after)),
-            Dismissal::SnapshotLost => f.write_str("the snapshot did not get there"),
-            Dismissal::Nonsense { what } => f.write_str(what),
+            DropLearnerReason::Lags { bytes } => write!(f, "it has left {bytes} bytes unconfirmed"),
+            DropLearnerReason::LogTooShort { after } => write!(f, "the log no longer holds what follows {}", Zxid(*after)),
+            DropLearnerReason::SnapshotLost => f.write_str("the snapshot did not get there"),
+            DropLearnerReason::Nonsense { what } => f.write_str(what),
         }
     }
 }
@@ -333,9 +335,9 @@ impl fmt::Display for Zxid {
 }
 
 /// A span as people say it: milliseconds below a second, then seconds with one decimal.
-pub(crate) struct Span(pub(crate) Duration);
+pub(crate) struct ShownDuration(pub(crate) Duration);
 
-impl fmt::Display for Span {
+impl fmt::Display for ShownDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_millis() {
             millis @ ..1_000 => write!(f, "{millis} ms"),

@@ -13,8 +13,8 @@
 use crate::election::Looking;
 use crate::follow::Following;
 use crate::lead::Leading;
-use crate::{Decision, Dismissal, Downfall, Leaving, Packet, State, Vote, Zab};
-use consensus::{DropReason, Dropped, How, Instant, Link, NodeId, Output, Role};
+use crate::{Decision, DropLearnerReason, LeaveReason, Packet, State, StepDownReason, Vote, Zab};
+use consensus::{DropReason, Dropped, Instant, Link, LinkLoss, NodeId, Output, Role};
 
 /// What a server is.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl Zab {
             Ok(leader) => {
                 // Whoever took this server for its leader was mistaken.
                 for peer in self.early.keys().copied().collect::<alloc::vec::Vec<_>>() {
-                    self.turn_away(peer, Dismissal::DoesNotLead);
+                    self.turn_away(peer, DropLearnerReason::DoesNotLead);
                 }
                 self.become_learner(leader);
             }
@@ -88,7 +88,7 @@ impl Zab {
     }
 
     /// Leaves the leader. An observer gives the voters a moment (`Observer.waitForObserverElectionDelay`).
-    pub(crate) fn leave(&mut self, because: Leaving) {
+    pub(crate) fn leave(&mut self, because: LeaveReason) {
         if !matches!(self.is, RoleState::Following(_)) {
             return;
         }
@@ -102,7 +102,7 @@ impl Zab {
     }
 
     /// Closes the link to the leader. What this server is next is for the caller to say.
-    pub(crate) fn part(&mut self, because: Leaving) {
+    pub(crate) fn part(&mut self, because: LeaveReason) {
         self.doubt_unlogged();
         self.release_observers();
         self.go_on_searching();
@@ -116,7 +116,7 @@ impl Zab {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }
         self.explain(Decision::Left { leader, because });
-        if !matches!(because, Leaving::LinkLost | Leaving::LinkRefused | Leaving::Unreachable { .. }) {
+        if !matches!(because, LeaveReason::LinkLost | LeaveReason::LinkRefused | LeaveReason::Unreachable { .. }) {
             self.disconnect(leader);
         }
         self.disk.forget(leader);
@@ -124,7 +124,7 @@ impl Zab {
     }
 
     /// Gives leadership up (`Leader.shutdown`).
-    pub(crate) fn stop_leading(&mut self, because: Downfall) {
+    pub(crate) fn stop_leading(&mut self, because: StepDownReason) {
         if matches!(self.is, RoleState::Leading(_)) {
             self.step_down(because);
             self.become_looking(self.now);
@@ -132,7 +132,7 @@ impl Zab {
     }
 
     /// Closes the links of all learners. What this server is next is for the caller to say.
-    pub(crate) fn step_down(&mut self, because: Downfall) {
+    pub(crate) fn step_down(&mut self, because: StepDownReason) {
         let RoleState::Leading(leading) = &mut self.is else { return };
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
@@ -149,14 +149,14 @@ impl Zab {
     }
 
     /// Closes the link of somebody who takes this server for its leader.
-    pub(crate) fn turn_away(&mut self, peer: NodeId, because: Dismissal) {
+    pub(crate) fn turn_away(&mut self, peer: NodeId, because: DropLearnerReason) {
         self.early.remove(&peer);
         self.explain(Decision::Dismissed { learner: peer, because });
         self.disconnect(peer);
     }
 
     pub(crate) fn disconnect(&mut self, peer: NodeId) {
-        self.outbox.push(Output::Disconnect { peer, link: Link::Quorum, why: How::Lost });
+        self.outbox.push(Output::Disconnect { peer, link: Link::Quorum, why: LinkLoss::Lost });
     }
 
     /// Shows role and epoch if they changed.

@@ -20,7 +20,7 @@ use crate::apply::READ_BYTES_LIMIT;
 use crate::learner::Stage;
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, Dismissal, Message, Packet, Sync, Zab};
+use crate::{Decision, DropLearnerReason, Message, Packet, Sync, Zab};
 use alloc::vec::Vec;
 use consensus::{Entry, Fetch, NodeId, Output, Position, Reader};
 
@@ -105,7 +105,7 @@ impl Zab {
         self.sending.remove(&to);
         match self.is.learner(to).map(|learner| learner.stage) {
             Some(Stage::Snapshot { sent: false, .. }) => self.send_snapshot(to),
-            Some(Stage::Snapshot { .. }) if !delivered => self.dismiss(to, Dismissal::SnapshotLost),
+            Some(Stage::Snapshot { .. }) if !delivered => self.dismiss(to, DropLearnerReason::SnapshotLost),
             Some(Stage::Snapshot { position, .. }) => {
                 self.set_stage(to, Stage::Feeding { sent: position });
                 self.feed(to);
@@ -199,7 +199,7 @@ impl Zab {
         let nothing = reaches_back && asked.last.index == 0;
         let continues = entries.first().map_or(nothing, |entry| reaches_back || sent.precedes_zxid(entry.position));
         if !continues {
-            return self.dismiss(to, Dismissal::LogTooShort { after: sent });
+            return self.dismiss(to, DropLearnerReason::LogTooShort { after: sent });
         }
         let sent = entries.last().map_or(asked.last, |entry| entry.position);
         self.send_pairs(to, entries);

@@ -5,30 +5,30 @@ use crate::follow::Stage;
 use crate::master::SyncOrigin;
 use crate::role::RoleState;
 use crate::{Decision, Packet, Zab};
-use consensus::{DropReason, Dropped, EntryKind, NodeId, Note, Output, ReadId, SessionNote};
+use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, ReadId, SessionNote, SideMessage};
 
 impl Zab {
-    pub(crate) fn on_tell(&mut self, to: NodeId, note: Note) {
+    pub(crate) fn on_tell(&mut self, to: NodeId, note: SideMessage) {
         match (&self.is, note) {
             (RoleState::Following(following), note) if following.leader == to && following.stage == Stage::Serving => {
                 self.tell_leader(to, note);
             }
-            (RoleState::Leading(leading), Note::Sessions(answer @ SessionNote::Revalidated { .. })) => {
+            (RoleState::Leading(leading), SideMessage::Sessions(answer @ SessionNote::Revalidated { .. })) => {
                 if leading.learners.get(&to).is_some_and(|learner| learner.stage == crate::learner::Stage::Serving) {
                     self.send(to, Packet::Revalidate(answer));
                 }
             }
-            (_, Note::Request(_)) => {
+            (_, SideMessage::Request(_)) => {
                 self.out.push(Output::Drop { what: Dropped::Note, reason: DropReason::NoLeader });
             }
             // The client comes again, and sessions are touched again.
-            (_, Note::Sessions(_)) => {}
+            (_, SideMessage::Sessions(_)) => {}
         }
     }
 
-    fn tell_leader(&mut self, leader: NodeId, note: Note) {
+    fn tell_leader(&mut self, leader: NodeId, note: SideMessage) {
         match note {
-            Note::Request(requests) => {
+            SideMessage::Request(requests) => {
                 if requests.iter().any(|(kind, _)| *kind != EntryKind::Command) {
                     return self.out.push(Output::Drop { what: Dropped::Note, reason: DropReason::Unsupported });
                 }
@@ -37,25 +37,25 @@ impl Zab {
                 }
             }
             // They travel with the answer to the next ping (`LearnerSessionTracker.snapshot`).
-            Note::Sessions(SessionNote::Touched(sessions)) => self.touched.extend(sessions),
-            Note::Sessions(note @ SessionNote::Revalidate { session, .. }) => {
+            SideMessage::Sessions(SessionNote::Touched(sessions)) => self.touched.extend(sessions),
+            SideMessage::Sessions(note @ SessionNote::Revalidate { session, .. }) => {
                 if let RoleState::Following(following) = &mut self.is {
                     following.hosted.ask(session, None);
                 }
                 self.send(leader, Packet::Revalidate(note));
             }
-            Note::Sessions(SessionNote::Revalidated { .. }) => {}
+            SideMessage::Sessions(SessionNote::Revalidated { .. }) => {}
         }
     }
 
     /// A session's fate, from the leader; or the question, from a learner.
     pub(crate) fn on_revalidate(&mut self, from: NodeId, note: SessionNote) {
         match (&mut self.is, &note) {
-            (RoleState::Leading(_), SessionNote::Revalidate { .. }) => self.on_learner_note(from, Note::Sessions(note)),
+            (RoleState::Leading(_), SessionNote::Revalidate { .. }) => self.on_learner_note(from, SideMessage::Sessions(note)),
             (RoleState::Following(following), &SessionNote::Revalidated { session, .. }) if following.stage == Stage::Serving => {
                 match following.hosted.answered(session) {
                     Some(observer) => self.answer_observer(observer, Packet::Revalidate(note)),
-                    None => self.out.push(Output::Told { from, note: Note::Sessions(note) }),
+                    None => self.out.push(Output::Told { from, note: SideMessage::Sessions(note) }),
                 }
             }
             _ => self.explain(Decision::Nonsense { from, what: "REVALIDATE out of turn" }),
@@ -131,6 +131,6 @@ impl Zab {
             let zxid = if leading.acked(heir).index == 0 { leading.initial } else { leading.acked(heir) };
             crate::Vote { epoch, zxid: zxid.min(last).zxid() as i64, leader: heir.0 as i64 }
         });
-        self.stop_leading(crate::Downfall::HandsOver { to: heir });
+        self.stop_leading(crate::StepDownReason::HandsOver { to: heir });
     }
 }

@@ -4,7 +4,7 @@ use crate::broadcast::packet_to;
 use crate::lead::Leading;
 use crate::learner::Stage;
 use crate::role::RoleState;
-use crate::{Dismissal, Downfall, Packet, Step, Zab};
+use crate::{DropLearnerReason, EpochPhase, Packet, StepDownReason, Zab};
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, SmallSet};
 
@@ -41,7 +41,7 @@ impl Zab {
     fn check_disk(&mut self) {
         let lasted = self.disk.open_for(self.now);
         if lasted >= self.config.sync_time() {
-            self.stop_leading(Downfall::DiskStuck { lasted });
+            self.stop_leading(StepDownReason::DiskStuck { lasted });
         }
     }
 
@@ -54,11 +54,11 @@ impl Zab {
             return;
         }
         let came = self.count(|id, me| match step {
-            Step::Epoch => me || leading.learners.contains_key(&id),
-            Step::AckEpoch => me || leading.learners.get(&id).is_some_and(|learner| learner.stage.has_accepted()),
-            Step::NewLeader => me || leading.has_history(id),
+            EpochPhase::Epoch => me || leading.learners.contains_key(&id),
+            EpochPhase::AckEpoch => me || leading.learners.get(&id).is_some_and(|learner| learner.stage.has_accepted()),
+            EpochPhase::NewLeader => me || leading.has_history(id),
         });
-        self.stop_leading(Downfall::NotEnoughCame { step, came, of: self.voters(), waited });
+        self.stop_leading(StepDownReason::NotEnoughCame { step, came, of: self.voters(), waited });
     }
 
     fn count(&self, is: impl Fn(NodeId, bool) -> bool) -> usize {
@@ -79,7 +79,7 @@ impl Zab {
         for id in silent {
             let RoleState::Leading(leading) = &self.is else { return };
             let lasted = self.now.since(leading.learners[&id].heard);
-            self.dismiss(id, Dismissal::Silence { lasted });
+            self.dismiss(id, DropLearnerReason::Silence { lasted });
         }
     }
 
@@ -110,7 +110,7 @@ impl Zab {
             let heard = self.count(in_contact);
             let RoleState::Leading(leading) = &self.is else { return };
             let lasted = self.now.since(leading.quorum_at);
-            return self.stop_leading(Downfall::QuorumLost { heard, of: self.voters(), lasted });
+            return self.stop_leading(StepDownReason::QuorumLost { heard, of: self.voters(), lasted });
         }
         if !self.lists.is_voter(self.id()) {
             // Only an earlier list made it a voter, and that counts no more.
@@ -143,7 +143,7 @@ impl Zab {
             learner.counts && learner.stage.has_acked() && learner.acked < oldest && learner.acked_since <= at
         });
         for id in late.map(|(&id, _)| id).collect::<Vec<_>>() {
-            self.dismiss(id, Dismissal::NoAck { oldest, lasted });
+            self.dismiss(id, DropLearnerReason::NoAck { oldest, lasted });
         }
     }
 
@@ -174,7 +174,7 @@ impl Zab {
         let me = self.id();
         if !self.lists.is_quorum(|id| connected(id, id == me)) {
             let connected = self.count(connected);
-            self.stop_leading(Downfall::VoterLooksElsewhere { voter, connected, of: self.voters() });
+            self.stop_leading(StepDownReason::VoterLooksElsewhere { voter, connected, of: self.voters() });
         }
     }
 
@@ -185,7 +185,7 @@ impl Zab {
         let last = self.history.last();
         let is_full = last.epoch == leading.beginning().epoch && last.index >= self.config.epoch_entries_max;
         if leading.is_established() && is_full && self.committed == last {
-            self.stop_leading(Downfall::EpochFull { last });
+            self.stop_leading(StepDownReason::EpochFull { last });
         }
     }
 }

@@ -3,8 +3,10 @@
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Fetch, Input, Link, NodeId, Note, Output, Position, ReadId, Reader, SessionNote};
-use zab::{Config, Decision, Downfall, Packet, State, Vote};
+use consensus::{
+    Configuration, Consensus as _, Fetch, Input, Link, NodeId, Output, Position, ReadId, Reader, SessionNote, SideMessage,
+};
+use zab::{Config, Decision, Packet, State, StepDownReason, Vote};
 
 /// (2,1) (2,2) (4,1) (4,2), in epoch 4.
 fn disk() -> Durable {
@@ -155,7 +157,7 @@ fn a_copy_does_not_say_by_which_list_a_follower_goes() {
     single.notify(2, State::Looking, Vote { leader: 2, ..single.zab.vote() }, single.zab.round());
     assert_eq!(lead_on(&mut single), State::Leading);
     // If 2 itself was restarted with that list, its link has ended: now 2, 4 and 5 may have a leader of their own.
-    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::How::Lost });
+    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::LinkLoss::Lost });
     single.link(2);
     single.hear(2, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
     single.hear(2, Packet::AckEpoch { current: None, last: Some(at(4, 2)) });
@@ -163,7 +165,7 @@ fn a_copy_does_not_say_by_which_list_a_follower_goes() {
     assert_eq!(single.zab.state(), State::Leading);
     assert_eq!(lead_on(&mut single), State::Looking);
     assert!(single.decided(|decision| {
-        matches!(decision, Decision::StoppedLeading { because: Downfall::QuorumLost { heard: 2, of: 3, .. }, .. })
+        matches!(decision, Decision::StoppedLeading { because: StepDownReason::QuorumLost { heard: 2, of: 3, .. }, .. })
     }));
 }
 
@@ -287,7 +289,7 @@ fn what_was_acknowledged_over_a_link_that_broke_does_not_count() {
     let mut single = established();
     single.propose(&["x"]);
     single.hear(2, Packet::Ack { position: at(5, 1) });
-    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::How::Lost });
+    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::LinkLoss::Lost });
     single.sync();
     assert_eq!(single.zab.committed(), at(4, 2));
     single.link(2);
@@ -307,7 +309,7 @@ fn a_snapshot_whose_link_broke_is_sent_again() {
         single.hear(1, Packet::AckEpoch { current: Some(2), last: None });
         let sent = single.out.extract_if(.., |out| matches!(out, Output::SendSnapshot { .. })).count();
         assert_eq!(sent, 1);
-        single.step(Input::Disconnected { peer: id(1), link: Link::Quorum, how: consensus::How::Lost });
+        single.step(Input::Disconnected { peer: id(1), link: Link::Quorum, how: consensus::LinkLoss::Lost });
     }
 }
 
@@ -347,16 +349,16 @@ fn learners_forward_what_their_clients_want() {
     let mut single = established();
     let request = Bytes::from_static(b"create");
     single.hear(2, Packet::Request(request.clone()));
-    let wanted = Note::Request(vec![(consensus::EntryKind::Command, request)]);
+    let wanted = SideMessage::Request(vec![(consensus::EntryKind::Command, request)]);
     assert!(single.out.contains(&Output::Told { from: id(2), note: wanted }));
     let question = SessionNote::Revalidate { session: 7, timeout: 4_000 };
     single.hear(2, Packet::Revalidate(question.clone()));
-    assert!(single.out.contains(&Output::Told { from: id(2), note: Note::Sessions(question) }));
+    assert!(single.out.contains(&Output::Told { from: id(2), note: SideMessage::Sessions(question) }));
     let answer = SessionNote::Revalidated { session: 7, valid: true };
-    single.step(Input::Tell { to: id(2), note: Note::Sessions(answer.clone()) });
+    single.step(Input::Tell { to: id(2), note: SideMessage::Sessions(answer.clone()) });
     assert_eq!(single.packets(2), [Packet::Revalidate(answer)]);
     single.hear(2, Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000)] });
-    let touched = Note::Sessions(SessionNote::Touched(vec![(7, 4_000)]));
+    let touched = SideMessage::Sessions(SessionNote::Touched(vec![(7, 4_000)]));
     assert!(single.out.contains(&Output::Told { from: id(2), note: touched }));
 }
 
@@ -430,7 +432,9 @@ fn a_leader_whose_disk_hangs_gives_way_and_stands_no_more_until_it_answers() {
         single.wait(millis(1_000));
         single.hear(2, Packet::Ping { last: at(5, 1), touched: vec![] });
     }
-    assert!(single.decided(|decision| matches!(decision, Decision::StoppedLeading { because: Downfall::DiskStuck { .. }, .. })));
+    assert!(
+        single.decided(|decision| matches!(decision, Decision::StoppedLeading { because: StepDownReason::DiskStuck { .. }, .. }))
+    );
     single.out.clear();
     single.wait(millis(1_000));
     assert_eq!(single.notifications(2), []);
@@ -486,7 +490,7 @@ fn a_leader_that_hands_over_votes_for_its_heir() {
     assert_eq!(single.zab.leader(), Some(id(2)));
     // Only once: if that comes to nothing, it stands again.
     single.link(2);
-    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::How::Lost });
+    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::LinkLoss::Lost });
     single.wait(millis(2_000));
     assert_eq!(single.notifications(1).last().expect("it looks").vote.leader, 3);
 }

@@ -2,7 +2,7 @@
 
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, millis};
-use consensus::{Consensus as _, DropReason, Dropped, How, Input, Link, Note, Output, Promise, ReadId, SessionNote};
+use consensus::{Consensus as _, DropReason, Dropped, Input, Link, LinkLoss, Output, Promise, ReadId, SessionNote, SideMessage};
 use zab::{Message, Notification, Packet, State};
 
 fn disk() -> Durable {
@@ -270,7 +270,7 @@ fn a_learner_leaves_a_silent_leader_after_sync_limit_and_a_dead_one_at_once() {
     assert!(single.decisions().contains(&"left 3: heard nothing for 10.0 s".to_owned()));
 
     single.follow(2);
-    single.step(Input::Disconnected { peer: crate::support::id(2), link: Link::Quorum, how: How::Refused });
+    single.step(Input::Disconnected { peer: crate::support::id(2), link: Link::Quorum, how: LinkLoss::Refused });
     assert_eq!(single.zab.state(), State::Looking);
     assert!(single.decisions().contains(&"left 2: no process listens there any more".to_owned()));
 }
@@ -279,7 +279,7 @@ fn a_learner_leaves_a_silent_leader_after_sync_limit_and_a_dead_one_at_once() {
 fn a_leader_that_does_not_listen_yet_is_tried_five_times() {
     let mut single = Single::new(1, 3, 0, &disk(), 9);
     single.follow(3);
-    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: How::Lost });
+    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Lost });
     let vote = single.zab.vote();
     let round = single.zab.round();
     assert_eq!(single.zab.state(), State::Looking, "a link that stood is left at once");
@@ -290,7 +290,7 @@ fn a_leader_that_does_not_listen_yet_is_tried_five_times() {
     for attempt in 1..=5 {
         assert_eq!(single.zab.leader(), Some(crate::support::id(3)), "attempt {attempt}");
         single.out.clear();
-        single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: How::Refused });
+        single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Refused });
         single.wait(millis(100));
     }
     assert_eq!(single.zab.state(), State::Looking);
@@ -309,7 +309,7 @@ fn pings_are_answered_with_the_sessions_heard_from() {
     single.sync();
     single.hear(3, Packet::UpToDate);
     single.packets(3);
-    let touched = |sessions| Note::Sessions(SessionNote::Touched(sessions));
+    let touched = |sessions| SideMessage::Sessions(SessionNote::Touched(sessions));
     single.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000), (9, 6_000)]) });
     single.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000)]) });
     single.hear(3, Packet::Ping { last: at(5, 0), touched: vec![] });
@@ -342,7 +342,7 @@ fn a_read_waits_for_its_sync_and_for_what_came_before_it() {
     single.apply();
     assert!(single.out.contains(&ready));
     single.step(Input::Read { id: ReadId(3) });
-    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: How::Lost });
+    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Lost });
     assert!(single.out.contains(&Output::Drop { what: Dropped::Read(ReadId(3)), reason: DropReason::LeaderChanged }));
 }
 
@@ -367,7 +367,7 @@ fn a_leader_that_turns_it_away_is_asked_again_once_a_second_and_no_election_wait
             single.out.clear();
             attempts.push(single.now.since(begin).as_millis());
             single.link(3);
-            single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: How::Lost });
+            single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Lost });
         } else {
             single.wait(millis(1));
         }
@@ -378,7 +378,7 @@ fn a_leader_that_turns_it_away_is_asked_again_once_a_second_and_no_election_wait
 
     // 3 is dead: 2 looks for a leader, too, and the two agree at once.
     single.out.clear();
-    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Election, how: How::Refused });
+    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Election, how: LinkLoss::Refused });
     let (vote, round) = (zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 }, single.zab.round() + 1);
     single.notify(2, State::Looking, vote, round);
     assert_eq!(single.zab.leader(), Some(crate::support::id(2)), "{:?}", single.decisions());

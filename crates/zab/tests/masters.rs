@@ -3,7 +3,7 @@
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, How, Input, Link, Note, Output, Position, ReadId, SessionNote};
+use consensus::{Configuration, Consensus as _, Input, Link, LinkLoss, Output, Position, ReadId, SessionNote, SideMessage};
 use zab::{Config, Message, ObserverConfig, Packet, State, Vote};
 
 const LEADER: u64 = 3;
@@ -125,7 +125,7 @@ fn requests_go_on_to_the_leader_and_each_answer_to_whoever_asked() {
     let answer = |valid| Packet::Revalidate(SessionNote::Revalidated { session: 7, valid });
     single.hear(4, request.clone());
     single.step(Input::Read { id: ReadId(1) });
-    single.step(Input::Tell { to: id(LEADER), note: Note::Sessions(question.clone()) });
+    single.step(Input::Tell { to: id(LEADER), note: SideMessage::Sessions(question.clone()) });
     for observer in [5, 4] {
         single.hear(observer, Packet::SyncRequest);
         single.hear(observer, Packet::Revalidate(question.clone()));
@@ -180,7 +180,7 @@ fn observers_that_are_slow_or_silent_are_let_go_and_all_when_the_leader_is_lost(
 
     let mut single = follower(|_, _| {});
     serve(&mut single, 4);
-    single.step(Input::Disconnected { peer: id(LEADER), link: Link::Quorum, how: How::Lost });
+    single.step(Input::Disconnected { peer: id(LEADER), link: Link::Quorum, how: LinkLoss::Lost });
     assert!(single.disconnected(4) && !single.zab.is_observer_master());
 }
 
@@ -216,7 +216,7 @@ fn try_in_vain(single: &mut Single) -> u64 {
     let peer = join(single).expect("it connects");
     assert_eq!(single.zab.observer_master(), (peer != LEADER).then_some(id(peer)));
     single.link(peer);
-    single.step(Input::Disconnected { peer: id(peer), link: Link::Quorum, how: How::Lost });
+    single.step(Input::Disconnected { peer: id(peer), link: Link::Quorum, how: LinkLoss::Lost });
     peer
 }
 

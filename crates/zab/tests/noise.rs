@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Entry, EntryKind, How, Input, Instant, Link, NodeId, Note, Output, Persist, Position,
-    Promise, ReadId, SessionNote, Snapshot,
+    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position,
+    Promise, ReadId, SessionNote, SideMessage, Snapshot,
 };
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -250,7 +250,7 @@ impl Server {
             26..=27 => {
                 let peer = self.familiar();
                 let link = if self.chance.one_in(1, 2) { Link::Quorum } else { Link::Election };
-                let how = if self.chance.one_in(1, 2) { How::Refused } else { How::Lost };
+                let how = if self.chance.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 self.step(Input::Disconnected { peer, link, how });
             }
             28 => {
@@ -260,10 +260,10 @@ impl Server {
             29 => {
                 let to = self.familiar();
                 let note = match self.chance.below(4) {
-                    0 => Note::Request(vec![(EntryKind::Command, Bytes::from_static(b"r"))]),
-                    1 => Note::Sessions(SessionNote::Touched(vec![(1, 2)])),
-                    2 => Note::Sessions(SessionNote::Revalidate { session: 1, timeout: 2 }),
-                    _ => Note::Sessions(SessionNote::Revalidated { session: 1, valid: false }),
+                    0 => SideMessage::Request(vec![(EntryKind::Command, Bytes::from_static(b"r"))]),
+                    1 => SideMessage::Sessions(SessionNote::Touched(vec![(1, 2)])),
+                    2 => SideMessage::Sessions(SessionNote::Revalidate { session: 1, timeout: 2 }),
+                    _ => SideMessage::Sessions(SessionNote::Revalidated { session: 1, valid: false }),
                 };
                 self.step(Input::Tell { to, note });
             }

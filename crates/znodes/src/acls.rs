@@ -27,7 +27,7 @@ pub(crate) fn anyone(permissions: Permissions) -> Acl {
 
 /// All access lists in use.
 pub(crate) struct Acls {
-    lists: BTreeMap<AclKey, List>,
+    lists: BTreeMap<AclKey, SharedAcl>,
     keys: BTreeMap<Arc<[Acl]>, AclKey>,
     last: u32,
     open: Arc<[Acl]>,
@@ -36,7 +36,7 @@ pub(crate) struct Acls {
     held: bool,
 }
 
-struct List {
+struct SharedAcl {
     acl: Arc<[Acl]>,
     uses: u32,
 }
@@ -139,7 +139,7 @@ impl Acls {
     fn insert(&mut self, key: AclKey, acl: Arc<[Acl]>, uses: u32) {
         // Snapshots of Java may hold a list twice: the later one is found from then on.
         self.keys.insert(acl.clone(), key);
-        self.lists.insert(key, List { acl, uses });
+        self.lists.insert(key, SharedAcl { acl, uses });
     }
 
     fn remove(&mut self, key: AclKey) {

@@ -5,10 +5,10 @@
 //! there, or already gone, is no fault.
 
 use crate::digest;
-use crate::nodes::{Node, Slot};
-use crate::owner::Owner;
+use crate::nodes::{Node, NodeSlot};
+use crate::owner::EphemeralOwner;
 use crate::path;
-use crate::quota::{self, Usage};
+use crate::quota::{self, QuotaUsage};
 use crate::{Acl, Answer, Change, ErrorCode, Event, Header, Kind, NodeEvent, OpAnswer, Response, Stat, Tree, Txn};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// What a transaction creates.
-struct Creation {
+struct NewNode {
     path: String,
     data: Option<Bytes>,
     acl: Vec<Acl>,
@@ -43,8 +43,8 @@ impl Tree {
                 Ok(Answer::SessionClosed)
             }
             Change::Create { path, data, acl, ephemeral, parent_cversion, ttl } => {
-                let owner = Owner::field(kind, header.session, ephemeral, ttl);
-                let stat = self.create(header, Creation { path: path.clone(), data, acl, owner, parent_cversion }, events)?;
+                let owner = EphemeralOwner::field(kind, header.session, ephemeral, ttl);
+                let stat = self.create(header, NewNode { path: path.clone(), data, acl, owner, parent_cversion }, events)?;
                 Ok(Answer::Created { path, stat })
             }
             Change::Delete { path } => self.delete(header, &path, events).map(|()| Answer::Deleted),
@@ -87,8 +87,8 @@ impl Tree {
         Ok(Answer::Multi(answers))
     }
 
-    fn create(&mut self, header: &Header, creation: Creation, events: &mut Vec<Event>) -> Result<Stat, ErrorCode> {
-        let Creation { path, data, acl, owner, parent_cversion } = creation;
+    fn create(&mut self, header: &Header, creation: NewNode, events: &mut Vec<Event>) -> Result<Stat, ErrorCode> {
+        let NewNode { path, data, acl, owner, parent_cversion } = creation;
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(&path).ok_or(ErrorCode::NoNode)?;
         // The child may be gone again from a tree that is replayed, and the parent's numbers then tell more than this transaction
@@ -104,7 +104,7 @@ impl Tree {
         }
         let acl = self.acls.acquire(acl);
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
-        let numbers = digest::Numbers::created(zxid, header.time, owner, digest::content(&path, bytes));
+        let numbers = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes));
         let path: Arc<str> = path.into();
         let slot = self.attach(Node::new(path.clone(), data.as_deref(), numbers, acl), parent);
         // What is counted now may be written into this very node. Whoever made it is told what he made (Java: `DataTree.createNode`).
@@ -149,7 +149,7 @@ impl Tree {
 
     /// A node that is deleted has children only in a tree that is replayed: they, like the node itself, were made by transactions
     /// that are still to come, and will be made again.
-    fn detach_all(&mut self, top: Slot) {
+    fn detach_all(&mut self, top: NodeSlot) {
         let mut slot = top;
         loop {
             while let Some(child) = self.nodes.first_child(slot) {
@@ -189,7 +189,7 @@ impl Tree {
     }
 
     /// Replaces a node's data; by how many bytes it grew.
-    pub(crate) fn put_data(&mut self, slot: Slot, data: Option<&[u8]>) -> (Arc<str>, i64) {
+    pub(crate) fn put_data(&mut self, slot: NodeSlot, data: Option<&[u8]>) -> (Arc<str>, i64) {
         let node = self.nodes.get_mut(slot);
         let before = node.data_length();
         // Its own memory: see `Node::new`.
@@ -236,7 +236,7 @@ impl Tree {
     fn charge(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(stats) = self.quotas.of(path).map(quota::stats_of) else { return };
         let Some(slot) = self.nodes.find(&stats) else { return };
-        let usage = Usage::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[])).plus(count, bytes);
+        let usage = QuotaUsage::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[])).plus(count, bytes);
         self.put_data(slot, Some(usage.to_string().as_bytes()));
     }
 
@@ -250,7 +250,7 @@ impl Tree {
                 bytes += node.data_length() as i64;
             }
         }
-        self.put_data(slot, Some(Usage::new(count, bytes).to_string().as_bytes()));
+        self.put_data(slot, Some(QuotaUsage::new(count, bytes).to_string().as_bytes()));
     }
 }
 

@@ -15,7 +15,7 @@ use crc32fast::Hasher;
 
 /// A node's numbers as they are kept on disk, and the CRC-32 of its path and data: all that its digest is made of.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Numbers {
+pub(crate) struct StoredStat {
     pub(crate) czxid: i64,
     pub(crate) mzxid: i64,
     pub(crate) pzxid: i64,
@@ -30,10 +30,10 @@ pub(crate) struct Numbers {
     pub(crate) content: u32,
 }
 
-impl Numbers {
+impl StoredStat {
     /// Those of a node that is created by transaction `zxid` at `time`.
-    pub(crate) fn created(zxid: i64, time: i64, owner: i64, content: u32) -> Numbers {
-        Numbers { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, owner, content, ..Numbers::default() }
+    pub(crate) fn created(zxid: i64, time: i64, owner: i64, content: u32) -> StoredStat {
+        StoredStat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, owner, content, ..StoredStat::default() }
     }
 
     /// The node's share in the digest of the tree.
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn a_node_may_be_summed_in_two_steps() {
-        let numbers = Numbers::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data"));
+        let numbers = StoredStat::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data"));
         let mut whole = alloc::vec::Vec::from(*b"/adata");
         for long in [numbers.czxid, numbers.mzxid, numbers.pzxid, numbers.ctime, numbers.mtime] {
             whole.extend_from_slice(&long.to_be_bytes());

@@ -6,7 +6,7 @@
 //!   Request ──▶ prepare.rs ──▶ Txn ──▶ the log ──▶ apply.rs ──▶ Response, Events
 //!                │    ▲                               │    │
 //!                ▼    │                               ▼    └──▶ Watches::fire
-//!     tracker.rs   outlook.rs                      nodes.rs ◀── read.rs ◀── Query
+//!     tracker.rs   pending.rs                      nodes.rs ◀── read.rs ◀── Query
 //!     (sessions)   (what is prepared and not applied)  │
 //!                                                      ▼
 //!                                         snapshot.rs, restore.rs
@@ -26,17 +26,17 @@ extern crate alloc;
 mod acl;
 mod acls;
 mod apply;
+mod authorize;
 mod digest;
 mod error;
 mod event;
 mod local;
 mod machine;
 mod nodes;
-mod outlook;
 mod owner;
 mod path;
 mod paths;
-mod permit;
+mod pending;
 mod prepare;
 mod query;
 mod quota;
@@ -48,6 +48,7 @@ mod request;
 mod restore;
 mod settings;
 mod share;
+mod sizes;
 mod snapshot;
 mod stat;
 mod sweep;
@@ -58,24 +59,23 @@ mod tree;
 mod txn;
 mod verify;
 mod watches;
-mod weight;
 
 pub use acl::{Acl, Id, Permissions};
 pub use error::ErrorCode;
 pub use event::{Event, NodeEvent};
-pub use owner::Owner;
-pub use paths::Paths;
+pub use owner::EphemeralOwner;
+pub use paths::PathSet;
 pub use query::{Answer, ClientInfo, OpAnswer, Query, ReadOp, Response};
-pub use quota::{Usage, limited, limits_of, stats_of};
-pub use reconfig::{Reconfig, Servers};
+pub use quota::{QuotaUsage, limited, limits_of, stats_of};
+pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigNode;
 pub use request::{CreateMode, Op, Request};
-pub use settings::{Schemes, Settings};
+pub use settings::{AuthSchemes, Settings};
 pub use share::SharedNode;
-pub use snapshot::Cursor;
+pub use snapshot::SnapshotCursor;
 pub use stat::Stat;
 pub use text::text;
 pub use tracker::SessionTracker;
 pub use tree::Tree;
 pub use txn::{Change, Header, Kind, TreeDigest, Txn};
-pub use watches::{AddMode, Fired, Renewal, WatchEvent, WatchSummary, WatcherType, Watches};
+pub use watches::{AddMode, FiredWatch, SetWatches, WatchEvent, WatchSummary, WatcherType, Watches};

@@ -11,12 +11,12 @@ const KEPT: usize = 100_000;
 /// The latest sessions of which the whole ensemble knew, and that ended. A follower that has not heard of it yet may still forward what
 /// their clients ask for, and that is not to be taken for the wish of a local session. (Java's leader takes it so.)
 #[derive(Debug, Default)]
-pub(crate) struct Ended {
+pub(crate) struct EndedSessions {
     sessions: BTreeSet<i64>,
     order: VecDeque<i64>,
 }
 
-impl Ended {
+impl EndedSessions {
     pub(crate) fn add(&mut self, session: i64) {
         if self.sessions.insert(session) {
             self.order.push_back(session);

@@ -1,15 +1,15 @@
 //! The tree behind the trait by which every state machine is known.
 
-use crate::local::Ended;
-use crate::outlook::PendingChanges;
+use crate::local::EndedSessions;
 use crate::owner::may_be_a_mark;
-use crate::sweep::Sweep;
+use crate::pending::PendingChanges;
+use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
-use crate::tree::Leading;
-use crate::{Cursor, Event, Op, Query, Request, Response, Settings, Tree, TreeDigest, Txn};
+use crate::tree::LeaderState;
+use crate::{Event, Op, Query, Request, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Instant, NodeId, Position, Restore, RestoreError, SessionNote, StateMachine, Wall};
+use consensus::{Instant, NodeId, Position, Restore, RestoreError, SessionNote, StateMachine, WallTime};
 
 impl StateMachine for Tree {
     type Request = Request;
@@ -17,13 +17,13 @@ impl StateMachine for Tree {
     type Query = Query;
     type Response = Response;
     type Event = Event;
-    type Cursor = Cursor;
+    type Cursor = SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, wall: Wall) {
+    fn tell_time(&mut self, now: Instant, wall: WallTime) {
         (self.now, self.wall) = (now, millis(wall));
     }
 
-    fn prepare(&mut self, next: Position, wall: Wall, from: NodeId, request: Request) -> Txn {
+    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Request) -> Txn {
         self.wall = millis(wall);
         self.prepare_txn(next, from, request)
     }
@@ -70,8 +70,12 @@ impl StateMachine for Tree {
         for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_a_mark(*id)) {
             tracker.track(now, id, 0);
         }
-        self.leading =
-            Some(Leading { tracker, sweep: Sweep::new(now, &self.settings), ended: Ended::default(), expired: Vec::new() });
+        self.leading = Some(LeaderState {
+            tracker,
+            sweep: ContainerSweep::new(now, &self.settings),
+            ended: EndedSessions::default(),
+            expired: Vec::new(),
+        });
     }
 
     fn hear(&mut self, now: Instant, from: NodeId, note: SessionNote) -> Option<SessionNote> {
@@ -111,15 +115,15 @@ impl StateMachine for Tree {
         due.into_iter().map(|(session, op)| self.own_request(session, op)).collect()
     }
 
-    fn begin_snapshot(&mut self) -> Cursor {
+    fn begin_snapshot(&mut self) -> SnapshotCursor {
         self.begin_walk()
     }
 
-    fn snapshot_chunk(&self, cursor: &mut Cursor, budget: usize) -> Option<Bytes> {
+    fn snapshot_chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
         self.walk_on(cursor, budget)
     }
 
-    fn end_snapshot(&mut self, cursor: Cursor) {
+    fn end_snapshot(&mut self, cursor: SnapshotCursor) {
         self.end_walk(&cursor);
     }
 }
@@ -146,7 +150,7 @@ impl Tree {
     }
 
     /// What a leader keeps: begun now if nobody said that this member leads.
-    pub(crate) fn leading(&mut self) -> &mut Leading {
+    pub(crate) fn leading(&mut self) -> &mut LeaderState {
         if self.leading.is_none() {
             self.lead(self.now);
         }
@@ -154,6 +158,6 @@ impl Tree {
     }
 }
 
-fn millis(wall: Wall) -> i64 {
+fn millis(wall: WallTime) -> i64 {
     i64::try_from(wall.0.as_millis()).unwrap_or(i64::MAX)
 }

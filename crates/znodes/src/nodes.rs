@@ -16,7 +16,7 @@
 //! once, parents before children: new nodes go to the front of a list, which the walk has passed once it is in the list.
 
 use crate::acls::AclKey;
-use crate::digest::Numbers;
+use crate::digest::StoredStat;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -26,27 +26,27 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
 /// Names a node for as long as it lives.
-pub(crate) type Slot = u32;
+pub(crate) type NodeSlot = u32;
 
 /// No node.
-const NONE: Slot = Slot::MAX;
+const NONE: NodeSlot = NodeSlot::MAX;
 const PAGE: usize = 512;
 /// Every tree has one.
-pub(crate) const ROOT: Slot = 0;
+pub(crate) const ROOT: NodeSlot = 0;
 
 /// A node.
 pub(crate) struct Node {
     pub(crate) path: Arc<str>,
     pub(crate) data: Option<Bytes>,
-    pub(crate) numbers: Numbers,
+    pub(crate) numbers: StoredStat,
     pub(crate) acl: AclKey,
     children: u32,
     /// Children, their children and so on.
     descendants: u32,
-    parent: Slot,
-    first_child: Slot,
-    next: Slot,
-    previous: Slot,
+    parent: NodeSlot,
+    first_child: NodeSlot,
+    next: NodeSlot,
+    previous: NodeSlot,
     /// Somebody has a copy, and is to hear when it is out of date.
     is_shared: Cell<bool>,
 }
@@ -54,7 +54,7 @@ pub(crate) struct Node {
 impl Node {
     /// A node that is not yet in the tree. Its data gets memory of its own: it often comes as a piece of something larger, which it
     /// would keep alive.
-    pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, numbers: Numbers, acl: AclKey) -> Node {
+    pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, numbers: StoredStat, acl: AclKey) -> Node {
         let data = data.map(Bytes::copy_from_slice);
         let (parent, first_child, next, previous) = (NONE, NONE, NONE, NONE);
         Node {
@@ -90,9 +90,9 @@ pub(crate) struct Nodes {
     pages: Vec<Vec<Node>>,
     index: HashTable<IndexEntry>,
     hasher: FixedState,
-    free: Vec<Slot>,
+    free: Vec<NodeSlot>,
     /// Removed while a snapshot is under way.
-    buried: Vec<Slot>,
+    buried: Vec<NodeSlot>,
     burying: bool,
     /// The path of slots that hold nothing.
     vacant: Arc<str>,
@@ -103,7 +103,7 @@ pub(crate) struct Nodes {
 /// Where a path's node is. The hash is kept so that the index can grow without looking at the nodes.
 struct IndexEntry {
     hash: u32,
-    slot: Slot,
+    slot: NodeSlot,
 }
 
 fn spread(hash: u32) -> u64 {
@@ -135,7 +135,7 @@ impl Nodes {
     }
 
     /// The node at `path`. The root has two names (Java: `DataTree`, "rather than fight it, let root have an alias").
-    pub(crate) fn find(&self, path: &str) -> Option<Slot> {
+    pub(crate) fn find(&self, path: &str) -> Option<NodeSlot> {
         if path.is_empty() {
             return Some(ROOT);
         }
@@ -143,12 +143,12 @@ impl Nodes {
         self.index.find(spread(hash), |place| place.hash == hash && *self.get(place.slot).path == *path).map(|place| place.slot)
     }
 
-    pub(crate) fn get(&self, slot: Slot) -> &Node {
+    pub(crate) fn get(&self, slot: NodeSlot) -> &Node {
         &self.pages[slot as usize / PAGE][slot as usize % PAGE]
     }
 
     /// Every change that a client could see goes through here, so no copy of a node is forgotten.
-    pub(crate) fn get_mut(&mut self, slot: Slot) -> &mut Node {
+    pub(crate) fn get_mut(&mut self, slot: NodeSlot) -> &mut Node {
         let node = &mut self.pages[slot as usize / PAGE][slot as usize % PAGE];
         if node.is_shared.take()
             && let Some(outdated) = self.outdated.get_mut()
@@ -159,12 +159,12 @@ impl Nodes {
     }
 
     /// A node, to change what no copy holds: its siblings and how many are below it.
-    fn links_mut(&mut self, slot: Slot) -> &mut Node {
+    fn links_mut(&mut self, slot: NodeSlot) -> &mut Node {
         &mut self.pages[slot as usize / PAGE][slot as usize % PAGE]
     }
 
     /// A node of which a copy is made.
-    pub(crate) fn share(&self, slot: Slot) -> &Node {
+    pub(crate) fn share(&self, slot: NodeSlot) -> &Node {
         let node = self.get(slot);
         node.is_shared.set(true);
         node
@@ -176,7 +176,7 @@ impl Nodes {
     }
 
     /// Adds a node, whose path must be free, as the first child of `parent`.
-    pub(crate) fn insert(&mut self, mut node: Node, parent: Slot) -> Slot {
+    pub(crate) fn insert(&mut self, mut node: Node, parent: NodeSlot) -> NodeSlot {
         let hash = self.hash(&node.path);
         node.parent = parent;
         if parent != NONE {
@@ -198,7 +198,7 @@ impl Nodes {
     }
 
     /// Takes a node without children out of the tree.
-    pub(crate) fn remove(&mut self, slot: Slot) {
+    pub(crate) fn remove(&mut self, slot: NodeSlot) {
         let vacant = self.vacant.clone();
         let burying = self.burying;
         let node = self.get_mut(slot);
@@ -225,18 +225,18 @@ impl Nodes {
     }
 
     /// The children of a node, the newest first.
-    pub(crate) fn children(&self, slot: Slot) -> impl Iterator<Item = &Node> {
+    pub(crate) fn children(&self, slot: NodeSlot) -> impl Iterator<Item = &Node> {
         let first = self.get(slot).first_child;
         core::iter::successors(self.link(first), |node| self.link(node.next))
     }
 
     /// The first child's slot.
-    pub(crate) fn first_child(&self, slot: Slot) -> Option<Slot> {
+    pub(crate) fn first_child(&self, slot: NodeSlot) -> Option<NodeSlot> {
         Some(self.get(slot).first_child).filter(|&slot| slot != NONE)
     }
 
     /// A node and all below it, parents first.
-    pub(crate) fn below(&self, top: Slot) -> impl Iterator<Item = &Node> {
+    pub(crate) fn below(&self, top: NodeSlot) -> impl Iterator<Item = &Node> {
         let mut at = Some(top);
         core::iter::from_fn(move || {
             let slot = at?;
@@ -247,7 +247,7 @@ impl Nodes {
 
     /// Where a walk through `top` and all below it goes from `slot`, which may have been buried since it was reached. Its children
     /// are left out unless `enter`.
-    pub(crate) fn after(&self, slot: Slot, top: Slot, enter: bool) -> Option<Slot> {
+    pub(crate) fn after(&self, slot: NodeSlot, top: NodeSlot, enter: bool) -> Option<NodeSlot> {
         let node = self.get(slot);
         if enter && node.first_child != NONE {
             return Some(node.first_child);
@@ -264,7 +264,7 @@ impl Nodes {
     }
 
     /// Whether the node was removed.
-    pub(crate) fn is_buried(&self, slot: Slot) -> bool {
+    pub(crate) fn is_buried(&self, slot: NodeSlot) -> bool {
         self.get(slot).path.is_empty()
     }
 
@@ -280,7 +280,7 @@ impl Nodes {
     }
 
     /// Something came or went below `slot`, and so below all above it. Those are no more than its path has parts.
-    fn count_above(&mut self, mut slot: Slot, change: impl Fn(&mut u32)) {
+    fn count_above(&mut self, mut slot: NodeSlot, change: impl Fn(&mut u32)) {
         while slot != NONE {
             let node = self.links_mut(slot);
             change(&mut node.descendants);
@@ -288,7 +288,7 @@ impl Nodes {
         }
     }
 
-    fn link(&self, slot: Slot) -> Option<&Node> {
+    fn link(&self, slot: NodeSlot) -> Option<&Node> {
         (slot != NONE).then(|| self.get(slot))
     }
 
@@ -296,7 +296,7 @@ impl Nodes {
         self.hasher.hash_one(path) as u32
     }
 
-    fn take_slot(&mut self, node: Node) -> Slot {
+    fn take_slot(&mut self, node: Node) -> NodeSlot {
         if let Some(slot) = self.free.pop() {
             *self.get_mut(slot) = node;
             return slot;
@@ -307,7 +307,7 @@ impl Nodes {
         let last = self.pages.len() - 1;
         let page = &mut self.pages[last];
         page.push(node);
-        let slot = Slot::try_from(last * PAGE + page.len() - 1).unwrap_or(NONE);
+        let slot = NodeSlot::try_from(last * PAGE + page.len() - 1).unwrap_or(NONE);
         assert!(slot != NONE, "more nodes than there are slots");
         slot
     }
@@ -319,7 +319,7 @@ mod tests {
     use alloc::vec;
 
     fn node(path: &str) -> Node {
-        Node::new(path.into(), None, Numbers::default(), AclKey::OPEN)
+        Node::new(path.into(), None, StoredStat::default(), AclKey::OPEN)
     }
 
     fn tree(paths: &[&str]) -> Nodes {

@@ -30,7 +30,7 @@ pub(crate) fn may_be_a_mark(session: i64) -> bool {
 
 /// Whose a node is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Owner {
+pub enum EphemeralOwner {
     /// Nobody's: it stays.
     Nobody,
     /// This session's.
@@ -41,15 +41,15 @@ pub enum Owner {
     Ttl(i64),
 }
 
-impl Owner {
+impl EphemeralOwner {
     /// What the field says. Without extended types a time to live looks like a session.
-    pub fn of(field: i64, extended_types: bool) -> Owner {
+    pub fn of(field: i64, extended_types: bool) -> EphemeralOwner {
         let bits = field as u64;
         match field {
-            0 => Owner::Nobody,
-            CONTAINER => Owner::Container,
-            _ if extended_types && bits & EXTENDED == EXTENDED && bits & RESERVED == 0 => Owner::Ttl(field & TTL_MAX),
-            session => Owner::Session(session),
+            0 => EphemeralOwner::Nobody,
+            CONTAINER => EphemeralOwner::Container,
+            _ if extended_types && bits & EXTENDED == EXTENDED && bits & RESERVED == 0 => EphemeralOwner::Ttl(field & TTL_MAX),
+            session => EphemeralOwner::Session(session),
         }
     }
 
@@ -70,20 +70,25 @@ mod tests {
 
     #[test]
     fn fields_say_what_they_were_made_of() {
-        let of = |kind, ephemeral, ttl| Owner::of(Owner::field(kind, 7, ephemeral, ttl), true);
-        assert_eq!(of(Kind::CREATE, false, None), Owner::Nobody);
-        assert_eq!(of(Kind::CREATE2, true, None), Owner::Session(7));
-        assert_eq!(of(Kind::CREATE_CONTAINER, false, None), Owner::Container);
-        assert_eq!(of(Kind::CREATE_TTL, false, Some(1_000)), Owner::Ttl(1_000));
-        assert_eq!(Owner::field(Kind::CREATE_TTL, 7, false, Some(1)) as u64, 0xff00_0000_0000_0001);
-        assert_eq!(Owner::of(0xff00_0000_0000_0001_u64 as i64, false), Owner::Session(0xff00_0000_0000_0001_u64 as i64));
+        let of = |kind, ephemeral, ttl| EphemeralOwner::of(EphemeralOwner::field(kind, 7, ephemeral, ttl), true);
+        assert_eq!(of(Kind::CREATE, false, None), EphemeralOwner::Nobody);
+        assert_eq!(of(Kind::CREATE2, true, None), EphemeralOwner::Session(7));
+        assert_eq!(of(Kind::CREATE_CONTAINER, false, None), EphemeralOwner::Container);
+        assert_eq!(of(Kind::CREATE_TTL, false, Some(1_000)), EphemeralOwner::Ttl(1_000));
+        assert_eq!(EphemeralOwner::field(Kind::CREATE_TTL, 7, false, Some(1)) as u64, 0xff00_0000_0000_0001);
+        assert_eq!(
+            EphemeralOwner::of(0xff00_0000_0000_0001_u64 as i64, false),
+            EphemeralOwner::Session(0xff00_0000_0000_0001_u64 as i64)
+        );
     }
 
     #[test]
     fn marks_are_told_from_sessions() {
         let year = 365 * 86_400_000;
-        assert!(may_be_a_mark(Owner::field(Kind::CREATE_TTL, 7, false, Some(year))));
-        assert!(may_be_a_mark(Owner::field(Kind::CREATE_TTL, 7, false, Some(TTL_MAX))) && may_be_a_mark(i64::MIN | year));
+        assert!(may_be_a_mark(EphemeralOwner::field(Kind::CREATE_TTL, 7, false, Some(year))));
+        assert!(
+            may_be_a_mark(EphemeralOwner::field(Kind::CREATE_TTL, 7, false, Some(TTL_MAX))) && may_be_a_mark(i64::MIN | year)
+        );
         // Of the servers 1, 128 and 255, each on a machine that has been up for a day.
         for session in [0x0100_0526_5c00_0000, 0x8000_0526_5c00_0000, 0xff00_0526_5c00_0000_u64] {
             assert!(!may_be_a_mark(session as i64), "{session:x}");

@@ -7,7 +7,7 @@ use core::ops::Deref;
 
 /// A set of paths that knows how long a list of them is on the wire. It reads as a [`BTreeSet`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Paths {
+pub struct PathSet {
     set: BTreeSet<Arc<str>>,
     bytes: usize,
 }
@@ -17,7 +17,7 @@ pub(crate) fn weight(path: &str) -> usize {
     4 + path.len()
 }
 
-impl Paths {
+impl PathSet {
     /// Bytes that they take in a list.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
@@ -41,7 +41,7 @@ impl Paths {
     }
 }
 
-impl Deref for Paths {
+impl Deref for PathSet {
     type Target = BTreeSet<Arc<str>>;
 
     fn deref(&self) -> &BTreeSet<Arc<str>> {
@@ -49,7 +49,7 @@ impl Deref for Paths {
     }
 }
 
-impl<'a> IntoIterator for &'a Paths {
+impl<'a> IntoIterator for &'a PathSet {
     type Item = &'a Arc<str>;
     type IntoIter = Iter<'a, Arc<str>>;
 

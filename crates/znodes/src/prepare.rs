@@ -3,13 +3,13 @@
 //!
 //! The order of the checks is Java's: a request that is wrong in two ways gets the error that Java gives.
 
-use crate::digest::{self, Numbers};
-use crate::outlook::PendingNode;
-use crate::owner::{Owner, TTL_MAX};
+use crate::digest::{self, StoredStat};
+use crate::owner::{EphemeralOwner, TTL_MAX};
 use crate::path::{self, CONFIG};
-use crate::paths::{self, Paths};
-use crate::quota::{self, Usage};
-use crate::weight::{ENVELOPE, PART};
+use crate::paths::{self, PathSet};
+use crate::pending::PendingNode;
+use crate::quota::{self, QuotaUsage};
+use crate::sizes::{ENVELOPE, PART};
 use crate::{Acl, Change, CreateMode, ErrorCode, Header, Id, Kind, Op, Permissions, Reconfig, Request, Tree, TreeDigest, Txn};
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -31,7 +31,7 @@ struct RequestContext {
     time: i64,
 }
 
-type Prepared = Result<(Kind, Change), ErrorCode>;
+type PreparedTxn = Result<(Kind, Change), ErrorCode>;
 
 impl Tree {
     pub(crate) fn prepare_txn(&mut self, position: Position, from: NodeId, request: Request) -> Txn {
@@ -52,7 +52,7 @@ impl Tree {
         Txn { header, change, digest: digest.map(|value| TreeDigest { version: TreeDigest::VERSION, value }) }
     }
 
-    fn prepare_op(&mut self, asking: &RequestContext, op: Op) -> Prepared {
+    fn prepare_op(&mut self, asking: &RequestContext, op: Op) -> PreparedTxn {
         match op {
             Op::CreateSession { timeout } => self.prepare_create_session(asking, timeout),
             Op::CloseSession => Ok(self.prepare_close_session(asking)),
@@ -69,7 +69,7 @@ impl Tree {
     }
 
     /// All or nothing. Like Java the transaction keeps what stood before the operation that failed, though none of it will be done.
-    fn prepare_multi(&mut self, asking: &RequestContext, ops: Vec<Op>) -> Prepared {
+    fn prepare_multi(&mut self, asking: &RequestContext, ops: Vec<Op>) -> PreparedTxn {
         if !ops.iter().all(may_be_in_a_multi) {
             return Err(ErrorCode::MarshallingError);
         }
@@ -96,7 +96,7 @@ impl Tree {
         Ok((Kind::MULTI, Change::Multi(changes)))
     }
 
-    fn prepare_create_session(&mut self, asking: &RequestContext, timeout: i32) -> Prepared {
+    fn prepare_create_session(&mut self, asking: &RequestContext, timeout: i32) -> PreparedTxn {
         let now = self.now;
         let tracker = &mut self.leading().tracker;
         tracker.track(now, asking.session, timeout);
@@ -111,7 +111,7 @@ impl Tree {
         paths.retain(|path| self.outlook.get(path).is_none());
         paths.extend(self.outlook.owned_by(asking.session).cloned());
         // There may be very many, and siblings stand together: their parent changes once.
-        let mut above: Option<(&str, Numbers, PendingNode)> = None;
+        let mut above: Option<(&str, StoredStat, PendingNode)> = None;
         for path in &paths {
             let Ok(node) = self.expected(path) else { continue };
             let parent = path::parent(path).unwrap_or(path);
@@ -139,7 +139,7 @@ impl Tree {
         acl: Vec<Acl>,
         mode: CreateMode,
         op: i32,
-    ) -> Prepared {
+    ) -> PreparedTxn {
         let kind = match Kind(op) {
             kind @ (Kind::CREATE2 | Kind::CREATE_CONTAINER | Kind::CREATE_TTL) => kind,
             _ => Kind::CREATE,
@@ -177,7 +177,7 @@ impl Tree {
         if self.expected(&path).is_ok() {
             return Err(ErrorCode::NodeExists);
         }
-        if matches!(self.owner(&parent.numbers), Owner::Session(_)) {
+        if matches!(self.owner(&parent.numbers), EphemeralOwner::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
@@ -190,10 +190,10 @@ impl Tree {
         let parent_cversion = before.cversion.wrapping_add(1);
         (parent.numbers.cversion, parent.numbers.pzxid) = (parent_cversion, asking.zxid);
         parent.children += 1;
-        let owner = Owner::field(kind, asking.session, ephemeral, ttl);
+        let owner = EphemeralOwner::field(kind, asking.session, ephemeral, ttl);
         let node = PendingNode {
             path: path.as_str().into(),
-            numbers: Numbers::created(asking.zxid, asking.time, owner, digest::content(&path, bytes)),
+            numbers: StoredStat::created(asking.zxid, asking.time, owner, digest::content(&path, bytes)),
             children: 0,
             acl: acl.as_slice().into(),
             data_length: bytes.len(),
@@ -205,7 +205,7 @@ impl Tree {
         Ok((kind, change))
     }
 
-    fn prepare_delete(&mut self, asking: &RequestContext, path: String, version: i32) -> Prepared {
+    fn prepare_delete(&mut self, asking: &RequestContext, path: String, version: i32) -> PreparedTxn {
         self.check_session(asking)?;
         let parent = self.parent_to_delete_from(&path)?;
         self.settings.permit(&parent.acl, Permissions::DELETE, &asking.ids)?;
@@ -219,21 +219,21 @@ impl Tree {
     }
 
     /// The leader's own: nobody's permission is asked, but the node must still be what it was when it was found.
-    fn prepare_delete_container(&mut self, asking: &RequestContext, path: String) -> Prepared {
+    fn prepare_delete_container(&mut self, asking: &RequestContext, path: String) -> PreparedTxn {
         let parent = self.parent_to_delete_from(&path)?;
         let node = self.expected(&path)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
         // Java deletes a plain node here, too, that has taken the container's place meanwhile.
-        if matches!(self.owner(&node.numbers), Owner::Session(_) | Owner::Nobody) {
+        if matches!(self.owner(&node.numbers), EphemeralOwner::Session(_) | EphemeralOwner::Nobody) {
             return Err(ErrorCode::BadVersion);
         }
         self.expect_deleted(asking, node, parent);
         Ok((Kind::DELETE_CONTAINER, Change::Delete { path }))
     }
 
-    fn prepare_set_data(&mut self, asking: &RequestContext, path: String, data: Option<Bytes>, version: i32) -> Prepared {
+    fn prepare_set_data(&mut self, asking: &RequestContext, path: String, data: Option<Bytes>, version: i32) -> PreparedTxn {
         self.check_session(asking)?;
         check_path(&path)?;
         let mut node = self.expected(&path)?;
@@ -243,7 +243,7 @@ impl Tree {
         let before = node.numbers;
         let version = check_version(before.version, version)?;
         let content = digest::content(&path, bytes);
-        node.numbers = Numbers { version, mtime: asking.time, mzxid: asking.zxid, content, ..before };
+        node.numbers = StoredStat { version, mtime: asking.time, mzxid: asking.zxid, content, ..before };
         node.data_length = bytes.len();
         let change = Change::SetData { path, data, version };
         self.check_size(&change)?;
@@ -251,7 +251,7 @@ impl Tree {
         Ok((Kind::SET_DATA, change))
     }
 
-    fn prepare_set_acl(&mut self, asking: &RequestContext, path: String, acl: Vec<Acl>, version: i32) -> Prepared {
+    fn prepare_set_acl(&mut self, asking: &RequestContext, path: String, acl: Vec<Acl>, version: i32) -> PreparedTxn {
         self.check_session(asking)?;
         check_path(&path)?;
         let acl = self.settings.fix(acl, &asking.ids)?;
@@ -268,7 +268,7 @@ impl Tree {
     }
 
     /// What a reconfig asks for becomes a transaction that sets the data of `/zookeeper/config`. Its version stays -1.
-    fn prepare_reconfig(&mut self, asking: &RequestContext, ask: &Reconfig) -> Prepared {
+    fn prepare_reconfig(&mut self, asking: &RequestContext, ask: &Reconfig) -> PreparedTxn {
         if self.servers.is_none() {
             return Err(ErrorCode::ReconfigDisabled);
         }
@@ -285,7 +285,7 @@ impl Tree {
         self.settings.permit(&node.acl, Permissions::WRITE, &asking.ids)?;
         let before = node.numbers;
         let content = digest::content(CONFIG, list.as_bytes());
-        node.numbers = Numbers { version: -1, mtime: asking.time, mzxid: asking.zxid, content, ..before };
+        node.numbers = StoredStat { version: -1, mtime: asking.time, mzxid: asking.zxid, content, ..before };
         node.data_length = list.len();
         let change = Change::SetData { path: CONFIG.to_string(), data: Some(list.into()), version: -1 };
         self.check_size(&change)?;
@@ -296,7 +296,7 @@ impl Tree {
         Ok((Kind::RECONFIG, change))
     }
 
-    fn prepare_check(&mut self, asking: &RequestContext, path: String, version: i32) -> Prepared {
+    fn prepare_check(&mut self, asking: &RequestContext, path: String, version: i32) -> PreparedTxn {
         self.check_session(asking)?;
         check_path(&path)?;
         let node = self.expected(&path)?;
@@ -323,7 +323,7 @@ impl Tree {
         let (Some(limits), Some(stats)) = (text(quota::limits_of(subject)), text(quota::stats_of(subject))) else {
             return Ok(());
         };
-        match Usage::parse(limits).forbids(&Usage::parse(stats), count, bytes) {
+        match QuotaUsage::parse(limits).forbids(&QuotaUsage::parse(stats), count, bytes) {
             true => Err(ErrorCode::QuotaExceeded),
             false => Ok(()),
         }
@@ -339,7 +339,7 @@ impl Tree {
     /// (ZOOKEEPER-4306; Java has no such bound). Outstanding changes of nodes that are there count twice, which errs on the safe side.
     fn check_ephemerals(&self, session: i64, path: &str) -> Result<(), ErrorCode> {
         let end = ENVELOPE + Change::CloseSession { paths: Vec::new() }.weight();
-        let applied = self.ephemerals.get(&session).map_or(0, Paths::bytes);
+        let applied = self.ephemerals.get(&session).map_or(0, PathSet::bytes);
         let bytes = applied + self.outlook.owned_bytes(session) + paths::weight(path);
         let limit = EPHEMERAL_BYTES_MAX.min(self.settings.txn_bytes_max);
         if end + bytes > limit { Err(ErrorCode::MarshallingError) } else { Ok(()) }
@@ -385,13 +385,13 @@ impl Tree {
         self.outlook.expect(asking.position, node.path, Some(&node.numbers), None, digest);
     }
 
-    fn expect_all(&mut self, asking: &RequestContext, changed: Option<(&str, Numbers, PendingNode)>) {
+    fn expect_all(&mut self, asking: &RequestContext, changed: Option<(&str, StoredStat, PendingNode)>) {
         if let Some((_, before, after)) = changed {
             self.expect(asking, Some(before), after);
         }
     }
 
-    fn expect(&mut self, asking: &RequestContext, before: Option<Numbers>, after: PendingNode) {
+    fn expect(&mut self, asking: &RequestContext, before: Option<StoredStat>, after: PendingNode) {
         let digest = self.digest_ahead();
         self.outlook.expect(asking.position, after.path.clone(), before.as_ref(), Some(after), digest);
     }

@@ -1,6 +1,6 @@
 //! Reads (Java: `FinalRequestProcessor`).
 
-use crate::nodes::{Node, Slot};
+use crate::nodes::{Node, NodeSlot};
 use crate::path::name;
 use crate::{Acl, Answer, ClientInfo, ErrorCode, Id, OpAnswer, Permissions, Query, ReadOp, Response, Stat, Tree};
 use alloc::string::{String, ToString};
@@ -105,7 +105,7 @@ impl Tree {
     }
 
     /// The node at `path`, if somebody known as `ids` may do any of `wanted` with it.
-    fn readable(&self, path: &str, wanted: Permissions, ids: &[Id]) -> Result<Slot, ErrorCode> {
+    fn readable(&self, path: &str, wanted: Permissions, ids: &[Id]) -> Result<NodeSlot, ErrorCode> {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         self.settings.permit(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;
         Ok(slot)

@@ -1,6 +1,6 @@
 //! reconfig: clients change the list of servers (Java: `PrepRequestProcessor.pRequest2Txn`).
 //!
-//! The tree does not know its ensemble. The leader's server shows it what there is ([`Servers`]), and how a new list is made of it.
+//! The tree does not know its ensemble. The leader's server shows it what there is ([`EnsembleState`]), and how a new list is made of it.
 
 use crate::Tree;
 use alloc::collections::BTreeSet;
@@ -23,7 +23,7 @@ pub struct Reconfig {
 
 /// What a leader knows of its ensemble.
 #[derive(Clone, Debug)]
-pub struct Servers {
+pub struct EnsembleState {
     /// The list in force, as text.
     pub list: Bytes,
     /// The transaction that made it so.
@@ -35,12 +35,12 @@ pub struct Servers {
     /// A list needs so many voters.
     pub voters_min: usize,
     /// Makes the new list, whose version is to be the position, or says what is wrong.
-    pub change: fn(&Servers, &Reconfig, Position) -> Result<String, crate::ErrorCode>,
+    pub change: fn(&EnsembleState, &Reconfig, Position) -> Result<String, crate::ErrorCode>,
 }
 
 impl Tree {
     /// Shows a leader's tree the ensemble as it is now. `None`: its list cannot be changed.
-    pub fn show_servers(&mut self, servers: Option<Servers>) {
+    pub fn show_servers(&mut self, servers: Option<EnsembleState>) {
         self.servers = servers;
     }
 }

@@ -3,7 +3,7 @@
 use crate::Tree;
 use crate::nodes::ROOT;
 use crate::path::CONFIG;
-use crate::verify::Verify;
+use crate::verify::DigestCheck;
 use bytes::Bytes;
 use consensus::Position;
 
@@ -34,7 +34,7 @@ impl Tree {
     pub fn stand_for(&mut self, position: Position, config: &ConfigNode) {
         self.applied = position;
         // Digests of another history mean nothing here.
-        self.verify = Verify::default();
+        self.verify = DigestCheck::default();
         self.set_configuration(&config.text, config.version, config.time);
     }
 }

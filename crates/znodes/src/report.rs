@@ -1,12 +1,12 @@
 //! What four-letter words, the admin server and metrics ask for.
 
 use crate::acls::anyone;
-use crate::digest::{self, Numbers};
+use crate::digest::{self, StoredStat};
 use crate::nodes::Node;
 use crate::owner::TTL_MARKS;
 use crate::path::CONFIG;
-use crate::paths::Paths;
-use crate::verify::Verify;
+use crate::paths::PathSet;
+use crate::verify::DigestCheck;
 use crate::{Permissions, Tree, TreeDigest};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -31,7 +31,7 @@ impl Tree {
     }
 
     /// The ephemeral nodes of each session that has any: `dump`.
-    pub fn ephemerals(&self) -> &BTreeMap<i64, Paths> {
+    pub fn ephemerals(&self) -> &BTreeMap<i64, PathSet> {
         &self.ephemerals
     }
 
@@ -106,7 +106,7 @@ impl Tree {
     /// came with it has been applied. Until now it was the tree of no one moment: what was found wrong with it, and what digests it
     /// had, means nothing.
     pub fn settle(&mut self) {
-        self.verify = Verify::default();
+        self.verify = DigestCheck::default();
     }
 
     /// Writes the ensemble's configuration into `/zookeeper/config`, which every server does on its own when it starts and when the
@@ -118,7 +118,7 @@ impl Tree {
             // Snapshots of servers before 3.5 do not have it.
             let parent = self.parent_of(CONFIG)?;
             let acl = self.acls.acquire(vec![anyone(Permissions::READ)]);
-            let numbers = Numbers { aversion: -1, ..Numbers::default() };
+            let numbers = StoredStat { aversion: -1, ..StoredStat::default() };
             Some(self.attach(Node::new(CONFIG.into(), None, numbers, acl), parent))
         });
         let Some(slot) = slot else { return };

@@ -3,7 +3,7 @@
 mod reader;
 
 use crate::acls::AclKey;
-use crate::digest::{self, Numbers};
+use crate::digest::{self, StoredStat};
 use crate::nodes::{Node, ROOT};
 use crate::quota;
 use crate::{Acl, Id, Permissions, Settings, Tree, TreeDigest, path};
@@ -17,14 +17,14 @@ use consensus::{Position, RestoreError};
 use reader::Reader;
 
 /// Which list a number in the snapshot stands for here.
-type Lists = BTreeMap<i64, AclKey>;
+type AclNumbers = BTreeMap<i64, AclKey>;
 
 impl Tree {
     /// The machine that a snapshot holds. [`consensus::StateMachine::restore`] does the same with default settings.
     pub fn restore_with(settings: Settings, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
         let mut reader = Reader::new(chunks);
         let zxid = reader.i64("a zxid")?;
-        let mut tree = Tree::bare(settings, Numbers::default());
+        let mut tree = Tree::bare(settings, StoredStat::default());
         tree.applied = Position::from_zxid(zxid as u64);
         for _ in 0..reader.count("how many sessions there are")? {
             let (id, timeout) = (reader.i64("a session")?, reader.i32("a session's time-out")?);
@@ -38,8 +38,8 @@ impl Tree {
         Ok(tree)
     }
 
-    fn restore_acls(&mut self, reader: &mut Reader) -> Result<Lists, RestoreError> {
-        let mut lists = Lists::new();
+    fn restore_acls(&mut self, reader: &mut Reader) -> Result<AclNumbers, RestoreError> {
+        let mut lists = AclNumbers::new();
         for _ in 0..reader.count("how many access lists there are")? {
             let at = reader.offset();
             let number = reader.i64("an access list's number")?;
@@ -63,7 +63,7 @@ impl Tree {
         }
     }
 
-    fn restore_nodes(&mut self, reader: &mut Reader, lists: &mut Lists) -> Result<(), RestoreError> {
+    fn restore_nodes(&mut self, reader: &mut Reader, lists: &mut AclNumbers) -> Result<(), RestoreError> {
         let at = reader.offset();
         if !reader.string("the root's path")?.is_empty() {
             return Err(Reader::error_at(at, "the root's path, which is empty"));
@@ -93,8 +93,8 @@ impl Tree {
         &mut self,
         reader: &mut Reader,
         path: &str,
-        lists: &mut Lists,
-    ) -> Result<(Option<Vec<u8>>, AclKey, Numbers), RestoreError> {
+        lists: &mut AclNumbers,
+    ) -> Result<(Option<Vec<u8>>, AclKey, StoredStat), RestoreError> {
         let data = reader.buffer("a node's data")?;
         let number = reader.i64("the number of a node's access list")?;
         let content = digest::content(path, data.as_deref().unwrap_or(&[]));
@@ -105,7 +105,7 @@ impl Tree {
 
     /// A fuzzy snapshot that Java made may name lists that it does not hold: the transaction that set the list is still to be applied
     /// again. Until then nobody may do anything there.
-    fn use_list(&mut self, number: i64, lists: &mut Lists) -> AclKey {
+    fn use_list(&mut self, number: i64, lists: &mut AclNumbers) -> AclKey {
         let key = match lists.get(&number) {
             Some(&key) => key,
             None => {
@@ -120,11 +120,11 @@ impl Tree {
         key
     }
 
-    fn become_root(&mut self, data: Option<Vec<u8>>, acl: AclKey, numbers: Numbers) {
+    fn become_root(&mut self, data: Option<Vec<u8>>, acl: AclKey, numbers: StoredStat) {
         let content = numbers.content;
         self.put_data(ROOT, data.as_deref());
         self.nodes.get_mut(ROOT).acl = acl;
-        self.renumber(ROOT, |root| *root = Numbers { content, ..numbers });
+        self.renumber(ROOT, |root| *root = StoredStat { content, ..numbers });
         self.horizon = numbers.czxid;
     }
 
@@ -169,8 +169,8 @@ fn read_acl(reader: &mut Reader) -> Result<Acl, RestoreError> {
     Ok(Acl { permissions, id: Id { scheme, id } })
 }
 
-fn read_numbers(reader: &mut Reader, content: u32) -> Result<Numbers, RestoreError> {
-    Ok(Numbers {
+fn read_numbers(reader: &mut Reader, content: u32) -> Result<StoredStat, RestoreError> {
+    Ok(StoredStat {
         czxid: reader.i64("a node's czxid")?,
         mzxid: reader.i64("a node's mzxid")?,
         ctime: reader.i64("a node's ctime")?,

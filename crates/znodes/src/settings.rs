@@ -24,7 +24,7 @@ pub struct Settings {
     /// DigestAuthenticationProvider.superDigest, `user:base64(sha1(user:password))`: whoever knows the password may do everything.
     pub super_digest: Option<String>,
     /// Which schemes of authentication there are beside `world`, `ip` and `auth`.
-    pub schemes: Schemes,
+    pub schemes: AuthSchemes,
     /// extendedTypesEnabled: nodes may have a time to live.
     pub extended_types: bool,
     /// localSessionsEnabled: servers keep sessions to themselves, which nevertheless write.
@@ -48,7 +48,7 @@ pub struct Settings {
 
 /// Which schemes of authentication there are (Java: `ProviderRegistry`). An access list may not name any other.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Schemes {
+pub struct AuthSchemes {
     /// `digest`: unless DigestAuthenticationProvider.enabled is false.
     pub digest: bool,
     /// `sasl`, compared letter by letter.
@@ -72,7 +72,7 @@ impl Default for Settings {
             enforce_quota: false,
             skip_acl: false,
             super_digest: None,
-            schemes: Schemes { digest: true, sasl: false, sasl_anyone: None, x509: false, x509_super: None },
+            schemes: AuthSchemes { digest: true, sasl: false, sasl_anyone: None, x509: false, x509_super: None },
             extended_types: false,
             local_sessions: false,
             upgrade_local_sessions: false,

@@ -16,8 +16,8 @@
 //! made since is left out.
 
 use crate::acls::AclKey;
-use crate::digest::Numbers;
-use crate::nodes::{ROOT, Slot};
+use crate::digest::StoredStat;
+use crate::nodes::{NodeSlot, ROOT};
 use crate::{Acl, Tree, TreeDigest};
 use alloc::collections::BTreeMap;
 use alloc::vec::{self, Vec};
@@ -26,25 +26,25 @@ use consensus::Position;
 
 /// A snapshot that is under way, as the tree remembers it.
 #[derive(Debug)]
-pub(crate) struct Walk {
+pub(crate) struct SnapshotWalk {
     id: u64,
     zxid: i64,
     /// The last access list that there was.
     last_acl: AclKey,
     /// What lists changed since, and the list before.
-    acls_before: BTreeMap<Slot, AclKey>,
+    acls_before: BTreeMap<NodeSlot, AclKey>,
 }
 
-impl Walk {
+impl SnapshotWalk {
     /// The access list of the node in `slot` is no longer `before`.
-    pub(crate) fn acl_changed(&mut self, slot: Slot, before: AclKey) {
+    pub(crate) fn acl_changed(&mut self, slot: NodeSlot, before: AclKey) {
         self.acls_before.entry(slot).or_insert(before);
     }
 }
 
 /// Where a snapshot in progress stands.
 #[derive(Debug)]
-pub struct Cursor {
+pub struct SnapshotCursor {
     walk: u64,
     stage: Stage,
 }
@@ -55,25 +55,25 @@ enum Stage {
     Head { sessions: Vec<(i64, i32)> },
     Sessions { sessions: vec::IntoIter<(i64, i32)> },
     Acls { count: usize, next: AclKey },
-    Nodes { slot: Slot },
+    Nodes { slot: NodeSlot },
     End,
     Over,
 }
 
 impl Tree {
-    pub(crate) fn begin_walk(&mut self) -> Cursor {
+    pub(crate) fn begin_walk(&mut self) -> SnapshotCursor {
         self.walks_begun += 1;
         let walk = self.walks_begun;
         self.nodes.begin_walk();
         self.acls.hold();
         let (zxid, last_acl) = (self.applied.zxid() as i64, self.acls.last());
-        self.walks.push(Walk { id: walk, zxid, last_acl, acls_before: BTreeMap::new() });
+        self.walks.push(SnapshotWalk { id: walk, zxid, last_acl, acls_before: BTreeMap::new() });
         // The only part that is copied: 16 bytes a session.
         let sessions = self.sessions.iter().map(|(&id, &timeout)| (id, timeout)).collect();
-        Cursor { walk, stage: Stage::Head { sessions } }
+        SnapshotCursor { walk, stage: Stage::Head { sessions } }
     }
 
-    pub(crate) fn end_walk(&mut self, cursor: &Cursor) {
+    pub(crate) fn end_walk(&mut self, cursor: &SnapshotCursor) {
         self.walks.retain(|walk| walk.id != cursor.walk);
         if self.walks.is_empty() {
             self.nodes.end_walks();
@@ -81,7 +81,7 @@ impl Tree {
         }
     }
 
-    pub(crate) fn walk_on(&self, cursor: &mut Cursor, budget: usize) -> Option<Bytes> {
+    pub(crate) fn walk_on(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
         let walk = self.walks.iter().find(|walk| walk.id == cursor.walk).expect("a snapshot that was begun and has not ended");
         let mut out = BytesMut::with_capacity(budget.clamp(1 << 10, 1 << 20) + (1 << 10));
         while out.len() < budget.max(1) && !matches!(cursor.stage, Stage::Over) {
@@ -90,7 +90,7 @@ impl Tree {
         (!out.is_empty()).then(|| out.freeze())
     }
 
-    fn write_some(&self, walk: &Walk, stage: &mut Stage, budget: usize, out: &mut BytesMut) {
+    fn write_some(&self, walk: &SnapshotWalk, stage: &mut Stage, budget: usize, out: &mut BytesMut) {
         match stage {
             Stage::Head { sessions } => {
                 out.put_i64(walk.zxid);
@@ -142,7 +142,7 @@ impl Tree {
     }
 
     /// False if the node was made since the snapshot was begun: then so was everything below it.
-    fn write_node(&self, walk: &Walk, slot: Slot, out: &mut BytesMut) -> bool {
+    fn write_node(&self, walk: &SnapshotWalk, slot: NodeSlot, out: &mut BytesMut) -> bool {
         if self.nodes.is_buried(slot) {
             return false;
         }
@@ -165,7 +165,7 @@ impl Tree {
     }
 }
 
-fn put_numbers(out: &mut BytesMut, numbers: &Numbers) {
+fn put_numbers(out: &mut BytesMut, numbers: &StoredStat) {
     for long in [numbers.czxid, numbers.mzxid, numbers.ctime, numbers.mtime] {
         out.put_i64(long);
     }

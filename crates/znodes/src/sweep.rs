@@ -1,7 +1,7 @@
 //! Containers that are empty again, and nodes whose time to live is over (Java: `ContainerManager`).
 
-use crate::nodes::Slot;
-use crate::owner::Owner;
+use crate::nodes::NodeSlot;
+use crate::owner::EphemeralOwner;
 use crate::{Settings, Tree};
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::{String, ToString};
@@ -15,7 +15,7 @@ const NODES_AT_A_TIME: usize = 1_000;
 
 /// When the leader looks for what may go, and what it has found.
 #[derive(Debug)]
-pub(crate) struct Sweep {
+pub(crate) struct ContainerSweep {
     interval: Duration,
     /// So that not all go at once.
     pause: Duration,
@@ -29,14 +29,14 @@ pub(crate) struct Sweep {
 /// How far a look has come.
 #[derive(Clone, Copy, Debug)]
 enum SweepCursor {
-    Containers(Option<Slot>),
-    Ttls(Option<Slot>),
+    Containers(Option<NodeSlot>),
+    Ttls(Option<NodeSlot>),
 }
 
-impl Sweep {
-    pub(crate) fn new(now: Instant, settings: &Settings) -> Sweep {
+impl ContainerSweep {
+    pub(crate) fn new(now: Instant, settings: &Settings) -> ContainerSweep {
         let interval = settings.container_check_interval;
-        Sweep {
+        ContainerSweep {
             interval,
             pause: Duration::from_secs(60) / settings.containers_per_minute.max(1),
             next_look: now + interval,
@@ -85,23 +85,23 @@ impl Sweep {
     }
 }
 
-fn batch(slots: &BTreeSet<Slot>, after: Option<Slot>) -> Vec<Slot> {
+fn batch(slots: &BTreeSet<NodeSlot>, after: Option<NodeSlot>) -> Vec<NodeSlot> {
     let from = after.map_or(Bound::Unbounded, Bound::Excluded);
     slots.range((from, Bound::Unbounded)).take(NODES_AT_A_TIME).copied().collect()
 }
 
 impl Tree {
     /// Whether a container was used and is empty, or was never used for too long; whether a node's time to live is over.
-    fn may_go(&self, slot: Slot) -> bool {
+    fn may_go(&self, slot: NodeSlot) -> bool {
         let node = self.nodes.get(slot);
         let age = self.wall.saturating_sub(node.numbers.mtime);
         let never_used = i64::try_from(self.settings.container_never_used.as_millis()).unwrap_or(i64::MAX);
         node.children() == 0
             && match self.owner(&node.numbers) {
                 // A container that was just made has no children yet.
-                Owner::Container => node.numbers.cversion > 0 || (never_used != 0 && age > never_used),
-                Owner::Ttl(ttl) => ttl != 0 && age > ttl,
-                Owner::Nobody | Owner::Session(_) => false,
+                EphemeralOwner::Container => node.numbers.cversion > 0 || (never_used != 0 && age > never_used),
+                EphemeralOwner::Ttl(ttl) => ttl != 0 && age > ttl,
+                EphemeralOwner::Nobody | EphemeralOwner::Session(_) => false,
             }
     }
 }

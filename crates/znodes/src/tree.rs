@@ -1,19 +1,19 @@
 //! The state machine itself.
 
 use crate::acls::{AclKey, Acls, anyone};
-use crate::digest::{self, Numbers};
-use crate::local::Ended;
-use crate::nodes::{Node, Nodes, ROOT, Slot};
-use crate::outlook::PendingChanges;
-use crate::owner::Owner;
+use crate::digest::{self, StoredStat};
+use crate::local::EndedSessions;
+use crate::nodes::{Node, NodeSlot, Nodes, ROOT};
+use crate::owner::EphemeralOwner;
 use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
-use crate::paths::Paths;
+use crate::paths::PathSet;
+use crate::pending::PendingChanges;
 use crate::quota::Quotas;
-use crate::snapshot::Walk;
-use crate::sweep::Sweep;
+use crate::snapshot::SnapshotWalk;
+use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
-use crate::verify::Verify;
-use crate::{Permissions, Servers, Settings, Stat};
+use crate::verify::DigestCheck;
+use crate::{EnsembleState, Permissions, Settings, Stat};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -33,34 +33,34 @@ pub struct Tree {
     pub(crate) acls: Acls,
     /// Who lives, and the time-out in milliseconds.
     pub(crate) sessions: BTreeMap<i64, i32>,
-    pub(crate) ephemerals: BTreeMap<i64, Paths>,
-    pub(crate) containers: BTreeSet<Slot>,
-    pub(crate) ttls: BTreeSet<Slot>,
+    pub(crate) ephemerals: BTreeMap<i64, PathSet>,
+    pub(crate) containers: BTreeSet<NodeSlot>,
+    pub(crate) ttls: BTreeSet<NodeSlot>,
     pub(crate) quotas: Quotas,
     pub(crate) digest: u64,
     /// Bytes of paths and data.
     pub(crate) data_size: u64,
-    pub(crate) verify: Verify,
+    pub(crate) verify: DigestCheck,
 
     pub(crate) outlook: PendingChanges,
-    pub(crate) leading: Option<Leading>,
+    pub(crate) leading: Option<LeaderState>,
     /// What the leader's server says of the ensemble.
-    pub(crate) servers: Option<Servers>,
+    pub(crate) servers: Option<EnsembleState>,
     /// How many requests of the leader's own there were.
     pub(crate) own_requests: i32,
     /// The latest transaction that created any of the nodes that were restored: later than `applied` in a fuzzy snapshot.
     pub(crate) horizon: i64,
     /// Snapshots under way.
-    pub(crate) walks: Vec<Walk>,
+    pub(crate) walks: Vec<SnapshotWalk>,
     pub(crate) walks_begun: u64,
 }
 
 /// What only a leader keeps.
 #[derive(Debug)]
-pub(crate) struct Leading {
+pub(crate) struct LeaderState {
     pub(crate) tracker: SessionTracker,
-    pub(crate) sweep: Sweep,
-    pub(crate) ended: Ended,
+    pub(crate) sweep: ContainerSweep,
+    pub(crate) ended: EndedSessions,
     /// The sessions that expired last, with their time-outs.
     pub(crate) expired: Vec<(i64, i32)>,
 }
@@ -68,11 +68,11 @@ pub(crate) struct Leading {
 impl Tree {
     /// A fresh tree, as a server without any data has it: the root, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
     pub fn new(settings: Settings) -> Tree {
-        let mut tree = Tree::bare(settings, Numbers { content: digest::content("/", &[]), ..Numbers::default() });
+        let mut tree = Tree::bare(settings, StoredStat { content: digest::content("/", &[]), ..StoredStat::default() });
         // Java: `DataTree.addConfigNode` restricts the list by `setACL(.., -1)`, which leaves its mark in aversion.
         let reading = tree.acls.acquire(vec![anyone(Permissions::READ)]);
         for (path, aversion, acl) in [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, reading)] {
-            let numbers = Numbers { aversion, content: digest::content(path, &[]), ..Numbers::default() };
+            let numbers = StoredStat { aversion, content: digest::content(path, &[]), ..StoredStat::default() };
             let parent = tree.nodes.find(path::parent(path).expect("not the root")).expect("parents come first");
             tree.attach(Node::new(path.into(), Some(&[]), numbers, acl), parent);
         }
@@ -80,7 +80,7 @@ impl Tree {
     }
 
     /// A root and nothing else.
-    pub(crate) fn bare(settings: Settings, root: Numbers) -> Tree {
+    pub(crate) fn bare(settings: Settings, root: StoredStat) -> Tree {
         let seed = settings.hash_seed;
         let root = Node::new("/".into(), Some(&[]), root, AclKey::OPEN);
         let digest = if settings.digest { root.numbers.digest() } else { 0 };
@@ -97,7 +97,7 @@ impl Tree {
             quotas: Quotas::default(),
             digest,
             data_size: 1, // the root's path
-            verify: Verify::default(),
+            verify: DigestCheck::default(),
             outlook: PendingChanges::new(seed),
             leading: None,
             servers: None,
@@ -119,7 +119,7 @@ impl Tree {
         self.nodes.find(path).map(|slot| self.stat_of(slot))
     }
 
-    pub(crate) fn stat_of(&self, slot: Slot) -> Stat {
+    pub(crate) fn stat_of(&self, slot: NodeSlot) -> Stat {
         let node = self.nodes.get(slot);
         let (numbers, children) = (&node.numbers, node.children() as i32);
         Stat {
@@ -132,8 +132,8 @@ impl Tree {
             cversion: numbers.cversion.wrapping_mul(2).wrapping_sub(children),
             aversion: numbers.aversion,
             ephemeral_owner: match self.owner(numbers) {
-                Owner::Session(session) => session,
-                Owner::Nobody | Owner::Container | Owner::Ttl(_) => 0,
+                EphemeralOwner::Session(session) => session,
+                EphemeralOwner::Nobody | EphemeralOwner::Container | EphemeralOwner::Ttl(_) => 0,
             },
             data_length: node.data_length() as i32,
             num_children: children,
@@ -141,25 +141,25 @@ impl Tree {
         }
     }
 
-    pub(crate) fn owner(&self, numbers: &Numbers) -> Owner {
-        Owner::of(numbers.owner, self.settings.extended_types)
+    pub(crate) fn owner(&self, numbers: &StoredStat) -> EphemeralOwner {
+        EphemeralOwner::of(numbers.owner, self.settings.extended_types)
     }
 
     /// Puts a node below its parent, and into every account.
-    pub(crate) fn attach(&mut self, node: Node, parent: Slot) -> Slot {
+    pub(crate) fn attach(&mut self, node: Node, parent: NodeSlot) -> NodeSlot {
         let (path, owner) = (node.path.clone(), self.owner(&node.numbers));
         self.data_size += (path.len() + node.data_length()) as u64;
         self.count_in(&path, &node.numbers);
         let slot = self.nodes.insert(node, parent);
         match owner {
-            Owner::Nobody => {}
-            Owner::Session(session) => {
+            EphemeralOwner::Nobody => {}
+            EphemeralOwner::Session(session) => {
                 self.ephemerals.entry(session).or_default().insert(path);
             }
-            Owner::Container => {
+            EphemeralOwner::Container => {
                 self.containers.insert(slot);
             }
-            Owner::Ttl(_) => {
+            EphemeralOwner::Ttl(_) => {
                 self.ttls.insert(slot);
             }
         }
@@ -167,15 +167,15 @@ impl Tree {
     }
 
     /// Takes a node without children out of the tree and out of every account.
-    pub(crate) fn detach(&mut self, slot: Slot) {
+    pub(crate) fn detach(&mut self, slot: NodeSlot) {
         let node = self.nodes.get(slot);
         let (path, numbers, acl) = (node.path.clone(), node.numbers, node.acl);
         self.data_size -= (path.len() + node.data_length()) as u64;
         self.count_out(&path, &numbers);
         self.acls.release(acl);
         match self.owner(&numbers) {
-            Owner::Nobody => {}
-            Owner::Session(session) => {
+            EphemeralOwner::Nobody => {}
+            EphemeralOwner::Session(session) => {
                 if let Some(paths) = self.ephemerals.get_mut(&session) {
                     paths.remove(&path);
                     if paths.is_empty() {
@@ -183,10 +183,10 @@ impl Tree {
                     }
                 }
             }
-            Owner::Container => {
+            EphemeralOwner::Container => {
                 self.containers.remove(&slot);
             }
-            Owner::Ttl(_) => {
+            EphemeralOwner::Ttl(_) => {
                 self.ttls.remove(&slot);
             }
         }
@@ -194,7 +194,7 @@ impl Tree {
     }
 
     /// Changes a node's numbers, and the digest with them.
-    pub(crate) fn renumber(&mut self, slot: Slot, change: impl FnOnce(&mut Numbers)) {
+    pub(crate) fn renumber(&mut self, slot: NodeSlot, change: impl FnOnce(&mut StoredStat)) {
         let node = self.nodes.get_mut(slot);
         let before = node.numbers;
         change(&mut node.numbers);
@@ -204,20 +204,20 @@ impl Tree {
         }
     }
 
-    fn count_in(&mut self, path: &str, numbers: &Numbers) {
+    fn count_in(&mut self, path: &str, numbers: &StoredStat) {
         if self.settings.digest && digest::counts(path) {
             self.digest = self.digest.wrapping_add(numbers.digest());
         }
     }
 
-    fn count_out(&mut self, path: &str, numbers: &Numbers) {
+    fn count_out(&mut self, path: &str, numbers: &StoredStat) {
         if self.settings.digest && digest::counts(path) {
             self.digest = self.digest.wrapping_sub(numbers.digest());
         }
     }
 
     /// The root's slot has two paths: all others are found by their own.
-    pub(crate) fn parent_of(&self, path: &str) -> Option<Slot> {
+    pub(crate) fn parent_of(&self, path: &str) -> Option<NodeSlot> {
         if path == "/" {
             // Java: the root's parent is "", which is the root.
             return Some(ROOT);

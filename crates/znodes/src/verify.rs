@@ -6,7 +6,7 @@ use consensus::Position;
 /// Every transaction may carry the digest that the tree has after it. A difference is counted and kept, not mended: like Java's
 /// servers this one goes on.
 #[derive(Debug, Default)]
-pub(crate) struct Verify {
+pub(crate) struct DigestCheck {
     /// A fuzzy snapshot was restored: not before this zxid is the tree that of any one moment, and then it has this digest.
     pub(crate) fuzzy_until: Option<(i64, u64)>,
     pub(crate) mismatches: u64,
@@ -19,7 +19,7 @@ pub(crate) struct Verify {
 const LOG_EVERY: u64 = 128;
 const LOG_LIMIT: usize = 1_024;
 
-impl Verify {
+impl DigestCheck {
     /// The tree has this digest at `position`; the leader said `told`.
     pub(crate) fn check(&mut self, position: Position, digest: u64, told: Option<u64>) {
         let zxid = position.zxid() as i64;
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn nothing_is_compared_while_a_restored_tree_is_fuzzy() {
-        let mut verify = Verify { fuzzy_until: Some((3, 30)), ..Verify::default() };
+        let mut verify = DigestCheck { fuzzy_until: Some((3, 30)), ..DigestCheck::default() };
         verify.check(Position::from_zxid(2), 0, Some(20));
         assert_eq!(verify.mismatches, 0);
         verify.check(Position::from_zxid(3), 30, None);
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn every_128th_digest_is_kept() {
-        let mut verify = Verify::default();
+        let mut verify = DigestCheck::default();
         for zxid in 1..=256 {
             verify.check(Position::from_zxid(zxid), zxid, None);
         }

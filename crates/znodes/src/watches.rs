@@ -7,17 +7,17 @@
 mod fire;
 mod table;
 
-pub use fire::{Fired, Renewal, WatchEvent};
+pub use fire::{FiredWatch, SetWatches, WatchEvent};
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
-use table::{Mode, Table};
+use table::{WatchMode, WatchTable};
 
 /// The watches of one server's clients. `W` names a watcher, which is a connection.
 #[derive(Clone, Debug)]
 pub struct Watches<W: Ord + Copy> {
-    data: Table<W>,
-    children: Table<W>,
+    data: WatchTable<W>,
+    children: WatchTable<W>,
 }
 
 /// How addWatch watches.
@@ -89,37 +89,37 @@ impl<W: Ord + Copy> Default for Watches<W> {
 impl<W: Ord + Copy> Watches<W> {
     /// Nobody watches anything.
     pub fn new() -> Watches<W> {
-        Watches { data: Table::new(), children: Table::new() }
+        Watches { data: WatchTable::new(), children: WatchTable::new() }
     }
 
     /// exists and getData: tell `watcher` once, when `path` is created, deleted or given other data.
     pub fn watch_data(&mut self, path: &str, watcher: W) {
-        self.data.add(path, watcher, Mode::Standard);
+        self.data.add(path, watcher, WatchMode::Standard);
     }
 
     /// getChildren: tell `watcher` once, when a child of `path` comes or goes, or `path` itself goes.
     pub fn watch_children(&mut self, path: &str, watcher: W) {
-        self.children.add(path, watcher, Mode::Standard);
+        self.children.add(path, watcher, WatchMode::Standard);
     }
 
     /// addWatch.
     pub fn add(&mut self, path: &str, watcher: W, mode: AddMode) {
         match mode {
             AddMode::Persistent => {
-                self.data.add(path, watcher, Mode::Persistent);
-                self.children.add(path, watcher, Mode::Persistent);
+                self.data.add(path, watcher, WatchMode::Persistent);
+                self.children.add(path, watcher, WatchMode::Persistent);
             }
-            AddMode::PersistentRecursive => self.data.add(path, watcher, Mode::PersistentRecursive),
+            AddMode::PersistentRecursive => self.data.add(path, watcher, WatchMode::PersistentRecursive),
         }
     }
 
     /// checkWatches: whether there is such a watch (Java: `DataTree.containsWatcher`). If not, the answer is NOWATCHER.
     pub fn contains(&self, path: &str, watcher: W, which: WatcherType) -> bool {
         match which {
-            WatcherType::Children => self.children.contains(path, watcher, Some(Mode::Standard)),
-            WatcherType::Data => self.data.contains(path, watcher, Some(Mode::Standard)),
-            WatcherType::Persistent => self.data.contains(path, watcher, Some(Mode::Persistent)),
-            WatcherType::PersistentRecursive => self.data.contains(path, watcher, Some(Mode::PersistentRecursive)),
+            WatcherType::Children => self.children.contains(path, watcher, Some(WatchMode::Standard)),
+            WatcherType::Data => self.data.contains(path, watcher, Some(WatchMode::Standard)),
+            WatcherType::Persistent => self.data.contains(path, watcher, Some(WatchMode::Persistent)),
+            WatcherType::PersistentRecursive => self.data.contains(path, watcher, Some(WatchMode::PersistentRecursive)),
             WatcherType::Any => self.children.contains(path, watcher, None) || self.data.contains(path, watcher, None),
         }
     }
@@ -127,15 +127,15 @@ impl<W: Ord + Copy> Watches<W> {
     /// removeWatches: whether there was such a watch (Java: `DataTree.removeWatch`). If not, the answer is NOWATCHER.
     pub fn remove(&mut self, path: &str, watcher: W, which: WatcherType) -> bool {
         match which {
-            WatcherType::Children => self.children.remove(path, watcher, Some(Mode::Standard)),
-            WatcherType::Data => self.data.remove(path, watcher, Some(Mode::Standard)),
-            WatcherType::PersistentRecursive => self.data.remove(path, watcher, Some(Mode::PersistentRecursive)),
-            WatcherType::Persistent => self.remove_from_both(path, watcher, Some(Mode::Persistent)),
+            WatcherType::Children => self.children.remove(path, watcher, Some(WatchMode::Standard)),
+            WatcherType::Data => self.data.remove(path, watcher, Some(WatchMode::Standard)),
+            WatcherType::PersistentRecursive => self.data.remove(path, watcher, Some(WatchMode::PersistentRecursive)),
+            WatcherType::Persistent => self.remove_from_both(path, watcher, Some(WatchMode::Persistent)),
             WatcherType::Any => self.remove_from_both(path, watcher, None),
         }
     }
 
-    fn remove_from_both(&mut self, path: &str, watcher: W, mode: Option<Mode>) -> bool {
+    fn remove_from_both(&mut self, path: &str, watcher: W, mode: Option<WatchMode>) -> bool {
         let of_children = self.children.remove(path, watcher, mode);
         let of_data = self.data.remove(path, watcher, mode);
         of_children || of_data

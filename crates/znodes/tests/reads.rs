@@ -1,7 +1,7 @@
 //! What reads answer, and quotas, which are read like any other node.
 
 use crate::support::{Leader, create, delete, entry, id, open, set, set_acl};
-use znodes::{Answer, ClientInfo, ErrorCode, OpAnswer, Permissions, ReadOp, Schemes, Settings};
+use znodes::{Answer, AuthSchemes, ClientInfo, ErrorCode, OpAnswer, Permissions, ReadOp, Settings};
 
 fn leader() -> Leader {
     Leader::new(Settings::default())
@@ -85,7 +85,7 @@ fn digests_are_masked_for_whoever_may_not_set_them() {
 
 #[test]
 fn who_am_i() {
-    let schemes = Schemes { x509: true, ..Settings::default().schemes };
+    let schemes = AuthSchemes { x509: true, ..Settings::default().schemes };
     let leader = Leader::new(Settings { schemes, ..Settings::default() });
     let ids = [id("ip", "10.0.0.1"), id("digest", "bob:hash"), id("x509", "CN=bob"), id("super", "x"), id("odd", "y")];
     let info = |scheme: &str, user: &str| ClientInfo { scheme: scheme.into(), user: user.into() };

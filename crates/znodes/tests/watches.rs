@@ -2,7 +2,7 @@
 
 use crate::support::{Leader, create, delete, entry, ephemeral, id, set};
 use znodes::{
-    AddMode, CreateMode, Event, Id, Op, Permissions, Renewal, Settings, WatchEvent, WatchSummary, WatcherType, Watches,
+    AddMode, CreateMode, Event, Id, Op, Permissions, SetWatches, Settings, WatchEvent, WatchSummary, WatcherType, Watches,
 };
 
 struct Room {
@@ -177,7 +177,7 @@ fn a_client_that_comes_back_hears_what_it_missed() {
     room.after(delete("/gone", -1));
     room.after(create("/grown/x", ""));
     let paths = |paths: &[&str]| paths.iter().map(|path| path.to_string()).collect::<Vec<_>>();
-    let mut renewal = Renewal {
+    let mut renewal = SetWatches {
         relative_zxid,
         data: paths(&["/same", "/changed", "/gone"]),
         exist: paths(&["/same", "/never"]),

@@ -1,7 +1,7 @@
 //! What the member has to say, and whose turn it is.
 
-use crate::connection::Waiting;
-use crate::{ConnectionId, Connections, Outcome, Reason, View};
+use crate::connection::WaitingRequest;
+use crate::{ConnectionId, Connections, Outcome, Reason, ServerView};
 use consensus::{Instant, Position};
 use replica::{Refusal, Token};
 use znodes::{Answer, ErrorCode, OpAnswer, Response};
@@ -10,7 +10,7 @@ use zookeeper::opcode;
 
 impl Connections {
     /// What was asked under `token` has ended. Reads that wait for it are not answered before the turn has settled.
-    pub(crate) fn answered(&mut self, view: &View<'_>, token: Token, outcome: Outcome) {
+    pub(crate) fn answered(&mut self, view: &ServerView<'_>, token: Token, outcome: Outcome) {
         let Some(asked) = self.asked.remove(&token) else { return };
         if let Some(name) = asked.name {
             self.in_flight.remove(&name);
@@ -21,7 +21,7 @@ impl Connections {
         let id = asked.connection;
         let Some(connection) = self.get_mut(id) else { return };
         let found = connection.queue.iter_mut().find_map(|waiting| match waiting {
-            Waiting::PendingRequest { token: other, outcome, .. } if *other == token => Some(outcome),
+            WaitingRequest::PendingRequest { token: other, outcome, .. } if *other == token => Some(outcome),
             _ => None,
         });
         // A connection that was closed meanwhile waits for nothing.
@@ -36,17 +36,17 @@ impl Connections {
     }
 
     /// Answers requests in their order as far as answers are known.
-    pub(crate) fn answer_queue(&mut self, view: &View<'_>, id: ConnectionId) {
+    pub(crate) fn answer_queue(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         self.answer_from(id, Some(view), view.now);
     }
 
-    fn answer_from(&mut self, id: ConnectionId, view: Option<&View<'_>>, now: Instant) {
+    fn answer_from(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant) {
         loop {
             let Some(connection) = self.get_mut(id) else { return };
             let is_next = match connection.queue.front() {
-                Some(Waiting::PendingRequest { outcome, .. }) => outcome.is_some(),
-                Some(Waiting::Here { .. }) => connection.has_room() && view.is_some_and(|view| !view.work.is_enough()),
-                Some(Waiting::Known { .. }) => true,
+                Some(WaitingRequest::PendingRequest { outcome, .. }) => outcome.is_some(),
+                Some(WaitingRequest::Here { .. }) => connection.has_room() && view.is_some_and(|view| !view.work.is_enough()),
+                Some(WaitingRequest::Known { .. }) => true,
                 None => return,
             };
             if !is_next {
@@ -55,11 +55,11 @@ impl Connections {
             let Some(next) = connection.next() else { return };
             self.outstanding -= 1;
             match (next, view) {
-                (Waiting::PendingRequest { xid, op, since, outcome: Some(outcome), .. }, _) => {
+                (WaitingRequest::PendingRequest { xid, op, since, outcome: Some(outcome), .. }, _) => {
                     self.conclude(id, xid, op, since, now, outcome)
                 }
-                (Waiting::Here { call, since, .. }, Some(view)) => self.answer_here(view, id, *call, since),
-                (Waiting::Known { reply, then_close }, _) => self.say_known(id, &reply, then_close),
+                (WaitingRequest::Here { call, since, .. }, Some(view)) => self.answer_here(view, id, *call, since),
+                (WaitingRequest::Known { reply, then_close }, _) => self.say_known(id, &reply, then_close),
                 _ => unreachable!("looked at a view ago"),
             }
         }

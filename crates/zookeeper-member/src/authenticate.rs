@@ -1,7 +1,7 @@
 //! Who a client is.
 
 use crate::connection::host;
-use crate::{ConnectionId, Connections, Reason, View};
+use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::{format, vec, vec::Vec};
@@ -44,7 +44,7 @@ impl Connections {
 
     /// A client says who it is, and what proves it (Java: `ZooKeeperServer.processPacket`). What it asks for from now on it asks for as
     /// that one, too.
-    pub(crate) fn authenticate(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, scheme: &str, proof: Option<&[u8]>) {
+    pub(crate) fn authenticate(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, scheme: &str, proof: Option<&[u8]>) {
         let Some(connection) = self.get(id) else { return };
         let address = connection.address;
         let ids = self.identify(address, scheme, proof);

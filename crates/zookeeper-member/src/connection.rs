@@ -11,7 +11,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::{format, vec, vec::Vec};
 use bytes::{Bytes, BytesMut};
-use consensus::{Instant, Wall};
+use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
 use replica::Token;
 use znodes::Id;
@@ -40,7 +40,7 @@ impl ConnectionId {
 
 /// How far a client has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Stage {
+pub(crate) enum ConnectionStage {
     /// It has not said yet what it wants: a session, or a word.
     Greeting,
     /// It said a word, which is being answered.
@@ -55,7 +55,7 @@ pub(crate) enum Stage {
 
 /// A request that cannot be answered yet.
 #[derive(Debug)]
-pub(crate) enum Waiting {
+pub(crate) enum WaitingRequest {
     /// It went to the member: a write, or `sync`. Answered once the outcome is here and nothing waits before it.
     PendingRequest {
         /// Under this name.
@@ -74,7 +74,7 @@ pub(crate) enum Waiting {
 /// One client's connection.
 pub(crate) struct Connection {
     pub(crate) address: SocketAddr,
-    pub(crate) stage: Stage,
+    pub(crate) stage: ConnectionStage,
     /// Nothing more that it says is of interest: it has ended its session, or could not show who it is.
     pub(crate) ignores_input: bool,
     /// Its session; 0: none yet.
@@ -95,7 +95,7 @@ pub(crate) struct Connection {
     /// What it sent and was not looked at yet.
     pub(crate) input: BytesMut,
     /// Requests in the order in which they came, the oldest first.
-    pub(crate) queue: VecDeque<Waiting>,
+    pub(crate) queue: VecDeque<WaitingRequest>,
     /// Bytes of records in `queue`.
     pub(crate) queue_bytes: usize,
     /// Requests in `queue` that are answered from the tree.
@@ -120,10 +120,10 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn new(address: SocketAddr, now: Instant, wall: Wall) -> Connection {
+    pub(crate) fn new(address: SocketAddr, now: Instant, wall: WallTime) -> Connection {
         Connection {
             address,
-            stage: Stage::Greeting,
+            stage: ConnectionStage::Greeting,
             ignores_input: false,
             session: 0,
             timeout: 0,
@@ -151,8 +151,8 @@ impl Connection {
     }
 
     /// Adds a request to those that wait.
-    pub(crate) fn wait(&mut self, waiting: Waiting) {
-        if let Waiting::Here { bytes, .. } = &waiting {
+    pub(crate) fn wait(&mut self, waiting: WaitingRequest) {
+        if let WaitingRequest::Here { bytes, .. } = &waiting {
             self.queue_bytes += bytes;
             self.queued_reads += 1;
         }
@@ -160,9 +160,9 @@ impl Connection {
     }
 
     /// The oldest of them.
-    pub(crate) fn next(&mut self) -> Option<Waiting> {
+    pub(crate) fn next(&mut self) -> Option<WaitingRequest> {
         let next = self.queue.pop_front()?;
-        if let Waiting::Here { bytes, .. } = &next {
+        if let WaitingRequest::Here { bytes, .. } = &next {
             self.queue_bytes -= bytes;
             self.queued_reads -= 1;
         }
@@ -179,9 +179,9 @@ impl Connection {
     /// The oldest request without an answer, and when it came.
     pub(crate) fn waits_for(&self) -> Option<(&'static str, Instant)> {
         self.queue.iter().find_map(|waiting| match waiting {
-            Waiting::PendingRequest { op, since, .. } => Some((short_name(*op), *since)),
-            Waiting::Here { call, since, .. } => Some((short_name(call.op), *since)),
-            Waiting::Known { .. } => None,
+            WaitingRequest::PendingRequest { op, since, .. } => Some((short_name(*op), *since)),
+            WaitingRequest::Here { call, since, .. } => Some((short_name(call.op), *since)),
+            WaitingRequest::Known { .. } => None,
         })
     }
 
@@ -192,7 +192,9 @@ impl Connection {
 
     /// Whether a session's end is on its way, asked for by this very client: it waits for the answer, and must not be let go before.
     pub(crate) fn is_closing_session(&self) -> bool {
-        self.queue.iter().any(|waiting| matches!(waiting, Waiting::PendingRequest { op: zookeeper::opcode::CLOSE_SESSION, .. }))
+        self.queue
+            .iter()
+            .any(|waiting| matches!(waiting, WaitingRequest::PendingRequest { op: zookeeper::opcode::CLOSE_SESSION, .. }))
     }
 
     /// Whether it can be known as these, too.

@@ -1,16 +1,18 @@
 //! All connections, and what they share.
 
-use crate::connection::{Connection, Stage};
+use crate::connection::{Connection, ConnectionStage};
 use crate::publish::Publisher;
-use crate::turn::ClientNews;
-use crate::{ConnectionEvent, ConnectionId, ConnectionStats, Counters, Logins, Reason, Requests, SignOfLife, Totals};
+use crate::turn::ClientEvent;
+use crate::{
+    ConnectionEvent, ConnectionId, ConnectionStats, Counters, LoginSettings, Reason, ReplicaRequests, SessionTouch, Totals,
+};
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
-use consensus::{Instant, Wall};
+use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
 use replica::Token;
 use znodes::{SessionTracker, Watches};
-use zookeeper::words::Word;
+use zookeeper::words::FourLetterWord;
 
 /// Settings that concern clients.
 #[derive(Clone, Debug)]
@@ -24,7 +26,7 @@ pub struct Settings {
     /// maxClientCnxns: so many from one address; 0: any number.
     pub connections_of_one_max: usize,
     /// How clients log in, and whether they have to.
-    pub logins: Logins,
+    pub logins: LoginSettings,
     /// reconfigEnabled: clients may change the list of servers.
     pub reconfigures: bool,
     /// How the tree behaves: time-outs, who is who, who may do what.
@@ -51,7 +53,7 @@ pub struct Connections {
     /// Sessions that only this server knows. They outlive their connections, and a change of the leader.
     pub(crate) local: SessionTracker,
     /// What clients have said last over connections that are closed.
-    pub(crate) last_signs: Vec<SignOfLife>,
+    pub(crate) last_signs: Vec<SessionTouch>,
     pub(crate) next_session: i64,
     next_token: u64,
     pub(crate) asked: BTreeMap<Token, PendingRequest>,
@@ -69,11 +71,11 @@ pub struct Connections {
     /// To be looked after when the turn has settled, or when there is something to send.
     pub(crate) changed: Vec<ConnectionId>,
     /// What this turn has brought about, until it has settled.
-    pub(crate) told: Vec<ClientNews>,
-    words: Vec<(ConnectionId, Word, i64)>,
+    pub(crate) told: Vec<ClientEvent>,
+    words: Vec<(ConnectionId, FourLetterWord, i64)>,
     /// Tokens of Kerberos that are still to be handed over.
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
-    pub(crate) requests: Requests,
+    pub(crate) requests: ReplicaRequests,
     pub(crate) notices: Vec<ConnectionEvent>,
     pub(crate) is_draining: bool,
     /// Those who are served may only read.
@@ -138,7 +140,7 @@ impl Connections {
             told: Vec::new(),
             words: Vec::new(),
             tokens: Vec::new(),
-            requests: Requests::default(),
+            requests: ReplicaRequests::default(),
             notices: Vec::new(),
             is_draining: false,
             was_read_only: false,
@@ -159,7 +161,7 @@ impl Connections {
     }
 
     /// A client wants to connect at `now`, which is `wall` for people. `None`: there are too many already.
-    pub fn connect(&mut self, address: SocketAddr, now: Instant, wall: Wall) -> Option<ConnectionId> {
+    pub fn connect(&mut self, address: SocketAddr, now: Instant, wall: WallTime) -> Option<ConnectionId> {
         // A socket for both families says of a client of the older one that it is in the newer.
         let host = address.ip().to_canonical();
         let address = SocketAddr::new(host, address.port());
@@ -244,7 +246,7 @@ impl Connections {
             outstanding: connection.queue.len(),
             waits_for: connection.waits_for(),
             interest: match connection.stage {
-                Stage::Word => 0,
+                ConnectionStage::Word => 0,
                 _ if connection.output.is_empty() => 1,
                 _ => 5,
             },
@@ -290,11 +292,11 @@ impl Connections {
     /// Lets a client go: what was said to it may still leave, but nothing more is heard or said.
     pub(crate) fn close(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
-        if connection.stage == Stage::Closing {
+        if connection.stage == ConnectionStage::Closing {
             return;
         }
         let last_sign = connection.take_sign_of_life();
-        connection.stage = Stage::Closing;
+        connection.stage = ConnectionStage::Closing;
         connection.input = bytes::BytesMut::new();
         connection.has_more_text = false;
         let waiting = connection.wait_no_more();
@@ -322,7 +324,7 @@ impl Connections {
         let Some(connection) = self.get_mut(id) else { return };
         connection.output.clear();
         connection.event_bytes = 0;
-        if connection.stage != Stage::Closing {
+        if connection.stage != ConnectionStage::Closing {
             self.counters.connection_drop_count += 1;
         }
         self.close(id);
@@ -369,16 +371,16 @@ impl Connections {
     }
 
     /// A word was said.
-    pub(crate) fn on_word(&mut self, id: ConnectionId, word: Word, mask: i64) {
+    pub(crate) fn on_word(&mut self, id: ConnectionId, word: FourLetterWord, mask: i64) {
         if let Some(connection) = self.get_mut(id) {
-            connection.stage = Stage::Word;
+            connection.stage = ConnectionStage::Word;
             self.words.push((id, word, mask));
         }
     }
 
     /// The four-letter words that were said since this was last asked, and what came with them: each is to be answered with
     /// [`Connections::say`].
-    pub fn take_words(&mut self) -> Vec<(ConnectionId, Word, i64)> {
+    pub fn take_words(&mut self) -> Vec<(ConnectionId, FourLetterWord, i64)> {
         core::mem::take(&mut self.words)
     }
 
@@ -406,7 +408,7 @@ impl Connections {
     }
 
     /// What clients want of the replica since this was last asked.
-    pub fn take_requests(&mut self) -> Requests {
+    pub fn take_requests(&mut self) -> ReplicaRequests {
         core::mem::take(&mut self.requests)
     }
 
@@ -424,6 +426,6 @@ impl Connections {
 
     /// The session of a connection. `None`: it is closed.
     pub fn session_of(&self, id: ConnectionId) -> Option<i64> {
-        self.get(id).filter(|connection| connection.stage != Stage::Closing).map(|connection| connection.session)
+        self.get(id).filter(|connection| connection.stage != ConnectionStage::Closing).map(|connection| connection.session)
     }
 }

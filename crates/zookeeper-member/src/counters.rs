@@ -1,6 +1,6 @@
 //! What is counted over all connections, under the names that ZooKeeper gives it.
 
-use crate::{Distribution, Sizes, Summary};
+use crate::{Distribution, PacketSizes, Summary};
 
 /// What was counted since the server started, or since `srst`.
 #[derive(Clone, Debug, Default)]
@@ -53,7 +53,7 @@ pub struct Totals {
     /// Clients that did not show who they are. Not reset.
     pub auth_failed: u64,
     /// Bytes of replies and events.
-    pub response_bytes: Sizes,
+    pub response_bytes: PacketSizes,
 }
 
 impl Totals {

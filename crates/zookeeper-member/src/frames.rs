@@ -1,19 +1,19 @@
 //! From bytes to frames.
 
-use crate::connection::Stage;
-use crate::{ConnectionId, Connections, Reason, View};
-use zookeeper::words::Word;
+use crate::connection::ConnectionStage;
+use crate::{ConnectionId, Connections, Reason, ServerView};
+use zookeeper::words::FourLetterWord;
 
 /// A client that has no session yet says no more than this at once. Java takes as much as from anybody.
 const GREETING_BYTES_MAX: usize = 4096;
 
 impl Connections {
     /// A client sent this.
-    pub fn receive(&mut self, view: &View<'_>, id: ConnectionId, bytes: &[u8]) {
+    pub fn receive(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
         self.act(view, |it| it.on_bytes(view, id, bytes));
     }
 
-    fn on_bytes(&mut self, view: &View<'_>, id: ConnectionId, bytes: &[u8]) {
+    fn on_bytes(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) {
         self.counters.bytes_received_count += bytes.len() as u64;
         let Some(connection) = self.get_mut(id) else { return };
         connection.received_bytes += bytes.len() as u64;
@@ -33,7 +33,7 @@ impl Connections {
     }
 
     /// Goes on with what a client has sent before.
-    pub(crate) fn proceed(&mut self, view: &View<'_>, id: ConnectionId) {
+    pub(crate) fn proceed(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let Some(connection) = self.get_mut(id).filter(|connection| !connection.input.is_empty()) else { return };
         let mut input = core::mem::take(&mut connection.input);
         connection.is_stuck = false;
@@ -45,25 +45,25 @@ impl Connections {
     }
 
     /// Takes whole frames off `bytes` as long as the next one may be looked at, and says how many bytes are done with.
-    fn take(&mut self, view: &View<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
+    fn take(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut used = 0;
         loop {
             let Some(connection) = self.get(id) else { return bytes.len() };
             let rest = &bytes[used..];
             match connection.stage {
-                Stage::Word | Stage::Closing => return bytes.len(),
+                ConnectionStage::Word | ConnectionStage::Closing => return bytes.len(),
                 _ if connection.ignores_input => return bytes.len(),
-                Stage::Opening => return used,
-                Stage::Open if self.is_throttled(connection) => return used,
-                Stage::Open if view.work.is_enough() => {
+                ConnectionStage::Opening => return used,
+                ConnectionStage::Open if self.is_throttled(connection) => return used,
+                ConnectionStage::Open if view.work.is_enough() => {
                     self.mark(id);
                     return used;
                 }
-                Stage::Greeting | Stage::Open => {}
+                ConnectionStage::Greeting | ConnectionStage::Open => {}
             }
             let Some(&first) = rest.first_chunk::<4>() else { return used };
-            let is_greeting = connection.stage == Stage::Greeting;
-            if is_greeting && let Some(word) = Word::from_bytes(first) {
+            let is_greeting = connection.stage == ConnectionStage::Greeting;
+            if is_greeting && let Some(word) = FourLetterWord::from_bytes(first) {
                 let Some(mask) = mask_behind(word, rest) else { return used };
                 self.count_received(id);
                 self.on_word(id, word, mask);
@@ -121,9 +121,9 @@ pub(crate) fn holds_frame(bytes: &[u8]) -> bool {
 }
 
 /// The eight bytes behind `stmk`; 0 behind other words. `None`: they are still to come.
-fn mask_behind(word: Word, bytes: &[u8]) -> Option<i64> {
+fn mask_behind(word: FourLetterWord, bytes: &[u8]) -> Option<i64> {
     match word {
-        Word::SetTraceMask => bytes[4..].first_chunk().map(|mask| i64::from_be_bytes(*mask)),
+        FourLetterWord::SetTraceMask => bytes[4..].first_chunk().map(|mask| i64::from_be_bytes(*mask)),
         _ => Some(0),
     }
 }

@@ -1,8 +1,8 @@
 //! How a session begins, or is taken up again.
 
-use crate::connection::{Stage, Waiting};
+use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::connections::PendingRequest;
-use crate::{ConnectionId, Connections, Reason, View};
+use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, SessionNote};
@@ -12,7 +12,7 @@ use zookeeper::{opcode, session};
 
 impl Connections {
     /// A client's first frame (Java: `ZooKeeperServer.processConnectRequest`).
-    pub(crate) fn on_connect_request(&mut self, view: &View<'_>, id: ConnectionId, frame: &[u8]) {
+    pub(crate) fn on_connect_request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) {
         let Ok(request) = ConnectRequest::decode(&Bytes::copy_from_slice(frame)) else { return self.close(id) };
         self.counters.connection_request_count += 1;
         let timeout = self.settings.tree.session_timeout(request.timeout);
@@ -24,7 +24,7 @@ impl Connections {
             return self.close(id);
         }
         connection.timeout = timeout;
-        connection.stage = Stage::Opening;
+        connection.stage = ConnectionStage::Opening;
         if view.read_only {
             return self.connect_reader(view, id, &request);
         }
@@ -41,7 +41,7 @@ impl Connections {
 
     /// A client's first frame, to a server that finds no leader (Java: `ReadOnlyZooKeeperServer`). The session that it gets is known here
     /// only. Java gives it one if localSessionsEnabled is set, too.
-    fn connect_reader(&mut self, view: &View<'_>, id: ConnectionId, request: &ConnectRequest) {
+    fn connect_reader(&mut self, view: &ServerView<'_>, id: ConnectionId, request: &ConnectRequest) {
         let lives = view.tree.session_timeout(request.session).is_some() || self.local.knows(request.session);
         if request.read_only != Some(true) || lives {
             // It is to look for a server that can write, with its session if it has one.
@@ -60,7 +60,7 @@ impl Connections {
         self.open_session(id);
     }
 
-    fn begin_session(&mut self, view: &View<'_>, id: ConnectionId) {
+    fn begin_session(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let session = self.next_session;
         self.next_session = self.next_session.wrapping_add(1);
         let Some(connection) = self.get_mut(id) else { return };
@@ -76,7 +76,7 @@ impl Connections {
         self.write(view, id, opcode::CREATE_SESSION, request);
     }
 
-    fn resume_session(&mut self, view: &View<'_>, id: ConnectionId, session: i64) {
+    fn resume_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
         // The client has come back over another connection: the old one is of no use to anybody.
         if let Some(old) = self.by_session.insert(session, id).filter(|&old| old != id) {
             self.close(old);
@@ -95,8 +95,9 @@ impl Connections {
     pub(crate) fn heard_of_session(&mut self, note: SessionNote) {
         let SessionNote::Revalidated { session, valid } = note else { return };
         let Some(&id) = self.by_session.get(&session) else { return };
-        let waits =
-            |connection: &crate::connection::Connection| connection.stage == Stage::Opening && connection.queue.is_empty();
+        let waits = |connection: &crate::connection::Connection| {
+            connection.stage == ConnectionStage::Opening && connection.queue.is_empty()
+        };
         match self.get(id) {
             Some(connection) if waits(connection) && valid => self.open_session(id),
             Some(connection) if waits(connection) => self.refuse_session(id, session),
@@ -107,7 +108,7 @@ impl Connections {
     /// The client has its session.
     pub(crate) fn open_session(&mut self, id: ConnectionId) {
         let Some(connection) = self.get_mut(id) else { return };
-        connection.stage = Stage::Open;
+        connection.stage = ConnectionStage::Open;
         let (timeout, session) = (connection.timeout, connection.session);
         let read_only = connection.knows_read_only.then_some(connection.is_read_only);
         ConnectResponse { timeout, session, password: session::password(session), read_only }.encode(&mut connection.output);
@@ -134,17 +135,17 @@ impl Connections {
     }
 
     /// Leaves a write with the member; its answer has its turn after those of all that wait already.
-    pub(crate) fn write(&mut self, view: &View<'_>, id: ConnectionId, op: i32, request: Request) {
+    pub(crate) fn write(&mut self, view: &ServerView<'_>, id: ConnectionId, op: i32, request: Request) {
         let token = self.token();
         let name = (request.session, request.cxid);
         self.asked.insert(token, PendingRequest { connection: id, name: Some(name) });
         self.in_flight.insert(name);
-        self.wait(id, Waiting::PendingRequest { token, xid: request.cxid, op, since: view.now, outcome: None });
+        self.wait(id, WaitingRequest::PendingRequest { token, xid: request.cxid, op, since: view.now, outcome: None });
         self.requests.writes.push((token, request));
     }
 
     /// Lets a request wait for its turn.
-    pub(crate) fn wait(&mut self, id: ConnectionId, waiting: Waiting) {
+    pub(crate) fn wait(&mut self, id: ConnectionId, waiting: WaitingRequest) {
         if let Some(connection) = self.get_mut(id) {
             connection.wait(waiting);
             self.outstanding += 1;
@@ -152,7 +153,7 @@ impl Connections {
     }
 
     /// What was begun goes on before anything else.
-    pub(crate) fn wait_first(&mut self, id: ConnectionId, waiting: Waiting) {
+    pub(crate) fn wait_first(&mut self, id: ConnectionId, waiting: WaitingRequest) {
         if let Some(connection) = self.get_mut(id) {
             connection.wait(waiting);
             connection.queue.rotate_right(1);
@@ -170,7 +171,7 @@ impl Connections {
         response: &znodes::Response,
     ) {
         // The client has had it for a while: the whole ensemble was told of it now (see `local`).
-        let was_local = self.get(id).is_some_and(|connection| connection.stage == Stage::Open);
+        let was_local = self.get(id).is_some_and(|connection| connection.stage == ConnectionStage::Open);
         match response {
             Ok(_) if was_local => {}
             Err(_) if was_local => self.close(id),

@@ -17,8 +17,8 @@
 //! Replies leave a connection in the order of its requests. A session's reads wait for its own earlier writes and are then answered from the
 //! tree without a detour.
 //!
-//! A socket may be on another thread. Then a [`Relay`] stands between it and the connection, and answers simple reads from what is
-//! [`Published`].
+//! A socket may be on another thread. Then a [`ConnectionRelay`] stands between it and the connection, and answers simple reads from what is
+//! [`PublishedNodes`].
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -57,16 +57,16 @@ mod tests;
 pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
 pub use counters::{Counters, Totals};
-pub use login::{Logins, Verdict};
-pub use notice::{ConnectionEvent, Reason, Weight};
-pub use published::{Published, Update};
-pub use relay::{Permit, Relay, RelayedReads};
-pub use requests::Requests;
+pub use login::{KerberosOutcome, LoginSettings};
+pub use notice::{ConnectionEvent, Reason, Severity};
+pub use published::{PublishedNodes, Update};
+pub use relay::{ConnectionRelay, ReadPermit, RelayedReads};
+pub use requests::ReplicaRequests;
 pub use send::{SendResult, Sockets};
-pub use session::SignOfLife;
+pub use session::SessionTouch;
 pub use stats::ConnectionStats;
-pub use summary::{Distribution, Sizes, Summary};
-pub use view::{View, last_told};
+pub use summary::{Distribution, PacketSizes, Summary};
+pub use view::{ServerView, last_told};
 
 /// A known bug that the simulator must find.
 #[cfg(feature = "mutants")]

@@ -4,7 +4,7 @@
 //! An ephemeral node ends with its session, so the whole ensemble has to know that session. With `localSessionsUpgradingEnabled` the leader
 //! is told of it just before the node is created. Without, the node is refused (Java: `QuorumZooKeeperServer.checkUpgradeSession`).
 
-use crate::{ConnectionId, Connections, Reason, View};
+use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::vec::Vec;
 use consensus::Instant;
 use znodes::{Answer, CreateMode, ErrorCode, Op, OpAnswer, Request, Response, SessionTracker};
@@ -31,7 +31,7 @@ impl Connections {
     }
 
     /// Looks at a write that a client with a local session asks for.
-    pub(crate) fn write_locally(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, op: i32, write: &Op) -> LocalWrite {
+    pub(crate) fn write_locally(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, write: &Op) -> LocalWrite {
         let Some(session) = self.session_of(id).filter(|&session| self.local.knows(session)) else { return LocalWrite::Forward };
         if matches!(write, Op::CloseSession) {
             self.local.remove(session);

@@ -1,9 +1,9 @@
 //! Clients that log in by SASL, and servers that want to know who asks.
 //!
-//! DIGEST-MD5 is judged here. Tokens of Kerberos need keys in files, so they are handed to the driver, which brings back a [`Verdict`].
+//! DIGEST-MD5 is judged here. Tokens of Kerberos need keys in files, so they are handed to the driver, which brings back a [`KerberosOutcome`].
 
-use crate::connection::{Connection, Stage};
-use crate::{ConnectionId, Connections, Reason, View};
+use crate::connection::{Connection, ConnectionStage};
+use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -21,7 +21,7 @@ const SCHEME: &str = "sasl";
 
 /// How clients log in, and whether they have to.
 #[derive(Clone, Default)]
-pub struct Logins {
+pub struct LoginSettings {
     /// The passwords of those who may log in with DIGEST-MD5. `None`: DIGEST-MD5 is off.
     pub users: Option<BTreeMap<String, String>>,
     /// Clients log in with Kerberos, and not with passwords.
@@ -37,10 +37,10 @@ pub struct Logins {
 }
 
 /// Without a password.
-impl core::fmt::Debug for Logins {
+impl core::fmt::Debug for LoginSettings {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let users: Option<Vec<&String>> = self.users.as_ref().map(|users| users.keys().collect());
-        let Logins { by_tickets, super_users, required, failed_may_stay, .. } = self;
+        let LoginSettings { by_tickets, super_users, required, failed_may_stay, .. } = self;
         let mut shown = f.debug_struct("Logins");
         shown
             .field("users", &users)
@@ -53,7 +53,7 @@ impl core::fmt::Debug for Logins {
 
 /// What comes of a token of Kerberos.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum KerberosOutcome {
     /// The client is sent this token, and answers with another one.
     Asks(Vec<u8>),
     /// It has logged in, and is known by this name.
@@ -78,7 +78,7 @@ pub(crate) enum LoginStage {
 
 impl Connections {
     /// A step of SASL (Java: `ZooKeeperServer.processSasl`).
-    pub(crate) fn log_in(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, token: &Bytes) {
+    pub(crate) fn log_in(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, token: &Bytes) {
         let by_tickets = self.settings.logins.by_tickets;
         if self.settings.logins.users.is_none() && !by_tickets {
             // As a Java server does that was not told who vouches for its clients: nothing is said, and nobody is known.
@@ -120,23 +120,23 @@ impl Connections {
     }
 
     /// Answers a client's token, and goes on with what it has sent since.
-    pub fn judged(&mut self, view: &View<'_>, id: ConnectionId, verdict: Verdict) {
+    pub fn judged(&mut self, view: &ServerView<'_>, id: ConnectionId, verdict: KerberosOutcome) {
         self.act(view, |it| {
-            let Some(connection) = it.get_mut(id).filter(|connection| connection.stage == Stage::Open) else { return };
+            let Some(connection) = it.get_mut(id).filter(|connection| connection.stage == ConnectionStage::Open) else { return };
             let LoginStage::Judged { xid } = connection.login else { return };
-            connection.login = if matches!(verdict, Verdict::Asks(_)) { LoginStage::Begins } else { LoginStage::Over };
+            connection.login = if matches!(verdict, KerberosOutcome::Asks(_)) { LoginStage::Begins } else { LoginStage::Over };
             match verdict {
-                Verdict::Asks(token) => it.answer_in_turn(view, id, false, |out| encode_sasl(xid, Some(&token), out)),
+                KerberosOutcome::Asks(token) => it.answer_in_turn(view, id, false, |out| encode_sasl(xid, Some(&token), out)),
                 // Java's client waits for this answer without a token (`ZooKeeperSaslClient.respondToServer`).
-                Verdict::Proven(name) => it.admit(view, id, xid, name, None),
-                Verdict::Refused(why) => it.refuse_login(view, id, xid, &why),
+                KerberosOutcome::Proven(name) => it.admit(view, id, xid, name, None),
+                KerberosOutcome::Refused(why) => it.refuse_login(view, id, xid, &why),
             }
             it.proceed(view, id);
             it.mark(id);
         });
     }
 
-    fn admit(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, name: String, reply: Option<&[u8]>) {
+    fn admit(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, name: String, reply: Option<&[u8]>) {
         let mut ids = vec![Id { scheme: SCHEME.to_owned(), id: name }];
         // Java: `ZooKeeperServer.isSaslSuperUser`.
         if self.settings.logins.super_users.contains(&ids[0].id) {
@@ -152,7 +152,7 @@ impl Connections {
         self.answer_in_turn(view, id, false, |out| encode_sasl(xid, reply, out));
     }
 
-    fn refuse_login(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, why: &str) {
+    fn refuse_login(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, why: &str) {
         self.note(id, Reason::AuthenticationFailed { scheme: SCHEME.to_owned(), why: why.to_owned() });
         self.totals.auth_failed += 1;
         let is_required = self.settings.logins.required.iter().any(|scheme| scheme == SCHEME);
@@ -172,7 +172,7 @@ impl Connections {
 
     /// Whether a client may ask this, as far as who it is matters at all: one that has to show who it is may do just that before
     /// (Java: `AuthenticationHelper.enforceAuthentication`). Otherwise it is told, and let go.
-    pub(crate) fn is_known(&mut self, view: &View<'_>, id: ConnectionId, frame: &[u8]) -> bool {
+    pub(crate) fn is_known(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         if self.get(id).is_none_or(|connection| self.has_required_login(connection)) {
             return true;
         }

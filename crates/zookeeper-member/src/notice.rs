@@ -109,7 +109,7 @@ pub enum Reason {
 
 /// Who should read it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Weight {
+pub enum Severity {
     /// Whoever looks after the server.
     Warning,
     /// Whoever wonders about a client.
@@ -120,7 +120,7 @@ pub enum Weight {
 
 impl Reason {
     /// Who should read it.
-    pub fn weight(&self) -> Weight {
+    pub fn weight(&self) -> Severity {
         match self {
             Reason::TooMany { .. }
             | Reason::TooManyOfAddress { .. }
@@ -131,13 +131,13 @@ impl Reason {
             | Reason::Malformed(_)
             | Reason::ReplyTooLong { .. }
             | Reason::EventsUnread { .. }
-            | Reason::OutOfMemory { .. } => Weight::Warning,
-            Reason::SeenMore { .. } | Reason::InvalidSession | Reason::Expired { .. } => Weight::Information,
+            | Reason::OutOfMemory { .. } => Severity::Warning,
+            Reason::SeenMore { .. } | Reason::InvalidSession | Reason::Expired { .. } => Severity::Information,
             Reason::SessionEstablished { .. }
             | Reason::Authenticated { .. }
             | Reason::Unimplemented { .. }
             | Reason::NoAnswer { .. }
-            | Reason::Closed => Weight::Detail,
+            | Reason::Closed => Severity::Detail,
         }
     }
 }

@@ -5,15 +5,15 @@
 //! | step | so that |
 //! |---|---|
 //! | 1. Nodes that have changed are withdrawn | no read misses a change that any client of this server was told of |
-//! | 2. Answers and watch events go to the relays, with a [`Permit`] if nothing else waits | a read follows all that its client was told |
+//! | 2. Answers and watch events go to the relays, with a [`ReadPermit`] if nothing else waits | a read follows all that its client was told |
 //! | 3. Nodes that were read are published, with the tree's zxid | no read shows a change, or names its zxid, before its watch event |
 
-use crate::connection::Stage;
+use crate::connection::ConnectionStage;
 use crate::login::LoginStage;
 use crate::published::{PublishedNode, UpdateKind};
 use crate::read::SimpleRead;
 use crate::relay::BUFFER_BYTES;
-use crate::{ConnectionId, Connections, Permit, Published, RelayedReads, SignOfLife, Sockets, Update, View};
+use crate::{ConnectionId, Connections, PublishedNodes, ReadPermit, RelayedReads, ServerView, SessionTouch, Sockets, Update};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,10 +36,10 @@ pub(crate) struct Publisher {
 }
 
 impl Connections {
-    /// From now on each connection has a [`crate::Relay`]. These are the nodes for them to read, to be kept up by [`Sockets::update`].
-    pub fn begin_publishing(&mut self) -> Published {
+    /// From now on each connection has a [`crate::ConnectionRelay`]. These are the nodes for them to read, to be kept up by [`Sockets::update`].
+    pub fn begin_publishing(&mut self) -> PublishedNodes {
         self.publisher = Some(Publisher::default());
-        Published::new(&self.settings)
+        PublishedNodes::new(&self.settings)
     }
 
     /// Counts the reads that a connection's relay has answered. To be called before the connection [receives](Connections::receive) more
@@ -60,8 +60,8 @@ impl Connections {
         let Some(connection) = self.get_mut(id) else { return };
         connection.stats.relayed(reads);
         connection.active = connection.active.max(reads.at);
-        if connection.stage == Stage::Closing {
-            let sign = SignOfLife { session: connection.session, timeout: connection.timeout, at: reads.at };
+        if connection.stage == ConnectionStage::Closing {
+            let sign = SessionTouch { session: connection.session, timeout: connection.timeout, at: reads.at };
             self.last_signs.push(sign);
         } else {
             connection.heard = connection.heard.max(Some(reads.at));
@@ -69,7 +69,7 @@ impl Connections {
     }
 
     /// Notes what has changed in the tree, before anything is read from it.
-    pub(crate) fn note_changes(&mut self, view: &View<'_>) {
+    pub(crate) fn note_changes(&mut self, view: &ServerView<'_>) {
         let Some(publisher) = &mut self.publisher else { return };
         let stops_serving = core::mem::replace(&mut publisher.is_serving, view.serving) && !view.serving;
         match view.tree.take_outdated() {
@@ -83,7 +83,7 @@ impl Connections {
     }
 
     /// A read was answered here that a relay could answer the next time.
-    pub(crate) fn publish_node(&mut self, view: &View<'_>, id: ConnectionId, read: &SimpleRead<'_>) {
+    pub(crate) fn publish_node(&mut self, view: &ServerView<'_>, id: ConnectionId, read: &SimpleRead<'_>) {
         if self.publisher.is_some()
             && view.serving
             && !read.watch
@@ -106,10 +106,10 @@ impl Connections {
     }
 
     /// For step 2: whether a connection's relay may answer reads, once it has all that the connection was told.
-    pub(crate) fn permit(&mut self, id: ConnectionId) -> Option<Permit> {
+    pub(crate) fn permit(&mut self, id: ConnectionId) -> Option<ReadPermit> {
         let (zxid, _) = self.publisher.as_ref().filter(|publisher| publisher.is_serving)?.seen;
         let connection = self.get(id)?;
-        let is_served = connection.stage == Stage::Open && !connection.ignores_input && !connection.is_read_only;
+        let is_served = connection.stage == ConnectionStage::Open && !connection.ignores_input && !connection.is_read_only;
         let is_idle =
             connection.queue.is_empty() && connection.input.is_empty() && !matches!(connection.login, LoginStage::Judged { .. });
         if !(is_served && is_idle && self.has_required_login(connection)) {
@@ -120,7 +120,7 @@ impl Connections {
         if connection.shared_ids.len() != connection.ids.len() {
             connection.shared_ids = connection.ids.as_slice().into();
         }
-        Some(Permit { received_bytes: connection.received_bytes, zxid, ids: connection.shared_ids.clone() })
+        Some(ReadPermit { received_bytes: connection.received_bytes, zxid, ids: connection.shared_ids.clone() })
     }
 
     /// Step 3. What is published holds for a tick, and is renewed long before.
@@ -135,7 +135,7 @@ impl Connections {
 }
 
 /// What a relay needs to answer this read. `None`: the read has failed, or its answer is more than a relay sends at once.
-fn copy(view: &View<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> Option<PublishedNode> {
+fn copy(view: &ServerView<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> Option<PublishedNode> {
     let (names, stat) = view.tree.children(read.path, ids).ok()?;
     if stat.data_length as usize > BUFFER_BYTES {
         return None;

@@ -17,7 +17,7 @@ pub(crate) const NODES_MAX: usize = 50_000;
 const NAME_BYTES_MAX: usize = 8 << 20;
 
 /// Some nodes of the tree. Each is as it was at `zxid`, and at every later zxid that any client of this server was told of.
-pub struct Published {
+pub struct PublishedNodes {
     nodes: HashMap<Arc<str>, PublishedNode, FixedState>,
     name_bytes: usize,
     /// The watch events up to here are with their connections' relays.
@@ -46,9 +46,9 @@ pub(crate) enum UpdateKind {
     Publish { nodes: Vec<PublishedNode>, zxid: i64, until: Instant },
 }
 
-impl Published {
-    pub(crate) fn new(settings: &Settings) -> Published {
-        Published {
+impl PublishedNodes {
+    pub(crate) fn new(settings: &Settings) -> PublishedNodes {
+        PublishedNodes {
             nodes: HashMap::with_hasher(FixedState::with_seed(settings.tree.hash_seed)),
             name_bytes: 0,
             zxid: 0,

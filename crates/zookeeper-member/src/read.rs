@@ -1,7 +1,7 @@
 //! Reads, answered from the tree.
 
 use crate::watching::WATCH_WORK;
-use crate::{ConnectionId, Connections, Reason, View};
+use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
@@ -46,7 +46,7 @@ fn header(frame: &[u8]) -> Option<(i32, i32, &[u8])> {
 
 impl Connections {
     /// Answers a ping or a simple read, if that is what this frame says. Nothing may wait before it.
-    pub(crate) fn read_at_once(&mut self, view: &View<'_>, id: ConnectionId, frame: &[u8]) -> bool {
+    pub(crate) fn read_at_once(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         if let Some((xid, op @ opcode::PING, _)) = header(frame) {
             let zxid = view.zxid;
             self.reply(id, op, xid, zxid, view.now, view.now, |out| encode_header(reserved::PING, zxid, 0, out));
@@ -62,7 +62,7 @@ impl Connections {
     #[expect(clippy::too_many_arguments, reason = "a request's header, what it asks for, and when it came")]
     pub(crate) fn read(
         &mut self,
-        view: &View<'_>,
+        view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         op: i32,
@@ -87,7 +87,7 @@ impl Connections {
 
     /// Answers a read that may leave a watch.
     #[expect(clippy::too_many_arguments, reason = "a request's header, what it asks for, and when it came")]
-    fn read_node(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, op: i32, path: &str, watch: bool, since: Instant) {
+    fn read_node(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, path: &str, watch: bool, since: Instant) {
         if watch {
             view.work.add(WATCH_WORK);
         }
@@ -105,7 +105,7 @@ impl Connections {
     }
 
     /// The data goes from the tree to the wire.
-    fn read_data(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, path: &str, watch: bool, since: Instant) {
+    fn read_data(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, path: &str, watch: bool, since: Instant) {
         let op = opcode::GET_DATA;
         let Some(connection) = self.get(id) else { return };
         let (data, stat) = match view.tree.data(path, &connection.ids) {
@@ -121,7 +121,16 @@ impl Connections {
 
     /// The names go from the tree to the wire, and nowhere else: there may be hundreds of thousands.
     #[expect(clippy::too_many_arguments, reason = "a request's header, what it asks for, and when it came")]
-    fn list_children(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, op: i32, path: &str, watch: bool, since: Instant) {
+    fn list_children(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        op: i32,
+        path: &str,
+        watch: bool,
+        since: Instant,
+    ) {
         let Some(connection) = self.get(id) else { return };
         let (names, stat) = match view.tree.children(path, &connection.ids) {
             Ok(found) => found,
@@ -147,7 +156,7 @@ impl Connections {
     }
 
     /// Each read for itself: the others do not care if one fails. One after the other, so that what they bring together has a bound.
-    fn read_several(&mut self, view: &View<'_>, id: ConnectionId, ops: Vec<ReadOp>) -> Response {
+    fn read_several(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<ReadOp>) -> Response {
         let mut results = Vec::with_capacity(ops.len());
         let mut bytes = 0;
         for read in ops {
@@ -167,12 +176,12 @@ impl Connections {
         Ok(Answer::Multi(results))
     }
 
-    fn look(&self, view: &View<'_>, id: ConnectionId, op: ReadOp) -> Response {
+    fn look(&self, view: &ServerView<'_>, id: ConnectionId, op: ReadOp) -> Response {
         let Some(connection) = self.get(id) else { return Err(ErrorCode::ConnectionLoss) };
         view.tree.look(connection.session, &connection.ids, &op)
     }
 
-    fn tell(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, op: i32, response: &Response, since: Instant) {
+    fn tell(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, response: &Response, since: Instant) {
         let bytes = response.as_ref().map_or(0, answer_weight);
         self.tell_within_bound(view, id, xid, op, bytes, since, |out| encode_answer(xid, view.zxid, op, response, out));
     }
@@ -181,7 +190,7 @@ impl Connections {
     #[expect(clippy::too_many_arguments, reason = "a request's header, its answer, and when it came")]
     fn tell_within_bound(
         &mut self,
-        view: &View<'_>,
+        view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         op: i32,

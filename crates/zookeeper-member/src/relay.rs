@@ -7,12 +7,12 @@
 //!   socket ◀── take_output ◀─── output ◀────── deliver, with a permit or none
 //! ```
 //!
-//! A relay answers getData, exists and getChildren without a watch, and only if they succeed. It needs a [`Permit`], which holds until it
+//! A relay answers getData, exists and getChildren without a watch, and only if they succeed. It needs a [`ReadPermit`], which holds until it
 //! passes another byte on: so the session's earlier requests are answered. Its answers and the server's wait in one buffer, in the order in
 //! which they were made. Whatever it does not answer is passed on as it is, with all that follows it.
 
 use crate::read::SimpleRead;
-use crate::{Published, SendResult, Sizes};
+use crate::{PacketSizes, PublishedNodes, SendResult};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::{Buf, BytesMut};
@@ -26,18 +26,18 @@ pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 
 /// One connection's bytes between two threads. Whoever drives it lets each call happen as a whole.
 #[derive(Debug, Default)]
-pub struct Relay {
+pub struct ConnectionRelay {
     input: Vec<u8>,
     output: BytesMut,
     /// All that was ever added to `input`.
     passed_bytes: u64,
-    permit: Option<Permit>,
+    permit: Option<ReadPermit>,
     reads: Option<RelayedReads>,
 }
 
 /// The server's word that a session is served, and that nothing of its connection waits there.
 #[derive(Debug)]
-pub struct Permit {
+pub struct ReadPermit {
     /// It had received so much.
     pub(crate) received_bytes: u64,
     /// The client was told of nothing later, and has all its watch events up to here.
@@ -51,7 +51,7 @@ pub struct RelayedReads {
     pub(crate) count: u64,
     pub(crate) request_bytes: u64,
     pub(crate) reply_bytes: u64,
-    pub(crate) reply_sizes: Sizes,
+    pub(crate) reply_sizes: PacketSizes,
     // Of the last one.
     pub(crate) op: i32,
     pub(crate) xid: i32,
@@ -60,9 +60,9 @@ pub struct RelayedReads {
 }
 
 /// For the client's thread.
-impl Relay {
+impl ConnectionRelay {
     /// The client sent this. `published` must not change during the call. Says how many reads were answered.
-    pub fn receive(&mut self, published: &Published, now: Instant, mut bytes: &[u8]) -> usize {
+    pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8]) -> usize {
         let mut answered = 0;
         while let Some(used) = self.answer(published, now, bytes) {
             bytes = &bytes[used..];
@@ -85,7 +85,7 @@ impl Relay {
     }
 
     /// Answers the request at the beginning of `bytes` if it may, and says how long that was.
-    fn answer(&mut self, published: &Published, now: Instant, bytes: &[u8]) -> Option<usize> {
+    fn answer(&mut self, published: &PublishedNodes, now: Instant, bytes: &[u8]) -> Option<usize> {
         let permit = self.permit.as_ref().filter(|permit| permit.received_bytes == self.passed_bytes)?;
         if now >= published.until || !self.has_room() {
             return None;
@@ -113,7 +113,7 @@ impl Relay {
 }
 
 /// For the server's thread.
-impl Relay {
+impl ConnectionRelay {
     /// Whether the client has sent something for the server.
     pub fn has_input(&self) -> bool {
         !self.input.is_empty()
@@ -131,7 +131,7 @@ impl Relay {
     }
 
     /// Carries out [`crate::Sockets::send`].
-    pub fn deliver(&mut self, output: &mut BytesMut, permit: Option<Permit>) -> SendResult {
+    pub fn deliver(&mut self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         let taken = output.len().min(BUFFER_BYTES.saturating_sub(self.output.len()));
         self.output.extend_from_slice(&output[..taken]);
         output.advance(taken);

@@ -1,9 +1,9 @@
 //! What a client asks for once it has a session.
 
-use crate::connection::Waiting;
+use crate::connection::WaitingRequest;
 use crate::connections::PendingRequest;
 use crate::local::LocalWrite;
-use crate::{ConnectionId, Connections, Reason, View};
+use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::boxed::Box;
 use bytes::{Bytes, BytesMut};
 use znodes::{ErrorCode, Op, Query, ReadOp, Request};
@@ -16,7 +16,7 @@ const NO_ZXID: i64 = -1;
 
 impl Connections {
     /// Takes a request. False: it is a write that has to wait where it is.
-    pub(crate) fn request(&mut self, view: &View<'_>, id: ConnectionId, frame: &[u8]) -> bool {
+    pub(crate) fn request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         if !self.is_known(view, id, frame) {
             return true;
         }
@@ -70,7 +70,7 @@ impl Connections {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let token = self.token();
                 self.asked.insert(token, PendingRequest { connection: id, name: None });
-                self.wait(id, Waiting::PendingRequest { token, xid, op, since: view.now, outcome: None });
+                self.wait(id, WaitingRequest::PendingRequest { token, xid, op, since: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
             ClientRequest::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),
@@ -96,7 +96,7 @@ impl Connections {
                 if connection.queue.is_empty() {
                     self.answer_here(view, id, call, view.now);
                 } else {
-                    self.wait(id, Waiting::Here { call: Box::new(call), bytes: frame.len(), since: view.now });
+                    self.wait(id, WaitingRequest::Here { call: Box::new(call), bytes: frame.len(), since: view.now });
                 }
             }
         }
@@ -114,7 +114,7 @@ impl Connections {
 
     /// A server without a leader ends the sessions that it has given out itself, and writes nothing else (Java:
     /// `ReadOnlyRequestProcessor`).
-    fn refuse_to_write(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, request: &ClientRequest) {
+    fn refuse_to_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &ClientRequest) {
         let ends = matches!(request, ClientRequest::Write(Op::CloseSession));
         let error = if ends { 0 } else { ErrorCode::NotReadOnly.number() };
         self.answer_in_turn(view, id, ends, |out| encode_header(xid, view.zxid, error, out));
@@ -123,7 +123,7 @@ impl Connections {
     /// Answers with what is known already, once nothing waits before it.
     pub(crate) fn answer_in_turn(
         &mut self,
-        view: &View<'_>,
+        view: &ServerView<'_>,
         id: ConnectionId,
         then_close: bool,
         encode: impl FnOnce(&mut BytesMut),
@@ -132,23 +132,23 @@ impl Connections {
         encode(&mut reply);
         let Some(connection) = self.get_mut(id) else { return };
         connection.ignores_input |= then_close;
-        self.wait(id, Waiting::Known { reply: reply.freeze(), then_close });
+        self.wait(id, WaitingRequest::Known { reply: reply.freeze(), then_close });
         self.answer_queue(view, id);
     }
 
     /// The answer leaves in its turn, but was made before it.
     #[cfg(feature = "mutants")]
-    fn answer_too_early(&mut self, view: &View<'_>, id: ConnectionId, call: Call) {
+    fn answer_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: Call) {
         let before = self.get(id).map_or(0, |connection| connection.output.len());
         self.answer_here(view, id, call, view.now);
         let Some(connection) = self.get_mut(id) else { return };
         let reply = connection.output.split_off(before).freeze();
-        self.wait(id, Waiting::Known { reply, then_close: false });
+        self.wait(id, WaitingRequest::Known { reply, then_close: false });
         self.answer_queue(view, id);
     }
 
     /// Answers what is answered here: reads, pings and what concerns watches.
-    pub(crate) fn answer_here(&mut self, view: &View<'_>, id: ConnectionId, call: Call, since: consensus::Instant) {
+    pub(crate) fn answer_here(&mut self, view: &ServerView<'_>, id: ConnectionId, call: Call, since: consensus::Instant) {
         let Call { xid, op, request } = call;
         let failed = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
         match request {

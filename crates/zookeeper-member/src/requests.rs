@@ -7,7 +7,7 @@ use znodes::{Query, Request};
 
 /// What clients want of the replica. Its next turn begins with it.
 #[derive(Debug, Default)]
-pub struct Requests {
+pub struct ReplicaRequests {
     /// Each is answered once, with [`crate::Connections::answered`].
     pub(crate) writes: Vec<(Token, Request)>,
     /// To be answered from a state that holds everything committed before: `sync`. Each is answered once, too.
@@ -16,14 +16,14 @@ pub struct Requests {
     pub(crate) notes: Vec<SessionNote>,
 }
 
-impl Requests {
+impl ReplicaRequests {
     /// Whether nothing is wanted.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.queries.is_empty() && self.notes.is_empty()
     }
 
     /// What is wanted later.
-    pub fn append(&mut self, mut later: Requests) {
+    pub fn append(&mut self, mut later: ReplicaRequests) {
         self.writes.append(&mut later.writes);
         self.queries.append(&mut later.queries);
         self.notes.append(&mut later.notes);
@@ -31,7 +31,7 @@ impl Requests {
 
     /// The same as events: writes that were asked for together are proposed together, questions are confirmed together.
     pub fn into_events<M, Machine>(self) -> impl Iterator<Item = Event<M, Machine, Request, Query>> {
-        let Requests { writes, queries, notes } = self;
+        let ReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));
         let queries = (!queries.is_empty()).then(|| Event::Queries(queries));
         notes.into_iter().map(Event::TellOfSessions).chain(writes).chain(queries)

@@ -1,9 +1,9 @@
 //! What is on its way to clients, and how much may wait for them.
 
-use crate::connection::{Connection, Stage, Waiting};
+use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::holds_frame;
 use crate::login::LoginStage;
-use crate::{ConnectionId, Connections, Permit, Reason, Update, View};
+use crate::{ConnectionId, Connections, ReadPermit, Reason, ServerView, Update};
 use bytes::BytesMut;
 
 /// A client that has so much to read does not get more before it has read some.
@@ -23,7 +23,7 @@ const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 /// Where connections lead: sockets, or what a test has in their place.
 pub trait Sockets {
     /// Takes off `output` what there is room for. A `permit` is for the connection's [relay](crate::Relay::deliver).
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<Permit>) -> SendResult;
+    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult;
 
     /// Changes what is [published](Connections::begin_publishing).
     fn update(&mut self, update: Update);
@@ -84,7 +84,7 @@ impl Connections {
         let permit = self.permit(id);
         let Some(connection) = self.get_mut(id) else { return };
         match sockets.send(id, &mut connection.output, permit) {
-            SendResult::All if connection.stage == Stage::Closing => return sockets.hang_up(id),
+            SendResult::All if connection.stage == ConnectionStage::Closing => return sockets.hang_up(id),
             SendResult::Broken => {
                 self.abandon(id);
                 return sockets.hang_up(id);
@@ -108,10 +108,12 @@ impl Connections {
     pub(crate) fn has_more(&self, id: ConnectionId) -> bool {
         let Some(connection) = self.get(id) else { return false };
         match connection.stage {
-            Stage::Word => connection.has_more_text && connection.has_room(),
-            Stage::Open if matches!(connection.queue.front(), Some(Waiting::Here { .. })) => connection.has_room(),
-            Stage::Open => holds_frame(&connection.input) && !connection.is_stuck && !self.is_throttled(connection),
-            Stage::Greeting | Stage::Opening | Stage::Closing => false,
+            ConnectionStage::Word => connection.has_more_text && connection.has_room(),
+            ConnectionStage::Open if matches!(connection.queue.front(), Some(WaitingRequest::Here { .. })) => {
+                connection.has_room()
+            }
+            ConnectionStage::Open => holds_frame(&connection.input) && !connection.is_stuck && !self.is_throttled(connection),
+            ConnectionStage::Greeting | ConnectionStage::Opening | ConnectionStage::Closing => false,
         }
     }
 
@@ -128,7 +130,7 @@ impl Connections {
     }
 
     /// The socket has room again, or it is this client's turn again.
-    pub fn resume(&mut self, view: &View<'_>, id: ConnectionId) {
+    pub fn resume(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         self.act(view, |it| {
             it.answer_queue(view, id);
             it.proceed(view, id);
@@ -141,14 +143,14 @@ impl Connections {
         let Some(connection) = self.get(id) else { return true };
         match connection.stage {
             // Who has said a word says nothing more, and may have closed its side.
-            Stage::Word | Stage::Closing => false,
-            Stage::Greeting => true,
-            Stage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
+            ConnectionStage::Word | ConnectionStage::Closing => false,
+            ConnectionStage::Greeting => true,
+            ConnectionStage::Opening => connection.input.len() < OUTPUT_BYTES_HIGH,
             // Only by listening is it noticed that a client has left, and that its token need not be judged.
-            Stage::Open if matches!(connection.login, LoginStage::Judged { .. }) => {
+            ConnectionStage::Open if matches!(connection.login, LoginStage::Judged { .. }) => {
                 connection.input.len() < OUTPUT_BYTES_HIGH && !holds_frame(&connection.input)
             }
-            Stage::Open => !connection.is_stuck && !self.is_throttled(connection) && !holds_frame(&connection.input),
+            ConnectionStage::Open => !connection.is_stuck && !self.is_throttled(connection) && !holds_frame(&connection.input),
         }
     }
 

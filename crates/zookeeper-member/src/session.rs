@@ -1,7 +1,7 @@
 //! Sessions: who was heard from, who was not for too long.
 
-use crate::connection::{Connection, Stage};
-use crate::{ConnectionId, Connections, View};
+use crate::connection::{Connection, ConnectionStage};
+use crate::{ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use consensus::Instant;
 use core::time::Duration;
@@ -12,7 +12,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// A client has said something over its session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SignOfLife {
+pub struct SessionTouch {
     /// The session.
     pub session: i64,
     /// Its time-out in milliseconds.
@@ -21,7 +21,7 @@ pub struct SignOfLife {
     pub at: Instant,
 }
 
-impl SignOfLife {
+impl SessionTouch {
     /// What is left of the time-out; `None` if it is over.
     pub fn left(&self, now: Instant) -> Option<i32> {
         let age = i32::try_from(now.since(self.at).as_millis()).unwrap_or(i32::MAX);
@@ -31,7 +31,7 @@ impl SignOfLife {
 
 impl Connections {
     /// Closes silent connections. To be called twice a tick.
-    pub fn close_silent(&mut self, view: &View<'_>) {
+    pub fn close_silent(&mut self, view: &ServerView<'_>) {
         self.act(view, |it| {
             it.expire_local(view.now);
             for id in it.ids() {
@@ -43,7 +43,7 @@ impl Connections {
     }
 
     /// The sessions that were heard from since this was last asked, but for those that only this server knows.
-    pub(crate) fn signs_of_life(&mut self) -> Vec<SignOfLife> {
+    pub(crate) fn signs_of_life(&mut self) -> Vec<SessionTouch> {
         let mut signs = core::mem::take(&mut self.last_signs);
         signs.extend(self.all_mut().filter_map(Connection::take_sign_of_life));
         signs.retain(|sign| {
@@ -57,7 +57,7 @@ impl Connections {
         self.counters.sessionless_connections_expired += 1;
         if let Some(connection) = self.get_mut(id) {
             // Who does not read what it was told last is not waited for either.
-            if connection.stage == Stage::Closing {
+            if connection.stage == ConnectionStage::Closing {
                 connection.output.clear();
             }
         }
@@ -76,19 +76,19 @@ impl Connections {
 
 impl Connection {
     /// What is still to be told of its session. A session that only reads here is nobody else's business.
-    pub(crate) fn take_sign_of_life(&mut self) -> Option<SignOfLife> {
-        if self.stage != Stage::Open || self.is_read_only {
+    pub(crate) fn take_sign_of_life(&mut self) -> Option<SessionTouch> {
+        if self.stage != ConnectionStage::Open || self.is_read_only {
             return None;
         }
         let at = self.heard.take()?;
-        Some(SignOfLife { session: self.session, timeout: self.timeout, at })
+        Some(SessionTouch { session: self.session, timeout: self.timeout, at })
     }
 
     /// When it is closed unless something comes over it.
     pub(crate) fn silence_ends(&self) -> Instant {
         let patience = match self.stage {
-            Stage::Greeting | Stage::Word | Stage::Closing => SILENCE_MAX,
-            Stage::Opening | Stage::Open => Duration::from_millis(self.timeout.max(0) as u64),
+            ConnectionStage::Greeting | ConnectionStage::Word | ConnectionStage::Closing => SILENCE_MAX,
+            ConnectionStage::Opening | ConnectionStage::Open => Duration::from_millis(self.timeout.max(0) as u64),
         };
         let steps = (self.active + patience).as_nanos() / SILENCE_MAX.as_nanos() as u64;
         Instant::ZERO + SILENCE_MAX * u32::try_from(steps + 1).unwrap_or(u32::MAX)

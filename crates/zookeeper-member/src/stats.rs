@@ -1,7 +1,7 @@
 //! What `cons` tells of a connection (Java: `ServerCnxn`).
 
 use crate::RelayedReads;
-use consensus::{Instant, Wall};
+use consensus::{Instant, WallTime};
 
 /// Counts of one connection.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct ConnectionStats {
 
 impl ConnectionStats {
     /// It was established at `wall`.
-    pub(crate) fn new(wall: Wall) -> ConnectionStats {
+    pub(crate) fn new(wall: WallTime) -> ConnectionStats {
         let established = wall.0.as_millis();
         ConnectionStats {
             established: u64::try_from(established).unwrap_or(u64::MAX),
@@ -76,7 +76,7 @@ impl ConnectionStats {
 
     /// Begins anew, as `crst` wants it.
     pub(crate) fn reset(&mut self) {
-        *self = ConnectionStats { established: self.established, ..ConnectionStats::new(Wall::default()) };
+        *self = ConnectionStats { established: self.established, ..ConnectionStats::new(WallTime::default()) };
     }
 
     /// Milliseconds; 0 if nothing was answered.

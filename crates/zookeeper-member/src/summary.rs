@@ -58,7 +58,7 @@ impl Summary {
 
 /// Sizes of packets: the last, the least and the greatest; −1: none yet (Java: `BufferStats`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Sizes {
+pub struct PacketSizes {
     /// The last.
     pub last: i64,
     /// The least.
@@ -67,13 +67,13 @@ pub struct Sizes {
     pub greatest: i64,
 }
 
-impl Default for Sizes {
-    fn default() -> Sizes {
-        Sizes { last: -1, least: -1, greatest: -1 }
+impl Default for PacketSizes {
+    fn default() -> PacketSizes {
+        PacketSizes { last: -1, least: -1, greatest: -1 }
     }
 }
 
-impl Sizes {
+impl PacketSizes {
     /// One more.
     pub fn add(&mut self, bytes: usize) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
@@ -83,9 +83,9 @@ impl Sizes {
     }
 
     /// Some more, at least one.
-    pub(crate) fn append(&mut self, later: Sizes) {
+    pub(crate) fn append(&mut self, later: PacketSizes) {
         let least = if self.least < 0 { later.least } else { self.least.min(later.least) };
-        *self = Sizes { last: later.last, least, greatest: self.greatest.max(later.greatest) };
+        *self = PacketSizes { last: later.last, least, greatest: self.greatest.max(later.greatest) };
     }
 }
 

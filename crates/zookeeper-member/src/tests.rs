@@ -8,11 +8,11 @@ mod requests;
 mod sessions;
 mod watches;
 
-use crate::connection::Stage;
+use crate::connection::ConnectionStage;
 use crate::view::AnswerBytes;
-use crate::{ConnectionId, Connections, Permit, SendResult, Settings, Sockets, Update, View};
+use crate::{ConnectionId, Connections, ReadPermit, SendResult, ServerView, Settings, Sockets, Update};
 use bytes::{Bytes, BytesMut};
-use consensus::{Instant, NodeId, Position, StateMachine, Wall};
+use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
 use replica::{Answer, Token};
 use std::borrow::ToOwned;
 use std::collections::HashMap;
@@ -25,10 +25,10 @@ use zookeeper::client::{Call, ConnectRequest, ConnectResponse, Incoming, Reply, 
 const ME: NodeId = NodeId(1);
 
 /// Sockets that take nothing: what there is to say is read where it waits.
-struct Shut;
+struct BlockedSockets;
 
-impl Sockets for Shut {
-    fn send(&mut self, _: ConnectionId, _: &mut BytesMut, _: Option<Permit>) -> SendResult {
+impl Sockets for BlockedSockets {
+    fn send(&mut self, _: ConnectionId, _: &mut BytesMut, _: Option<ReadPermit>) -> SendResult {
         SendResult::Part
     }
 
@@ -64,7 +64,7 @@ impl World {
             outstanding_max: 1000,
             connections_max: 1 << 20,
             connections_of_one_max: 60,
-            logins: crate::Logins::default(),
+            logins: crate::LoginSettings::default(),
             tree: znodes::Settings { me: ME, ..znodes::Settings::default() },
         };
         set(&mut settings);
@@ -81,9 +81,9 @@ impl World {
         }
     }
 
-    fn look<T>(&mut self, act: impl FnOnce(&mut Connections, &View<'_>) -> T) -> T {
+    fn look<T>(&mut self, act: impl FnOnce(&mut Connections, &ServerView<'_>) -> T) -> T {
         let zxid = self.tree.applied().zxid() as i64;
-        let view = View {
+        let view = ServerView {
             tree: &self.tree,
             zxid,
             zxid_max: zxid,
@@ -96,7 +96,7 @@ impl World {
         let result = act(&mut self.connections, &view);
         match &mut self.relays {
             Some(relays) => self.connections.flush(relays),
-            None => self.connections.flush(&mut Shut),
+            None => self.connections.flush(&mut BlockedSockets),
         }
         result
     }
@@ -107,7 +107,7 @@ impl World {
     }
 
     fn connect_from(&mut self, address: &str) -> Option<ConnectionId> {
-        self.connections.connect(address.parse().expect("an address"), self.now, Wall::default())
+        self.connections.connect(address.parse().expect("an address"), self.now, WallTime::default())
     }
 
     /// Its task is over, and its socket is closed.
@@ -160,7 +160,7 @@ impl World {
     fn apply(&mut self, request: Request) -> (Position, znodes::Response) {
         let applied = self.tree.applied();
         let position = Position::new(1, applied.index + 1);
-        let txn = self.tree.prepare(position, Wall(Duration::from_secs(1)), ME, request);
+        let txn = self.tree.prepare(position, WallTime(Duration::from_secs(1)), ME, request);
         let mut events: Vec<Event> = Vec::new();
         let response = self.tree.apply(position, txn, &mut events);
         self.connections.on_happened(position, events);
@@ -194,7 +194,7 @@ impl World {
     }
 
     fn is_closed(&self, id: ConnectionId) -> bool {
-        self.connections.get(id).is_none_or(|connection| connection.stage == Stage::Closing)
+        self.connections.get(id).is_none_or(|connection| connection.stage == ConnectionStage::Closing)
     }
 
     /// A client with a session of its own.

@@ -12,7 +12,7 @@
 //! An event may take the tree further than what was told of the one before. So nothing is read from it before all has been told, or a client
 //! could see a change before its watch has told it; and between the first event of a turn and its end nothing is heard from clients.
 
-use crate::{Connections, Outcome, View};
+use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
 use consensus::{Instant, Position, Role, SessionNote};
 use replica::{Event, Token};
@@ -22,7 +22,7 @@ use zab::{Message, Packet};
 const NEWS_RESERVED: usize = 4096;
 
 /// Something that a turn has brought about, for clients.
-pub(crate) enum ClientNews {
+pub(crate) enum ClientEvent {
     Happened(Position, Vec<znodes::Event>),
     Answer(Token, Outcome),
     Session(SessionNote),
@@ -63,24 +63,24 @@ impl Connections {
 
     /// A transaction was applied, and this is what watchers want to hear of it: nodes that changed, and sessions that ended.
     pub fn on_happened(&mut self, position: Position, events: Vec<znodes::Event>) {
-        self.told.push(ClientNews::Happened(position, events));
+        self.told.push(ClientEvent::Happened(position, events));
     }
 
     /// What was asked under `token` ended so.
     pub fn on_answer(&mut self, token: Token, outcome: Outcome) {
-        self.told.push(ClientNews::Answer(token, outcome));
+        self.told.push(ClientEvent::Answer(token, outcome));
     }
 
     /// The leader has said this of a session.
     pub fn on_session(&mut self, note: SessionNote) {
-        self.told.push(ClientNews::Session(note));
+        self.told.push(ClientEvent::Session(note));
     }
 
     /// Clients may be served from now on, or not any more. When they may not, everything that waited was refused before, and all clients are
     /// let go (Java shuts its server down and begins anew).
     pub fn on_serving(&mut self, serving: bool) {
         if !serving {
-            self.told.push(ClientNews::ServesNoMore);
+            self.told.push(ClientEvent::ServesNoMore);
         }
     }
 
@@ -90,18 +90,18 @@ impl Connections {
     }
 
     /// The turn is over: everything that it brought about is told, and then what waits for it is read from the tree.
-    pub fn settle(&mut self, view: &View<'_>) {
+    pub fn settle(&mut self, view: &ServerView<'_>) {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::Mutant::AnswersBeforeWatches) {
-            self.told.sort_by_key(|told| !matches!(told, ClientNews::Answer(..)));
+            self.told.sort_by_key(|told| !matches!(told, ClientEvent::Answer(..)));
         }
         let mut news = core::mem::take(&mut self.told);
         for told in news.drain(..) {
             match told {
-                ClientNews::Happened(position, events) => self.happened(position, &events),
-                ClientNews::Answer(token, outcome) => self.answered(view, token, outcome),
-                ClientNews::Session(note) => self.heard_of_session(note),
-                ClientNews::ServesNoMore => self.close_all(),
+                ClientEvent::Happened(position, events) => self.happened(position, &events),
+                ClientEvent::Answer(token, outcome) => self.answered(view, token, outcome),
+                ClientEvent::Session(note) => self.heard_of_session(note),
+                ClientEvent::ServesNoMore => self.close_all(),
             }
         }
         if news.capacity() <= NEWS_RESERVED {
@@ -120,7 +120,7 @@ impl Connections {
     }
 
     /// Does something that looks at the server as it is now.
-    pub(crate) fn act(&mut self, view: &View<'_>, work: impl FnOnce(&mut Connections)) {
+    pub(crate) fn act(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
         assert!(self.told.is_empty(), "a client is heard, or answered from the tree, before all that has happened was told");
         if core::mem::replace(&mut self.was_read_only, view.read_only) && !view.read_only {
             // There may be a leader: who could only read is to come again.

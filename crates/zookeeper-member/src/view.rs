@@ -6,7 +6,7 @@ use zab::Zab;
 use znodes::Tree;
 
 /// The server at one moment: nothing is written while it is looked at.
-pub struct View<'a> {
+pub struct ServerView<'a> {
     pub(crate) tree: &'a Tree,
     /// The last transaction that clients are told of.
     pub(crate) zxid: i64,
@@ -22,14 +22,14 @@ pub struct View<'a> {
     pub(crate) work: AnswerBytes,
 }
 
-impl<'a> View<'a> {
+impl<'a> ServerView<'a> {
     /// What is to be seen when all that has happened was told: see [`crate::turn`]. `alone`: it is no part of an ensemble.
-    pub fn new(tree: &'a Tree, protocol: &Zab, alone: bool, serving: bool, now: Instant) -> View<'a> {
+    pub fn new(tree: &'a Tree, protocol: &Zab, alone: bool, serving: bool, now: Instant) -> ServerView<'a> {
         let told = last_told(tree.applied(), protocol, alone);
         // Whoever serves has everything that was committed before its leader's epoch, and so all that (epoch, 0) stands for, which the
         // leader tells.
         let epoch = if alone || !serving { 0 } else { protocol.current_epoch() };
-        View {
+        ServerView {
             tree,
             zxid: told.zxid() as i64,
             zxid_max: told.max(Position::new(epoch, 0)).zxid() as i64,
@@ -42,8 +42,8 @@ impl<'a> View<'a> {
     }
 
     /// The same while there is no leader: who wants to read only is served all the same.
-    pub fn read_only(self) -> View<'a> {
-        View { serving: false, read_only: true, ..self }
+    pub fn read_only(self) -> ServerView<'a> {
+        ServerView { serving: false, read_only: true, ..self }
     }
 }
 

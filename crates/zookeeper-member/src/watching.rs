@@ -1,13 +1,13 @@
 //! Watches: who hears of what.
 
-use crate::connection::{Stage, Waiting};
+use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::view::WORK_MAX;
-use crate::{ConnectionId, Connections, View};
+use crate::{ConnectionId, Connections, ServerView};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position};
-use znodes::{Acl, AddMode, ErrorCode, Event, Fired, Permissions, Renewal, WatchEvent, WatcherType, Watches};
+use znodes::{Acl, AddMode, ErrorCode, Event, FiredWatch, Permissions, SetWatches, WatchEvent, WatcherType, Watches};
 use zookeeper::client::{Call, ClientRequest, encode_added_watch, encode_event, encode_header};
 use zookeeper::opcode;
 
@@ -42,13 +42,15 @@ impl Connections {
 
     /// Watchers who may not read a node hear nothing of it (CVE-2024-23944).
     fn may_read(&self, watcher: ConnectionId, acl: &[Acl]) -> bool {
-        let Some(connection) = self.get(watcher).filter(|connection| connection.stage != Stage::Closing) else { return false };
+        let Some(connection) = self.get(watcher).filter(|connection| connection.stage != ConnectionStage::Closing) else {
+            return false;
+        };
         self.settings.tree.allows(acl, Permissions::READ, &connection.ids)
     }
 
-    fn count_fired(&mut self, fired: &[Fired<ConnectionId>]) {
+    fn count_fired(&mut self, fired: &[FiredWatch<ConnectionId>]) {
         let mut counts = [0; 4];
-        for Fired { event, .. } in fired {
+        for FiredWatch { event, .. } in fired {
             counts[event.number() as usize - 1] += 1;
         }
         let [created, deleted, changed, children] = counts;
@@ -65,10 +67,10 @@ impl Connections {
     }
 
     /// Events leave before the answer to anything that is asked from now on.
-    fn tell_watchers(&mut self, zxid: i64, fired: &[Fired<ConnectionId>]) {
+    fn tell_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
         // Many watchers of one change are told the same bytes.
         let mut last: Option<(WatchEvent, Arc<str>, Bytes)> = None;
-        for Fired { watcher, event, path } in fired {
+        for FiredWatch { watcher, event, path } in fired {
             let frame = match &last {
                 Some((kind, of, frame)) if kind == event && Arc::ptr_eq(of, path) => frame.clone(),
                 _ => {
@@ -141,11 +143,11 @@ impl Connections {
     /// have their turn in between.
     pub(crate) fn renew_watches(
         &mut self,
-        view: &View<'_>,
+        view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         op: i32,
-        mut renewal: Renewal,
+        mut renewal: SetWatches,
         since: Instant,
     ) {
         let missed = self.watches.renew(view.tree, id, &mut renewal, AT_ONCE);
@@ -154,12 +156,20 @@ impl Connections {
             view.work.add(WORK_MAX + 1);
             let bytes = renewal.bytes();
             let call = Box::new(Call { xid, op, request: ClientRequest::SetWatches(renewal) });
-            return self.wait_first(id, Waiting::Here { call, bytes, since });
+            return self.wait_first(id, WaitingRequest::Here { call, bytes, since });
         }
         self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, 0, out));
     }
 
-    pub(crate) fn add_watch(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, path: &str, mode: AddMode, since: Instant) {
+    pub(crate) fn add_watch(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        path: &str,
+        mode: AddMode,
+        since: Instant,
+    ) {
         self.watches.add(path, id, mode);
         let zxid = view.zxid;
         self.reply(id, opcode::ADD_WATCH, xid, zxid, since, view.now, |out| encode_added_watch(xid, zxid, out));
@@ -167,7 +177,7 @@ impl Connections {
 
     pub(crate) fn remove_watches(
         &mut self,
-        view: &View<'_>,
+        view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         path: &str,
@@ -180,7 +190,7 @@ impl Connections {
 
     pub(crate) fn check_watches(
         &mut self,
-        view: &View<'_>,
+        view: &ServerView<'_>,
         id: ConnectionId,
         xid: i32,
         path: &str,
@@ -191,7 +201,7 @@ impl Connections {
         self.tell_whether(view, id, xid, opcode::CHECK_WATCHES, there_is, since);
     }
 
-    fn tell_whether(&mut self, view: &View<'_>, id: ConnectionId, xid: i32, op: i32, there: bool, since: Instant) {
+    fn tell_whether(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, there: bool, since: Instant) {
         let error = if there { 0 } else { ErrorCode::NoWatcher.number() };
         self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, error, out));
     }

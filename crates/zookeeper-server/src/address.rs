@@ -1,7 +1,7 @@
 //! Where other servers are found, and how connections to them begin.
 
 use super::error::StartError;
-use consensus::How;
+use consensus::LinkLoss;
 use server::cuts;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -17,8 +17,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Connects to whichever of these takes it first, each in its turn. Names are looked up anew: where a server runs may have changed.
 ///
 /// Refused means that no process listens at any of them: every address that the names stand for has said so.
-pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<TcpStream, How> {
-    let mut how = How::Refused;
+pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<TcpStream, LinkLoss> {
+    let mut how = LinkLoss::Refused;
     for place in places {
         let addresses = match timeout(patience, lookup_host((place.host.as_str(), place.port))).await {
             Ok(Ok(addresses)) => addresses.collect(),
@@ -29,7 +29,7 @@ pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<T
             Err(_) => Vec::new(),
         };
         if addresses.is_empty() {
-            how = How::Lost;
+            how = LinkLoss::Lost;
         }
         for address in addresses {
             match timeout(patience, dial(address)).await {
@@ -41,13 +41,13 @@ pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<T
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
                 Ok(Err(error)) => {
                     debug!(%address, %error, "cannot connect");
-                    how = How::Lost;
+                    how = LinkLoss::Lost;
                 }
-                Err(_) => how = How::Lost,
+                Err(_) => how = LinkLoss::Lost,
             }
         }
     }
-    if places.is_empty() { Err(How::Lost) } else { Err(how) }
+    if places.is_empty() { Err(LinkLoss::Lost) } else { Err(how) }
 }
 
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
@@ -168,7 +168,7 @@ mod tests {
         let port = TcpListener::bind("127.0.0.1:0").await.and_then(|listener| listener.local_addr()).expect("a free port").port();
         let places = [HostPort { host: "127.0.0.1".to_owned(), port }];
         let taken = take(&places, false).await.expect("the port is free again");
-        assert_eq!(connect(&places, Duration::from_secs(10)).await.err(), Some(How::Refused));
+        assert_eq!(connect(&places, Duration::from_secs(10)).await.err(), Some(LinkLoss::Refused));
         let _listeners = listen(taken).expect("nobody took it");
         assert!(connect(&places, Duration::from_secs(10)).await.is_ok());
         assert!(take(&places, false).await.is_err(), "somebody listens there");

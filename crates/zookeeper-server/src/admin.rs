@@ -23,7 +23,7 @@ mod view;
 use super::clients::Clients;
 use super::metrics;
 use backup::{BackupCommand, LastRuns};
-use body::{Answer, Text};
+use body::{ResponseBody, TextWithList};
 use commands::CommandRequest;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -100,7 +100,7 @@ async fn converse(clients: Rc<Clients>, stream: TcpStream, from: SocketAddr, off
     let _ = http.serve_connection(TokioIo::new(stream), answer).await;
 }
 
-fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: AdminService) -> Response<Answer> {
+fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: AdminService) -> Response<ResponseBody> {
     let path = request.uri().path();
     // A client that left a moment ago is not to be seen any more.
     clients.sweep();
@@ -117,8 +117,8 @@ fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: AdminServic
     }
 }
 
-async fn journal(clients: &Rc<Clients>) -> Response<Answer> {
-    match server::notes::read(&clients.core().config().data_dir, journal_tail).await {
+async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
+    match server::journal_queue::read(&clients.core().config().data_dir, journal_tail).await {
         Ok(lines) => text_of(clients, StatusCode::OK, "text/plain; charset=utf-8", lines),
         Err(why) => text_of(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", why),
     }
@@ -135,7 +135,7 @@ fn command_name<'a>(clients: &Clients, path: &'a str) -> Option<&'a str> {
     if rest.is_empty() { Some("") } else { rest.strip_prefix('/') }
 }
 
-fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<Answer> {
+fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<ResponseBody> {
     let Some(name) = command_name(clients, request.uri().path()) else { return not_found(clients) };
     if name.is_empty() {
         return text_of(clients, StatusCode::OK, "text/html;charset=utf-8", commands::links(base(clients)));
@@ -149,12 +149,17 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<Answe
     text_of(clients, status, "application/json", text)
 }
 
-fn not_found(clients: &Rc<Clients>) -> Response<Answer> {
+fn not_found(clients: &Rc<Clients>) -> Response<ResponseBody> {
     text_of(clients, StatusCode::NOT_FOUND, "text/plain", "there is nothing here\n".to_owned())
 }
 
-fn text_of(clients: &Rc<Clients>, status: StatusCode, kind: &'static str, text: impl Into<Text>) -> Response<Answer> {
-    let mut response = Response::new(Answer::new(clients, text.into()));
+fn text_of(
+    clients: &Rc<Clients>,
+    status: StatusCode,
+    kind: &'static str,
+    text: impl Into<TextWithList>,
+) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::new(clients, text.into()));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     response

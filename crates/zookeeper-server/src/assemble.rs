@@ -2,7 +2,7 @@
 
 use super::codec::ZooKeeperCodec;
 use super::config::Config;
-use super::disk::Restorer;
+use super::disk::TreeLoader;
 use super::engine::{Protocol, Replica, Tree};
 use super::error::StopError;
 use super::lists::ServerLists;
@@ -12,7 +12,7 @@ use replica::Options;
 use server::clock::{Clock, unforeseen};
 use std::time::Duration;
 use storage::zookeeper::{Recovered, Store};
-use znodes::{Schemes, Settings};
+use znodes::{AuthSchemes, Settings};
 
 /// A leader may not know yet that it leads: Java's listens only then, and its learners knock five times, 100 ms apart
 /// (`Learner.connectToLeader`). Knocking more often for as long finds it sooner.
@@ -38,7 +38,7 @@ pub(crate) fn settings(config: &Config) -> Settings {
         containers_per_minute: config.containers_per_minute,
         container_never_used: config.container_never_used,
         hash_seed: unforeseen(),
-        schemes: Schemes {
+        schemes: AuthSchemes {
             sasl: config.sasl_in_lists,
             sasl_anyone: config.sasl_anyone.clone(),
             x509: config.x509_in_lists,
@@ -61,7 +61,7 @@ pub(crate) fn layout(config: &Config) -> storage::zookeeper::Options {
 }
 
 /// The tree that the newest snapshot holds.
-pub(crate) fn tree(store: &Store, restorer: &Restorer) -> Result<Tree, StopError> {
+pub(crate) fn tree(store: &Store, restorer: &TreeLoader) -> Result<Tree, StopError> {
     match &store.newest {
         Some(newest) => restorer.read(newest.read().map_err(|error| StopError::Data(error.to_string()))?),
         None => Ok(restorer.empty()),

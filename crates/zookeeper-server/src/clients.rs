@@ -13,24 +13,24 @@
 //! With several threads a line has a [`mailbox`] in place of its socket, and the socket is on one of the [`threads`].
 
 mod halves;
-mod line;
+mod kerberos_login;
 mod listen;
 mod log;
 mod mailbox;
+mod socket_task;
 mod sockets;
 mod threads;
-mod tickets;
 
+pub use kerberos_login::ClientKerberos;
 pub(crate) use listen::{ClientPorts, open_files};
-pub use tickets::ClientKerberos;
 
 use super::member::{Mode, ServerState};
 use super::metrics::{Metrics, MetricsInput};
-use super::words::{self, Rest};
+use super::words::{self, RemainingOutput};
 use consensus::{Instant, Role};
-use line::ClientSocket;
 use replica::Token;
 use server::clock::{unforeseen, wall};
+use socket_task::SocketWriter;
 use sockets::ClientSockets;
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -42,8 +42,8 @@ use threads::SocketThreads;
 use tls::ShownCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info};
-use zookeeper::words::Word;
-use zookeeper_member::{ConnectionId, Connections, Logins, Settings, View};
+use zookeeper::words::FourLetterWord;
+use zookeeper_member::{ConnectionId, Connections, LoginSettings, ServerView, Settings};
 
 /// So long a server looks for a leader before it serves those who only read, or for a tick, if that is longer.
 const READ_ONLY_PATIENCE: Duration = Duration::from_secs(2);
@@ -60,10 +60,10 @@ pub(crate) struct Clients {
     /// Connections that have ended here, and whose last bytes are still on their threads.
     unsent: Cell<usize>,
     /// What is still to be said to those who said a word.
-    rests: RefCell<HashMap<ConnectionId, Rest>>,
-    tickets: tickets::KerberosLogins,
+    rests: RefCell<HashMap<ConnectionId, RemainingOutput>>,
+    tickets: kerberos_login::KerberosLogins,
     /// Words that are answered.
-    words: HashSet<Word>,
+    words: HashSet<FourLetterWord>,
     /// Wakes whoever does what is too much for one moment.
     chores: Notify,
     /// All connections read into the same memory, one after the other.
@@ -87,7 +87,7 @@ impl Clients {
             outstanding_max: config.outstanding_max,
             connections_max: open_files(config.max_connections as usize, config.threads),
             connections_of_one_max: config.max_client_connections as usize,
-            logins: Logins { secret: secret(), by_tickets: config.client_kerberos.is_some(), ..config.logins.clone() },
+            logins: LoginSettings { secret: secret(), by_tickets: config.client_kerberos.is_some(), ..config.logins.clone() },
             tree: core.tree().settings().clone(),
         };
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
@@ -99,7 +99,7 @@ impl Clients {
             threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock())),
             unsent: Cell::new(0),
             rests: RefCell::default(),
-            tickets: tickets::KerberosLogins::default(),
+            tickets: kerberos_login::KerberosLogins::default(),
             words: allowed(&config.words, config.read_only_mode),
             chores: Notify::new(),
             scratch: RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice()),
@@ -148,13 +148,13 @@ impl Clients {
     }
 
     fn count_relayed_of(&self, id: ConnectionId) {
-        if let Some(reads) = self.lines.borrow().get(id).and_then(ClientSocket::take_reads) {
+        if let Some(reads) = self.lines.borrow().get(id).and_then(SocketWriter::take_reads) {
             self.connections.borrow_mut().count_relayed(id, &reads);
         }
     }
 
     /// Whether a word is answered.
-    pub(crate) fn is_allowed(&self, word: Word) -> bool {
+    pub(crate) fn is_allowed(&self, word: FourLetterWord) -> bool {
         self.words.contains(&word)
     }
 
@@ -229,14 +229,14 @@ impl Clients {
     }
 
     /// Changes something that concerns the connections as the server is now, and carries out what comes of it.
-    fn look(&self, act: impl FnOnce(&mut Connections, &View<'_>)) {
+    fn look(&self, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
         if self.is_over.get() {
             return;
         }
         {
             let (tree, protocol) = (self.core.tree(), self.core.protocol());
             let (alone, now) = (self.core.config().is_standalone(), self.core.clock().now());
-            let view = View::new(&tree, &protocol, alone, self.serves_clients(), now);
+            let view = ServerView::new(&tree, &protocol, alone, self.serves_clients(), now);
             let view = if self.is_read_only() { view.read_only() } else { view };
             act(&mut self.connections.borrow_mut(), &view);
         }
@@ -273,7 +273,7 @@ impl Clients {
         }
     }
 
-    fn say(&self, id: ConnectionId, text: &str, rest: Option<Rest>) {
+    fn say(&self, id: ConnectionId, text: &str, rest: Option<RemainingOutput>) {
         self.connections.borrow_mut().say(id, text, rest.is_some());
         if let Some(rest) = rest {
             self.rests.borrow_mut().insert(id, rest);
@@ -307,7 +307,7 @@ impl Clients {
         self.connections.borrow_mut().refused();
     }
 
-    fn connect(&self, address: SocketAddr, line: &Rc<ClientSocket>, shown: Option<ShownCertificate>) -> Option<ConnectionId> {
+    fn connect(&self, address: SocketAddr, line: &Rc<SocketWriter>, shown: Option<ShownCertificate>) -> Option<ConnectionId> {
         if *self.stopping.borrow() {
             return None;
         }
@@ -386,17 +386,17 @@ fn secret() -> [u8; 16] {
 }
 
 /// Words that are answered.
-fn allowed(names: &[String], read_only_mode: bool) -> HashSet<Word> {
+fn allowed(names: &[String], read_only_mode: bool) -> HashSet<FourLetterWord> {
     let every = names.iter().any(|name| name.trim() == "*");
-    let mut words: HashSet<Word> = names.iter().filter_map(|name| Word::from_name(name.trim())).collect();
+    let mut words: HashSet<FourLetterWord> = names.iter().filter_map(|name| FourLetterWord::from_name(name.trim())).collect();
     if every {
-        words.extend(Word::ALL);
+        words.extend(FourLetterWord::ALL);
     }
     // zkServer.sh depends on it (FourLetterCommands.isEnabled).
-    words.insert(Word::Srvr);
+    words.insert(FourLetterWord::Srvr);
     // Clients that put up with reading only ask whether they have to.
     if read_only_mode {
-        words.insert(Word::Isro);
+        words.insert(FourLetterWord::Isro);
     }
     words
 }

@@ -2,12 +2,12 @@
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind};
-use replica::{Decoded, RequestId, Undecodable};
+use replica::{DecodedEntry, RequestId, Undecodable};
 use std::cell::RefCell;
 use znodes::{Kind, Request, Tree, Txn};
 use zookeeper::{Malformed, request, txn};
 
-/// Bytes of a [`Block`], and with how few left another one is begun.
+/// Bytes of a [`EncodeBuffer`], and with how few left another one is begun.
 const BLOCK_BYTES: usize = 64 << 10;
 const BLOCK_BYTES_MIN: usize = 2 << 10;
 
@@ -15,15 +15,15 @@ const BLOCK_BYTES_MIN: usize = 2 << 10;
 pub(crate) struct ZooKeeperCodec {
     length_max: usize,
     names_ephemerals: bool,
-    requests: Block,
-    transactions: Block,
+    requests: EncodeBuffer,
+    transactions: EncodeBuffer,
 }
 
 /// Memory that is shared by what is encoded one after the other, and dropped in about that order.
 #[derive(Default)]
-struct Block(RefCell<BytesMut>);
+struct EncodeBuffer(RefCell<BytesMut>);
 
-impl Block {
+impl EncodeBuffer {
     fn encode(&self, append: impl FnOnce(&mut BytesMut)) -> Bytes {
         let mut rest = self.0.borrow_mut();
         if rest.capacity() < BLOCK_BYTES_MIN {
@@ -38,7 +38,7 @@ impl ZooKeeperCodec {
     /// Takes no string and no buffer longer than `length_max` from those who forward requests. The end of a session names its ephemeral
     /// nodes, or not.
     pub(crate) fn new(length_max: usize, names_ephemerals: bool) -> ZooKeeperCodec {
-        ZooKeeperCodec { length_max, names_ephemerals, requests: Block::default(), transactions: Block::default() }
+        ZooKeeperCodec { length_max, names_ephemerals, requests: EncodeBuffer::default(), transactions: EncodeBuffer::default() }
     }
 }
 
@@ -66,10 +66,10 @@ impl replica::Codec for ZooKeeperCodec {
         self.transactions.encode(|out| txn::append(command, out))
     }
 
-    fn decode(&self, entry: &Entry) -> Result<Decoded<Txn>, Undecodable> {
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Txn>, Undecodable> {
         let txn = txn::decode(&entry.data).map_err(undecodable)?;
         let id = RequestId(request::id(txn.header.session, txn.header.cxid));
-        Ok(Decoded { id: Some(id), command: Some(txn) })
+        Ok(DecodedEntry { id: Some(id), command: Some(txn) })
     }
 }
 

@@ -3,7 +3,7 @@
 use super::clients::ClientKerberos;
 use super::encryption::{ClientTls, PeerTls};
 use super::peer_login::PeerLogins;
-use super::reconfig::Reconfig;
+use super::reconfig::ReconfigSettings;
 use consensus::{Configuration, NodeId};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use zookeeper::config::Ensemble;
-use zookeeper_member::Logins;
+use zookeeper_member::LoginSettings;
 
 /// One server's settings, already validated. They are those of a zoo.cfg, whose keys are named with each.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub struct Config {
     /// `server.N`, `group.G` and `weight.N`: everybody, this server among them. Without servers: it stands alone.
     pub ensemble: Ensemble,
     /// `reconfigEnabled`: clients may change that list. `None`: it stays until this server is started with another one.
-    pub reconfig: Option<Reconfig>,
+    pub reconfig: Option<ReconfigSettings>,
     /// `quorumListenOnAllIPs`: listen for other servers on every address of this machine and not only on the one in `server.N`.
     pub quorum_listen_on_all_ips: bool,
     /// `observerMasterPort`: where followers serve observers, and where observers look for them. `None`: observers go to the leader.
@@ -93,7 +93,7 @@ pub struct Config {
     /// `DigestAuthenticationProvider.superDigest`: who may do everything, as `user:hash`.
     pub super_digest: Option<String>,
     /// How clients log in by SASL, and whether they have to show who they are.
-    pub logins: Logins,
+    pub logins: LoginSettings,
     /// How they do with Kerberos. `None`: with passwords, if at all.
     pub client_kerberos: Option<ClientKerberos>,
     /// How this server and others log in to each other. `None`: they do not (`quorum.auth.enableSasl=false`).
@@ -195,7 +195,7 @@ impl Config {
             local_sessions: false,
             upgrade_local_sessions: false,
             super_digest: None,
-            logins: Logins::default(),
+            logins: LoginSettings::default(),
             client_kerberos: None,
             peer_logins: None,
             sasl_in_lists: false,

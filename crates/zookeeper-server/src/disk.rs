@@ -17,9 +17,9 @@ mod upload;
 
 pub(crate) use data::DataCommand;
 pub(crate) use log::LogCommand;
-pub(crate) use restore::Restorer;
-pub(crate) use transfer::{ReceivedSnapshot, Snapshotting};
-pub(crate) use upload::{Upload, Uploads};
+pub(crate) use restore::TreeLoader;
+pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
+pub(crate) use upload::{UploadReader, UploadedTree};
 
 use super::engine::Tree;
 use super::error::StopError;

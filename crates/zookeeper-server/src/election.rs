@@ -24,7 +24,7 @@ use super::lists::ServerLists;
 use super::peer_login::PeerLogins;
 use super::socket::Socket;
 use bytes::{Bytes, BytesMut};
-use consensus::{How, Link, NodeId, SmallMap};
+use consensus::{Link, LinkLoss, NodeId, SmallMap};
 use server::panic_watch::PanicWatch;
 use server::task::spawn_local;
 use std::cell::RefCell;
@@ -174,7 +174,7 @@ impl Election {
 
     /// A connection could not be opened. What was refused is tried again soon: whoever is taken for dead because it was refused is not
     /// waited for in the election, and it may only have been starting.
-    fn on_unreachable(self: &Rc<Election>, sid: i64, how: How) {
+    fn on_unreachable(self: &Rc<Election>, sid: i64, how: LinkLoss) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
@@ -187,7 +187,7 @@ impl Election {
             return;
         }
         self.inbox.put(PeerEvent::Unreachable { peer: node(sid), link: Link::Election, how });
-        if how == How::Refused {
+        if how == LinkLoss::Refused {
             self.call_soon(sid, peer);
         }
     }
@@ -268,7 +268,7 @@ impl Election {
             earlier.task.abort();
             if peer.configured {
                 let (peer, link, connection) = (node(sid), Link::Election, earlier.id);
-                self.inbox.put(PeerEvent::Ended { peer, link, connection, how: How::Lost });
+                self.inbox.put(PeerEvent::Ended { peer, link, connection, how: LinkLoss::Lost });
             }
         }
         drop(peers);
@@ -300,7 +300,7 @@ impl Election {
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
         if peer.configured {
-            self.inbox.put(PeerEvent::Ended { peer: node(sid), link: Link::Election, connection, how: How::Lost });
+            self.inbox.put(PeerEvent::Ended { peer: node(sid), link: Link::Election, connection, how: LinkLoss::Lost });
             // What was said last may not have arrived.
             peer.waiting = peer.waiting.take().or_else(|| peer.last.clone());
             if ended.since.elapsed() >= STOOD_FOR_A_WHILE {

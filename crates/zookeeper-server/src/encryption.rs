@@ -7,7 +7,7 @@ use super::socket::Socket;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tls::{Acceptor, Connector, HandshakeThread, Secured, Settings, ShownCertificate, TlsError};
+use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, Settings, ShownCertificate, TlsError};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper::config::HostPort;
@@ -20,7 +20,7 @@ const GREETING: Duration = Duration::from_secs(10);
 /// A client's socket, on the thread that serves it.
 pub(crate) enum ClientStream {
     Plain(TcpStream),
-    Secure(Box<Secured>),
+    Secure(Box<EncryptedSocket>),
 }
 
 /// How connections between servers are encrypted.

@@ -1,7 +1,7 @@
 //! The one way by which other servers' words reach the member.
 
-use consensus::{How, Link, NodeId};
-use server::sight::ProbeResult;
+use consensus::{Link, LinkLoss, NodeId};
+use server::leader_probe::ProbeResult;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -25,9 +25,9 @@ pub(crate) enum PeerEvent {
     /// A connection stands, in place of any earlier one of that link.
     Connected { peer: NodeId, link: Link, connection: ConnectionId },
     /// It has ended.
-    Ended { peer: NodeId, link: Link, connection: ConnectionId, how: How },
+    Ended { peer: NodeId, link: Link, connection: ConnectionId, how: LinkLoss },
     /// No connection could be opened.
-    Unreachable { peer: NodeId, link: Link, how: How },
+    Unreachable { peer: NodeId, link: Link, how: LinkLoss },
     /// Somebody said this.
     Said {
         peer: NodeId,

@@ -41,8 +41,8 @@ pub use config::Config;
 pub use encryption::{ClientTls, PeerTls, PeerTlsUse};
 pub use error::{RunError, StartError, StopError};
 pub use peer_login::{IncomingLogins, OutgoingLogin, PeerAcceptor, PeerInitiator, PeerLogins};
-pub use reconfig::Reconfig;
-pub use zookeeper_member::Logins;
+pub use reconfig::ReconfigSettings;
+pub use zookeeper_member::LoginSettings;
 
 use std::future::Future;
 use tokio::sync::{mpsc, oneshot};

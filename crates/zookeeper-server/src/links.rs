@@ -1,6 +1,6 @@
 //! What stands between this server and the others, for whoever looks.
 
-use consensus::{How, Link, NodeId, SmallMap};
+use consensus::{Link, LinkLoss, NodeId, SmallMap};
 use server::page::LinkState;
 use std::cell::RefCell;
 
@@ -15,8 +15,8 @@ impl Links {
     }
 
     /// It was lost, or there is none.
-    pub(crate) fn is_gone(&self, peer: NodeId, link: Link, how: How) {
-        let state = if how == How::Refused { LinkState::Refused } else { LinkState::Lost };
+    pub(crate) fn is_gone(&self, peer: NodeId, link: Link, how: LinkLoss) {
+        let state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         self.0.borrow_mut().insert((peer, link), state);
     }
 
@@ -46,10 +46,10 @@ mod tests {
         assert_eq!(links.to(one), LinkState::New);
         links.stands(one, Link::Election);
         links.stands(one, Link::Quorum);
-        links.is_gone(one, Link::Quorum, How::Lost);
-        links.is_gone(other, Link::Election, How::Refused);
+        links.is_gone(one, Link::Quorum, LinkLoss::Lost);
+        links.is_gone(other, Link::Election, LinkLoss::Refused);
         assert_eq!(links.all(), [(one, LinkState::Up), (other, LinkState::Refused)]);
-        links.is_gone(one, Link::Election, How::Lost);
+        links.is_gone(one, Link::Election, LinkLoss::Lost);
         assert_eq!(links.to(one), LinkState::Lost);
     }
 }

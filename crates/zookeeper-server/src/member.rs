@@ -13,7 +13,7 @@
 //! What was left during one go of the runtime makes one turn: its writes are proposed together, its questions confirmed together.
 
 use super::config::Config;
-use super::disk::Uploads;
+use super::disk::UploadReader;
 use super::engine::{Protocol, Replica, Tree};
 use super::links::Links;
 use super::metrics::Metrics;
@@ -23,7 +23,7 @@ use super::turn::AdminRequest;
 use consensus::{NodeId, Position, Role, StateMachine};
 use replica::Token;
 use server::clock::Clock;
-use server::page::Reigns;
+use server::page::LeaderHistory;
 use server::panic_watch::PanicWatch;
 use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::collections::VecDeque;
@@ -32,7 +32,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use tokio::sync::oneshot;
 use zookeeper::config::Ensemble;
-use zookeeper_member::{Outcome, Requests};
+use zookeeper_member::{Outcome, ReplicaRequests};
 
 /// What both halves share.
 pub(crate) struct ServerState {
@@ -52,11 +52,11 @@ pub(crate) struct ServerState {
     quorum: OnceCell<Rc<Quorum>>,
     decisions: RefCell<VecDeque<LoggedDecision>>,
     /// Who led in the last minutes.
-    pub(crate) reigns: RefCell<Reigns>,
+    pub(crate) reigns: RefCell<LeaderHistory>,
     /// What stands between this server and the others.
     pub(crate) links: Links,
     /// Snapshots that operators bring.
-    pub(crate) uploads: Uploads,
+    pub(crate) uploads: UploadReader,
     /// One of them is on its way into force.
     pub(crate) is_restoring: Cell<bool>,
     /// How often a leader's snapshot took the place of this server's data.
@@ -79,7 +79,7 @@ pub(crate) struct LoggedDecision {
 /// What the clients' half wants done.
 #[derive(Default)]
 pub(crate) struct ClientCommands {
-    pub(crate) requests: Requests,
+    pub(crate) requests: ReplicaRequests,
     pub(crate) hand_over: Vec<(Token, oneshot::Sender<Outcome>)>,
     pub(crate) orders: Vec<AdminRequest>,
     /// To be written down.
@@ -121,7 +121,7 @@ pub(crate) struct Learner {
 }
 
 impl ServerState {
-    pub(crate) fn new(config: Rc<Config>, clock: Clock, replica: Replica, uploads: Uploads) -> Rc<ServerState> {
+    pub(crate) fn new(config: Rc<Config>, clock: Clock, replica: Replica, uploads: UploadReader) -> Rc<ServerState> {
         Rc::new(ServerState {
             servers: RefCell::new(config.ensemble.clone()),
             config,
@@ -187,7 +187,7 @@ impl ServerState {
     }
 
     /// Clients want this of the replica.
-    pub(crate) fn ask(&self, requests: Requests) {
+    pub(crate) fn ask(&self, requests: ReplicaRequests) {
         self.asked.borrow_mut().requests.append(requests);
         self.wake();
     }

@@ -10,9 +10,9 @@ mod text;
 
 pub(crate) use process::process;
 
-pub(crate) use tally::Tally;
+pub(crate) use tally::MetricsState;
 use text::Value;
-use zookeeper_member::{Counters, Distribution, Sizes};
+use zookeeper_member::{Counters, Distribution, PacketSizes};
 
 /// What the member's half has counted since it started, or since `srst`. The clients' half: [`Counters`].
 #[derive(Default)]
@@ -50,7 +50,7 @@ pub(crate) struct Metrics {
     /// Transactions that one sync of the log covered.
     pub(crate) sync_processor_batch_size: Distribution,
     /// Bytes of this leader's proposals.
-    pub(crate) proposal_sizes: Sizes,
+    pub(crate) proposal_sizes: PacketSizes,
 }
 
 /// Tells `sink` values by their names.

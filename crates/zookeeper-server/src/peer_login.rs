@@ -11,11 +11,11 @@
 //!      ◀── success, reply ──            or error, nothing
 //! ```
 //!
-//! That is with passwords. Kerberos has other tokens in the same steps: see [`tickets`].
+//! That is with passwords. Kerberos has other tokens in the same steps: see [`kerberos_login`].
 
-mod tickets;
+mod kerberos_login;
 
-pub use tickets::{PeerAcceptor, PeerInitiator};
+pub use kerberos_login::{PeerAcceptor, PeerInitiator};
 
 use super::lists::ServerLists;
 use super::socket::Socket;

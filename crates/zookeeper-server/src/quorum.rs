@@ -10,8 +10,8 @@
 //!             (a snapshot goes to a file in its place)
 //! ```
 
-mod arriving;
 mod dial;
+mod incoming_snapshot;
 mod link;
 mod listen;
 mod observers;
@@ -20,7 +20,7 @@ mod outbox;
 mod tests;
 mod wire;
 
-pub(crate) use arriving::{BeginSnapshot, IncomingSnapshot};
+pub(crate) use incoming_snapshot::{BeginSnapshot, IncomingSnapshot};
 pub(crate) use outbox::OutgoingSnapshot;
 
 use super::address::connect;
@@ -30,12 +30,12 @@ use super::inbox::{ConnectionId, Inbox, PeerEvent};
 use super::lists::ServerLists;
 use super::peer_login::PeerLogins;
 use bytes::{Bytes, BytesMut};
-use consensus::{How, Link as LinkKind, NodeId, Position, SmallMap};
+use consensus::{Link as LinkKind, LinkLoss, NodeId, Position, SmallMap};
 use link::Link;
 use listen::PortKind;
 use observers::ObserverPort;
+use server::leader_probe::ProbeResult;
 use server::panic_watch::PanicWatch;
-use server::sight::ProbeResult;
 use server::task::spawn_local;
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
@@ -45,8 +45,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tracing::{debug, info, warn};
-use wire::Wire;
-use zab::{Beside, Message, Packet};
+use wire::QuorumSocket;
+use zab::{Message, Packet, ReconfigInfo};
 use zookeeper::config::{Address, HostPort, Server, list_of};
 use zookeeper::quorum::SenderInfo;
 
@@ -152,7 +152,7 @@ impl Quorum {
         spawn_local(self.panic_watch.task(async move {
             let sight = match connect(&places, LOOK).await {
                 Ok(_) => ProbeResult::Accepts,
-                Err(How::Refused) => ProbeResult::Gone,
+                Err(LinkLoss::Refused) => ProbeResult::Gone,
                 Err(_) => ProbeResult::Unreachable,
             };
             quorum.inbox.put(PeerEvent::Seen { peer, sight });
@@ -198,11 +198,11 @@ impl Quorum {
         }
     }
 
-    /// The same, for what says more than the protocol's own packets: see [`Beside`].
-    pub(crate) fn send_with(&self, to: NodeId, packet: &Packet, beside: &Beside) {
+    /// The same, for what says more than the protocol's own packets: see [`ReconfigInfo`].
+    pub(crate) fn send_with(&self, to: NodeId, packet: &Packet, beside: &ReconfigInfo) {
         let bytes = match beside {
-            Beside { successor: Some(successor), .. } => self.speaker.encode_change(packet, *successor),
-            Beside { membership: Some(membership), .. } => match list_of(membership) {
+            ReconfigInfo { successor: Some(successor), .. } => self.speaker.encode_change(packet, *successor),
+            ReconfigInfo { membership: Some(membership), .. } => match list_of(membership) {
                 Ok(list) => SenderInfo { sid: self.speaker.sid, configuration: list.to_string().into() }.encode(packet),
                 Err(_) => unreachable!("a list that was read before"),
             },
@@ -238,7 +238,7 @@ impl Quorum {
         for (peer, connection) in swamped {
             info!(%peer, "does not read what it is told: its link is closed");
             self.close(peer);
-            self.inbox.put(PeerEvent::Ended { peer, link: LinkKind::Quorum, connection, how: How::Lost });
+            self.inbox.put(PeerEvent::Ended { peer, link: LinkKind::Quorum, connection, how: LinkLoss::Lost });
         }
     }
 
@@ -283,18 +283,18 @@ impl Quorum {
         self.encoded.borrow_mut().get_or_insert_with(key, || self.speaker.encode(packet)).clone()
     }
 
-    fn on_dialed(self: &Rc<Quorum>, peer: NodeId, stream: Wire) {
+    fn on_dialed(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket) {
         self.dialing.borrow_mut().remove(&peer);
         self.stand(peer, stream, true, BytesMut::new(), None);
     }
 
-    fn on_unreachable(&self, peer: NodeId, how: How) {
+    fn on_unreachable(&self, peer: NodeId, how: LinkLoss) {
         self.dialing.borrow_mut().remove(&peer);
         self.inbox.put(PeerEvent::Unreachable { peer, link: LinkKind::Quorum, how });
     }
 
     /// Somebody's first packet has said that it is a learner, and which one.
-    fn on_learner(self: &Rc<Quorum>, peer: NodeId, stream: Wire, unread: BytesMut, first: Packet) {
+    fn on_learner(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket, unread: BytesMut, first: Packet) {
         let follows = self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|it| it.outgoing);
         let is_listed = |peer: &NodeId| self.places.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
@@ -317,13 +317,13 @@ impl Quorum {
 
     /// Where a learner is connected from, if that is another machine than the one that calls under its id now. A link whose server has gone
     /// does not stand for long; and what a copy acknowledges would be taken for the word of the one that it was copied from.
-    fn is_elsewhere(&self, peer: NodeId, newcomer: &Wire) -> Option<SocketAddr> {
+    fn is_elsewhere(&self, peer: NodeId, newcomer: &QuorumSocket) -> Option<SocketAddr> {
         let established = self.links.borrow().get(&peer).filter(|standing| !standing.outgoing)?.link.address()?;
         let from = newcomer.peer_addr().ok()?;
         (established.ip() != from.ip()).then_some(established)
     }
 
-    fn stand(self: &Rc<Quorum>, peer: NodeId, stream: Wire, outgoing: bool, unread: BytesMut, first: Option<Packet>) {
+    fn stand(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket, outgoing: bool, unread: BytesMut, first: Option<Packet>) {
         let id = self.inbox.connection();
         let link = Rc::new(Link::new(id, stream));
         self.inbox.put(PeerEvent::Connected { peer, link: LinkKind::Quorum, connection: id });
@@ -335,7 +335,7 @@ impl Quorum {
         }
     }
 
-    fn on_end(&self, peer: NodeId, connection: ConnectionId, how: How) {
+    fn on_end(&self, peer: NodeId, connection: ConnectionId, how: LinkLoss) {
         let mut links = self.links.borrow_mut();
         if links.get(&peer).is_some_and(|standing| standing.link.id == connection) {
             links.remove(&peer);

@@ -19,7 +19,7 @@ use zookeeper::config::{Ensemble, membership, read_membership};
 
 /// What a server must know to have its list changed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Reconfig {
+pub struct ReconfigSettings {
     /// zoo.cfg, which this server rewrites when the list changes.
     pub file: PathBuf,
     /// What `zoo.cfg.dynamic.next` says: a list that may not be committed.
@@ -37,7 +37,7 @@ pub(crate) fn reconfiguration(config: &Config) -> Option<Reconfiguration> {
 
 /// The files beside zoo.cfg.
 #[derive(Debug)]
-pub(crate) struct Files {
+pub(crate) struct DynamicConfigFiles {
     zoo_cfg: PathBuf,
     me: NodeId,
     /// The version that zoo.cfg leads to.
@@ -45,10 +45,10 @@ pub(crate) struct Files {
     pending: Option<Ensemble>,
 }
 
-impl Files {
-    pub(crate) fn new(config: &Config) -> Option<Files> {
-        let Reconfig { file, pending, .. } = config.reconfig.clone()?;
-        Some(Files { zoo_cfg: file, me: config.me(), version: config.ensemble.version, pending })
+impl DynamicConfigFiles {
+    pub(crate) fn new(config: &Config) -> Option<DynamicConfigFiles> {
+        let ReconfigSettings { file, pending, .. } = config.reconfig.clone()?;
+        Some(DynamicConfigFiles { zoo_cfg: file, me: config.me(), version: config.ensemble.version, pending })
     }
 
     /// Whether they can be written. Better now than when the first leader wants it of all servers at once.
@@ -180,7 +180,7 @@ mod tests {
         let zoo_cfg = folder.path().join("zoo.cfg");
         let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
-        let mut files = Files { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), version: 0, pending: None };
+        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), version: 0, pending: None };
         let read = |name: &str| fs::read_to_string(folder.path().join(name));
         let list =
             |version: u64| -> Ensemble { format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap() };

@@ -10,14 +10,14 @@ use super::address::{ReservedPort, listen, take_in_time};
 use super::assemble::{self, layout, settings};
 use super::clients::{ClientPorts, Clients};
 use super::config::Config;
-use super::disk::{self, Restorer, Snapshotting, Uploads};
+use super::disk::{self, SnapshotTransfers, TreeLoader, UploadReader};
 use super::election::Election;
 use super::error::{RunError, StartError, StopError};
 use super::inbox::Inbox;
 use super::lists::ServerLists;
 use super::member::ServerState;
 use super::quorum::Quorum;
-use super::reconfig::Files;
+use super::reconfig::DynamicConfigFiles;
 use super::turn::{Inputs, Outputs, ServerLoop};
 use super::words::report;
 use bytes::Bytes;
@@ -50,18 +50,18 @@ const DRAIN_LOOK: Duration = Duration::from_millis(5);
 type ActivityRequests = mpsc::UnboundedReceiver<ActivityRequest>;
 
 /// The word to stop.
-type Stop<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
+type StopSignal<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 
 /// See [`super::run_until`]. Boxed on both sides, so that a server is compiled here, and not by everybody who runs one.
 pub(crate) fn run_until<'a>(
     config: Config,
-    stop: Stop<'a>,
+    stop: StopSignal<'a>,
     questions: ActivityRequests,
 ) -> Pin<Box<dyn Future<Output = Result<(), RunError>> + 'a>> {
     Box::pin(run(config, stop, questions))
 }
 
-async fn run(config: Config, stop: Stop<'_>, questions: ActivityRequests) -> Result<(), RunError> {
+async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) -> Result<(), RunError> {
     let disk = if config.lossy_disk {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
         Disk::lossy
@@ -94,19 +94,19 @@ async fn live(
     data: Disk,
     log: Disk,
     config: Rc<Config>,
-    stop: Stop<'_>,
+    stop: StopSignal<'_>,
     questions: ActivityRequests,
 ) -> Result<ServerEnd, StartError> {
     // First the ports: two servers that were told the same ones are told apart before either touches its data.
     let ports = Ports::bind(&config).await?;
-    if let Some(files) = Files::new(&config) {
+    if let Some(files) = DynamicConfigFiles::new(&config) {
         files.check().map_err(|error| {
             StartError::Data(format!(
                 "reconfigEnabled=true, so this server should be able to write files beside its zoo.cfg, and cannot: {error}"
             ))
         })?;
     }
-    let restorer = Restorer::new(&config, settings(&config));
+    let restorer = TreeLoader::new(&config, settings(&config));
     let kept = data.clone();
     let reading = format!("reading the log in {}", config.data_log_dir.display());
     let store = busy(reading, || open(data, log, layout(&config), || restorer.first_snapshot()));
@@ -174,7 +174,7 @@ struct RunningServer<T> {
 fn assemble(
     config: &Rc<Config>,
     lists: ServerLists,
-    restorer: Restorer,
+    restorer: TreeLoader,
     store: Store,
     ports: Ports,
     questions: ActivityRequests,
@@ -184,7 +184,7 @@ fn assemble(
     let tree = busy(reading, || assemble::tree(&store, &restorer)).map_err(|error| StartError::Data(error.to_string()))?;
     let Store { recovered, log, newest, snapshots, journal, lock, .. } = store;
     let replica = assemble::replica(config, &lists, recovered, tree, clock);
-    let core = ServerState::new(config.clone(), clock, replica, Uploads::new(snapshots.clone(), restorer.clone()));
+    let core = ServerState::new(config.clone(), clock, replica, UploadReader::new(snapshots.clone(), restorer.clone()));
 
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
@@ -197,7 +197,7 @@ fn assemble(
 
     let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
-    let snapshotting = Snapshotting::new(snapshots, restorer);
+    let snapshotting = SnapshotTransfers::new(snapshots, restorer);
     let configuration = Bytes::from(config.ensemble.to_string());
     let speaker = SenderInfo { sid: config.id as i64, configuration };
     let election = Election::new(config, &lists, inbox.clone(), core.panic_watch.clone());

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use tls::Secured;
+use tls::EncryptedSocket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -17,7 +17,7 @@ pub(crate) enum Socket {
 }
 
 /// Takes its leave when it is dropped.
-pub(crate) struct SecureSocket(Rc<Secured>);
+pub(crate) struct SecureSocket(Rc<EncryptedSocket>);
 
 impl Drop for SecureSocket {
     fn drop(&mut self) {
@@ -27,7 +27,7 @@ impl Drop for SecureSocket {
 
 impl Socket {
     /// To be called on a [`tokio::task::LocalSet`].
-    pub(crate) fn secure(secured: Secured) -> Socket {
+    pub(crate) fn secure(secured: EncryptedSocket) -> Socket {
         let secured = Rc::new(secured);
         let sender = secured.clone();
         spawn_local(async move { sender.send_rest().await });

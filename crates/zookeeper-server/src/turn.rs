@@ -3,15 +3,15 @@
 //! Everything that is ready is handled before anything is carried out, so that what goes to one server, and what goes to the log,
 //! goes together.
 
-mod orders;
+mod admin_requests;
 mod restore;
 mod servers;
 
-pub(crate) use orders::AdminRequest;
+pub(crate) use admin_requests::AdminRequest;
 pub(crate) use restore::PreparedRestore;
 
 use super::clients::Clients;
-use super::disk::{DataCommand, DiskEvent, LogCommand, Snapshotting};
+use super::disk::{DataCommand, DiskEvent, LogCommand, SnapshotTransfers};
 use super::election::Election;
 use super::engine::{Effect, Event};
 use super::error::StopError;
@@ -19,14 +19,14 @@ use super::extended::ExtendedTypes;
 use super::inbox::{ConnectionId, PeerEvent};
 use super::lists::ServerLists;
 use super::member::{ClientCommands, LoggedDecision, ServerState};
-use super::metrics::Tally;
+use super::metrics::MetricsState;
 use super::quorum::Quorum;
-use super::reconfig::Files;
-use consensus::{How, Instant, Link, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet, Snapshot, StateMachine};
-use orders::AdminRequests;
+use super::reconfig::DynamicConfigFiles;
+use admin_requests::AdminRequests;
+use consensus::{Instant, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet, Snapshot, StateMachine};
 use replica::Token;
-use server::clock::{WallWatch, wall};
-use server::notes::{Note, Notes};
+use server::clock::{ClockJumpDetector, wall};
+use server::journal_queue::{JournalNote, JournalQueue};
 use server::page::wall_ms;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -39,7 +39,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Sleep, sleep};
 use tracing::{error, info};
-use zab::{Decision, Downfall, Leaving, Message, Notification, Packet};
+use zab::{Decision, LeaveReason, Message, Notification, Packet, StepDownReason};
 use zookeeper::config::{Ensemble, servers};
 use zookeeper_member::Outcome;
 use zookeeper_member::turn::wants_signs_of_life;
@@ -63,7 +63,7 @@ pub(crate) struct Outputs {
     pub(crate) quorum: Rc<Quorum>,
     pub(crate) log: Sender<LogCommand>,
     pub(crate) data: Sender<DataCommand>,
-    pub(crate) snapshotting: Snapshotting,
+    pub(crate) snapshotting: SnapshotTransfers,
 }
 
 /// The loop.
@@ -82,12 +82,12 @@ pub(crate) struct ServerLoop {
     fetches: SmallMap<NodeId, consensus::Fetch>,
     handing_over: SmallMap<Token, oneshot::Sender<Outcome>>,
     orders: AdminRequests,
-    notes: Notes,
+    notes: JournalQueue,
     /// Whom this server heard no more when it led. Whether it hears them look for another leader shows which way its network is closed.
     unheard: SmallSet<NodeId>,
     /// When this turn began.
-    wall: consensus::Wall,
-    wall_watch: WallWatch,
+    wall: consensus::WallTime,
+    wall_watch: ClockJumpDetector,
     effects: Vec<Effect>,
     /// Where in `effects` clients began to be served, or were served no more.
     serving: Vec<(usize, bool)>,
@@ -95,10 +95,10 @@ pub(crate) struct ServerLoop {
     /// Whatever had arrived when sessions were about to expire was listened to.
     has_listened: bool,
     extended_types: ExtendedTypes,
-    tally: Tally,
+    tally: MetricsState,
     /// If the log may change the list of servers: its files, the versions that they have, and what others said over the connections for elections
     /// that stand. Over the next one they say it again.
-    files: Option<Files>,
+    files: Option<DynamicConfigFiles>,
     kept: Vec<Position>,
     theirs: SmallMap<NodeId, Vec<Ensemble>>,
     /// This server is to be found elsewhere now.
@@ -123,8 +123,8 @@ impl ServerLoop {
         outputs: Outputs,
         newest: Option<DurableSnapshot>,
     ) -> ServerLoop {
-        let wall_watch = WallWatch::new(core.clock());
-        let files = Files::new(core.config());
+        let wall_watch = ClockJumpDetector::new(core.clock());
+        let files = DynamicConfigFiles::new(core.config());
         ServerLoop {
             core,
             lists,
@@ -136,7 +136,7 @@ impl ServerLoop {
             fetches: SmallMap::new(),
             handing_over: SmallMap::new(),
             orders: AdminRequests::default(),
-            notes: Notes::new(),
+            notes: JournalQueue::new(),
             unheard: SmallSet::new(),
             wall: wall(),
             wall_watch,
@@ -145,7 +145,7 @@ impl ServerLoop {
             was_ready: false,
             has_listened: false,
             extended_types: ExtendedTypes::default(),
-            tally: Tally::default(),
+            tally: MetricsState::default(),
             files,
             kept: Vec::new(),
             theirs: SmallMap::new(),
@@ -327,7 +327,7 @@ impl ServerLoop {
         match event {
             PeerEvent::Connected { peer, link: Link::Quorum, connection } if self.is_void(peer, connection) => {}
             PeerEvent::Connected { peer, link, connection } => {
-                self.forget(peer, link, How::Lost);
+                self.forget(peer, link, LinkLoss::Lost);
                 info!(%peer, ?link, "connected");
                 self.connections.insert((peer, link), connection);
                 self.core.links.stands(peer, link);
@@ -419,7 +419,7 @@ impl ServerLoop {
     }
 
     /// A connection is believed in no more.
-    fn forget(&mut self, peer: NodeId, link: Link, how: How) {
+    fn forget(&mut self, peer: NodeId, link: Link, how: LinkLoss) {
         if self.connections.remove(&(peer, link)).is_some() {
             self.core.links.is_gone(peer, link, how);
             if link == Link::Election {
@@ -505,7 +505,7 @@ impl ServerLoop {
             Effect::Disconnect { peer, link: Link::Quorum } => {
                 self.void.insert(peer, self.outputs.quorum.newest());
                 self.outputs.quorum.close(peer);
-                self.forget(peer, Link::Quorum, How::Lost);
+                self.forget(peer, Link::Quorum, LinkLoss::Lost);
             }
             Effect::Disconnect { .. } => {}
             Effect::Answer { token, answer } => match self.handing_over.remove(&token) {
@@ -568,7 +568,7 @@ impl ServerLoop {
             Effect::Explain(decision) => {
                 self.explain(&decision);
                 self.unheard = match decision {
-                    Decision::StoppedLeading { because: Downfall::QuorumLost { .. }, .. } => {
+                    Decision::StoppedLeading { because: StepDownReason::QuorumLost { .. }, .. } => {
                         self.lists.servers().map(|(id, _)| id).collect()
                     }
                     Decision::Leads { .. } | Decision::Serves { .. } => SmallSet::new(),
@@ -637,7 +637,7 @@ impl ServerLoop {
         } else if let Some(text) = self.notes.worth(&text) {
             self.write_down(text);
         }
-        if let Decision::Left { leader, because: Leaving::Silence { .. } } = *decision {
+        if let Decision::Left { leader, because: LeaveReason::Silence { .. } } = *decision {
             self.outputs.quorum.look(leader);
         }
     }
@@ -663,7 +663,7 @@ impl ServerLoop {
         format!("server {} {text}", self.core.config().id)
     }
 
-    fn put(&self, wall: Duration, text: &str, note: Option<Note>) {
+    fn put(&self, wall: Duration, text: &str, note: Option<JournalNote>) {
         let wall_ms = u64::try_from(wall.as_millis()).unwrap_or(u64::MAX);
         self.core.note_decision(LoggedDecision { wall_ms, text: text.to_owned() });
         if let Some(note) = note {

@@ -40,7 +40,7 @@ pub mod xid {
 pub const FRAME_LIMIT: usize = 0xf_ffff;
 
 /// Takes a frame off `buffer`, once it is whole; `None` until more bytes come. After an error the connection is to be closed, as Java does
-/// ("Len error"). A server looks for [`crate::words::Word`] before it looks for the first frame.
+/// ("Len error"). A server looks for [`crate::words::FourLetterWord`] before it looks for the first frame.
 pub fn frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, Malformed> {
     let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else { return Ok(None) };
     let Some(within) = usize::try_from(length).ok().filter(|&within| within <= limit) else {

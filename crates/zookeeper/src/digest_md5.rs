@@ -32,7 +32,7 @@ pub const SERVERS: Service = Service { protocol: "zookeeper-quorum", realm: "zk-
 
 /// Somebody who has shown that he knows a user's password.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Proven {
+pub struct AuthenticatedUser {
     /// The user.
     pub user: String,
     /// Shows the other side that the password is known here, too.
@@ -41,7 +41,7 @@ pub struct Proven {
 
 /// What is answered to a challenge.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct ChallengeResponse {
     /// The answer.
     pub text: Vec<u8>,
     /// What is replied to it by somebody who knows the password.
@@ -60,7 +60,7 @@ impl Service {
         nonce: &str,
         answer: &[u8],
         password: impl FnOnce(&str) -> Option<&'a str>,
-    ) -> Result<Proven, &'static str> {
+    ) -> Result<AuthenticatedUser, &'static str> {
         if answer.len() > ANSWER_BYTES_MAX {
             return Err("the answer to the challenge is too long");
         }
@@ -79,20 +79,20 @@ impl Service {
         let user = answer.get("username").map(|name| text(name, is_utf8)).ok_or("the answer to the challenge names no user")?;
         let client_nonce = answer.get("cnonce").ok_or("the answer to the challenge has no cnonce")?;
         let password = password(&user).ok_or("there is no such user")?;
-        let proof = Proof { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
+        let proof = DigestInput { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
         let (response, reply) = proof.make(uri, answer.get("authzid"));
         // Both are digests of a nonce that is used once: how long it takes to compare them helps nobody.
         if answer.get("response") != Some(response.as_bytes()) {
             return Err("the password is wrong");
         }
-        Ok(Proven { user, reply: format!("rspauth={reply}") })
+        Ok(AuthenticatedUser { user, reply: format!("rspauth={reply}") })
     }
 
     /// Answers a challenge. `None`: it is none of DIGEST-MD5.
-    pub fn answer(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<Answer> {
+    pub fn answer(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ChallengeResponse> {
         let challenge = Directives::read(challenge)?;
         let nonce = challenge.get("nonce")?;
-        let proof = Proof { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
+        let proof = DigestInput { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
         let (uri, realm, quoted) = (self.uri(), self.realm, |text: &str| text.replace('\\', "\\\\").replace('"', "\\\""));
         let (response, reply) = proof.make(uri.as_bytes(), None);
         let text = format!(
@@ -101,7 +101,7 @@ impl Service {
             quoted(user),
             quoted(&String::from_utf8_lossy(nonce)),
         );
-        Some(Answer { text: text.into_bytes(), reply: format!("rspauth={reply}") })
+        Some(ChallengeResponse { text: text.into_bytes(), reply: format!("rspauth={reply}") })
     }
 
     fn uri(&self) -> String {
@@ -110,7 +110,7 @@ impl Service {
 }
 
 /// What a proof is made of.
-struct Proof<'a> {
+struct DigestInput<'a> {
     service: &'a Service,
     nonce: &'a [u8],
     client_nonce: &'a [u8],
@@ -118,10 +118,10 @@ struct Proof<'a> {
     password: &'a str,
 }
 
-impl Proof<'_> {
+impl DigestInput<'_> {
     /// The proof of who logs in, and the other side's (RFC 2831 §2.1.2.1 and §2.1.3).
     fn make(&self, uri: &[u8], on_behalf_of: Option<&[u8]>) -> (String, String) {
-        let Proof { service, nonce, client_nonce, user, password } = self;
+        let DigestInput { service, nonce, client_nonce, user, password } = self;
         let secret = Md5::digest([&bytes(user), service.realm.as_bytes(), &bytes(password)].join(&b':'));
         let mut session = [&secret[..], nonce, client_nonce].join(&b':');
         if let Some(other) = on_behalf_of {
@@ -206,13 +206,13 @@ mod tests {
     const ANSWER: &str = "charset=utf-8,username=\"bob\",realm=\"zk-sasl-md5\",nonce=\"Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh\",nc=00000001,cnonce=\"OrApypwDM9QtFGDYovmSiIw3Y+fpojFJX205E8LJ\",digest-uri=\"zookeeper/zk-sasl-md5\",maxbuf=65536,response=c4878a9559cd3b9dccb0da77b31cf0ba,qop=auth,authzid=\"bob\"";
     const REPLY: &str = "rspauth=6265d8b6bdd78cbbb5190c7d949c3aa0";
 
-    fn judged(answer: &str) -> Result<Proven, &'static str> {
+    fn judged(answer: &str) -> Result<AuthenticatedUser, &'static str> {
         CLIENTS.judge(NONCE, answer.as_bytes(), |user| (user == "bob").then_some("bobsecret"))
     }
 
     #[test]
     fn a_client_of_javas_logs_in_as_at_javas_server() {
-        assert_eq!(judged(ANSWER), Ok(Proven { user: "bob".to_owned(), reply: REPLY.to_owned() }));
+        assert_eq!(judged(ANSWER), Ok(AuthenticatedUser { user: "bob".to_owned(), reply: REPLY.to_owned() }));
     }
 
     #[test]

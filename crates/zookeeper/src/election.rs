@@ -3,8 +3,8 @@
 mod greeting;
 mod notification;
 
-pub use greeting::Greeting;
-pub use notification::{Heard, VERSION, encode, frame, notification};
+pub use greeting::InitialMessage;
+pub use notification::{ReceivedNotification, VERSION, encode, frame, notification};
 
 /// The longest frame that is taken (Java: `QuorumCnxManager.PACKETMAXSIZE`).
 pub const FRAME_LIMIT: usize = 512 << 10;

@@ -9,4 +9,4 @@ pub(crate) use query::{number_of_query, read_query, write_query};
 pub(crate) use write::{number_of, read_reconfig, read_write, try_write, write_reconfig, write_write};
 
 /// What a record says, if its bytes make sense.
-pub(crate) type Read<T> = Result<T, crate::Malformed>;
+pub(crate) type DecodeResult<T> = Result<T, crate::Malformed>;

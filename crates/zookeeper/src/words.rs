@@ -3,7 +3,7 @@
 /// A word that there is (Java: `FourLetterCommands`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[expect(missing_docs, reason = "the names are ZooKeeper's own")]
-pub enum Word {
+pub enum FourLetterWord {
     Conf,
     Cons,
     Crst,
@@ -28,70 +28,70 @@ pub enum Word {
     TelnetClose,
 }
 
-impl Word {
+impl FourLetterWord {
     /// Every word, in the order of their names.
-    pub const ALL: [Word; 19] = [
-        Word::Conf,
-        Word::Cons,
-        Word::Crst,
-        Word::Dirs,
-        Word::Dump,
-        Word::Envi,
-        Word::GetTraceMask,
-        Word::Hash,
-        Word::Isro,
-        Word::Mntr,
-        Word::Ruok,
-        Word::SetTraceMask,
-        Word::Srst,
-        Word::Srvr,
-        Word::Stat,
-        Word::Wchc,
-        Word::Wchp,
-        Word::Wchs,
-        Word::TelnetClose,
+    pub const ALL: [FourLetterWord; 19] = [
+        FourLetterWord::Conf,
+        FourLetterWord::Cons,
+        FourLetterWord::Crst,
+        FourLetterWord::Dirs,
+        FourLetterWord::Dump,
+        FourLetterWord::Envi,
+        FourLetterWord::GetTraceMask,
+        FourLetterWord::Hash,
+        FourLetterWord::Isro,
+        FourLetterWord::Mntr,
+        FourLetterWord::Ruok,
+        FourLetterWord::SetTraceMask,
+        FourLetterWord::Srst,
+        FourLetterWord::Srvr,
+        FourLetterWord::Stat,
+        FourLetterWord::Wchc,
+        FourLetterWord::Wchp,
+        FourLetterWord::Wchs,
+        FourLetterWord::TelnetClose,
     ];
 
     /// The word that a connection begins with; `None` if it is not one, but the length of a frame (no word is a length that a frame
     /// may have).
-    pub fn from_bytes(first: [u8; 4]) -> Option<Word> {
-        Word::ALL.into_iter().find(|word| word.bytes() == first)
+    pub fn from_bytes(first: [u8; 4]) -> Option<FourLetterWord> {
+        FourLetterWord::ALL.into_iter().find(|word| word.bytes() == first)
     }
 
     /// The word with this name, as whitelists spell it.
-    pub fn from_name(name: &str) -> Option<Word> {
-        Word::ALL.into_iter().find(|word| word.name() == name)
+    pub fn from_name(name: &str) -> Option<FourLetterWord> {
+        FourLetterWord::ALL.into_iter().find(|word| word.name() == name)
     }
 
     /// Its name.
     pub fn name(self) -> &'static str {
         match self {
-            Word::Conf => "conf",
-            Word::Cons => "cons",
-            Word::Crst => "crst",
-            Word::Dirs => "dirs",
-            Word::Dump => "dump",
-            Word::Envi => "envi",
-            Word::GetTraceMask => "gtmk",
-            Word::Hash => "hash",
-            Word::Isro => "isro",
-            Word::Mntr => "mntr",
-            Word::Ruok => "ruok",
-            Word::SetTraceMask => "stmk",
-            Word::Srst => "srst",
-            Word::Srvr => "srvr",
-            Word::Stat => "stat",
-            Word::Wchc => "wchc",
-            Word::Wchp => "wchp",
-            Word::Wchs => "wchs",
-            Word::TelnetClose => "telnet close",
+            FourLetterWord::Conf => "conf",
+            FourLetterWord::Cons => "cons",
+            FourLetterWord::Crst => "crst",
+            FourLetterWord::Dirs => "dirs",
+            FourLetterWord::Dump => "dump",
+            FourLetterWord::Envi => "envi",
+            FourLetterWord::GetTraceMask => "gtmk",
+            FourLetterWord::Hash => "hash",
+            FourLetterWord::Isro => "isro",
+            FourLetterWord::Mntr => "mntr",
+            FourLetterWord::Ruok => "ruok",
+            FourLetterWord::SetTraceMask => "stmk",
+            FourLetterWord::Srst => "srst",
+            FourLetterWord::Srvr => "srvr",
+            FourLetterWord::Stat => "stat",
+            FourLetterWord::Wchc => "wchc",
+            FourLetterWord::Wchp => "wchp",
+            FourLetterWord::Wchs => "wchs",
+            FourLetterWord::TelnetClose => "telnet close",
         }
     }
 
     /// Its bytes on the wire.
     pub fn bytes(self) -> [u8; 4] {
         match self {
-            Word::TelnetClose => [0xff, 0xf4, 0xff, 0xfd],
+            FourLetterWord::TelnetClose => [0xff, 0xf4, 0xff, 0xfd],
             word => *word.name().as_bytes().first_chunk().expect("four letters"),
         }
     }
@@ -103,17 +103,17 @@ mod tests {
 
     #[test]
     fn every_word_is_found_by_its_bytes_and_its_name() {
-        for word in Word::ALL {
-            assert_eq!(Word::from_bytes(word.bytes()), Some(word));
-            assert_eq!(Word::from_name(word.name()), Some(word));
+        for word in FourLetterWord::ALL {
+            assert_eq!(FourLetterWord::from_bytes(word.bytes()), Some(word));
+            assert_eq!(FourLetterWord::from_name(word.name()), Some(word));
         }
     }
 
     #[test]
     fn a_length_is_no_word() {
         for length in [0, 44, 0xf_ffff, 64 << 20] {
-            assert_eq!(Word::from_bytes(i32::to_be_bytes(length)), None);
+            assert_eq!(FourLetterWord::from_bytes(i32::to_be_bytes(length)), None);
         }
-        assert_eq!(Word::from_bytes(*b"ruok"), Some(Word::Ruok));
+        assert_eq!(FourLetterWord::from_bytes(*b"ruok"), Some(FourLetterWord::Ruok));
     }
 }

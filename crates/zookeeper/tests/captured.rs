@@ -6,13 +6,13 @@ use zab::{Packet, State};
 use znodes::{Change, Kind, Op, ReadOp, WatchEvent};
 use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, ConnectResponse, Incoming, Reply};
 use zookeeper::config::Ensemble;
-use zookeeper::election::{self, Greeting};
+use zookeeper::election::{self, InitialMessage};
 use zookeeper::jute::DEFAULT_LIMIT;
-use zookeeper::quorum::{self, PacketExtras, Received, SenderInfo, snapshot};
+use zookeeper::quorum::{self, PacketExtras, ReceivedPacket, SenderInfo, snapshot};
 use zookeeper::{opcode, request, session, txn};
 
 /// The packets of one side of a quorum connection, each with its bytes; snapshots are passed over.
-fn packets(said: &'static [u8]) -> Vec<(&'static [u8], Received)> {
+fn packets(said: &'static [u8]) -> Vec<(&'static [u8], ReceivedPacket)> {
     let mut buffer = BytesMut::from(said);
     let mut packets = Vec::new();
     let place = |buffer: &BytesMut| said.len() - buffer.len();
@@ -31,7 +31,7 @@ fn packets(said: &'static [u8]) -> Vec<(&'static [u8], Received)> {
     packets
 }
 
-fn said_the_same_way(packets: &[(&[u8], Received)]) {
+fn said_the_same_way(packets: &[(&[u8], ReceivedPacket)]) {
     let configuration = packets.iter().find_map(|(_, received)| match &received.also {
         PacketExtras::Configuration(text) => Some(text.clone()),
         _ => None,
@@ -49,7 +49,7 @@ fn said_the_same_way(packets: &[(&[u8], Received)]) {
     }
 }
 
-fn names(packets: &[(&[u8], Received)]) -> Vec<String> {
+fn names(packets: &[(&[u8], ReceivedPacket)]) -> Vec<String> {
     let mut names: Vec<String> = packets
         .iter()
         .map(|(_, received)| format!("{:?}", received.packet))
@@ -133,7 +133,7 @@ fn every_forwarded_write() {
 fn an_election() {
     let mut larger = BytesMut::from(&include_bytes!("captured/election-larger.bin")[..]);
     let before = larger.clone();
-    let greeting = Greeting::decode(&mut larger).unwrap().expect("a whole greeting");
+    let greeting = InitialMessage::decode(&mut larger).unwrap().expect("a whole greeting");
     assert_eq!(greeting.sid, 2);
     assert_eq!(greeting.encode(), before[..before.len() - larger.len()]);
     let smaller = BytesMut::from(&include_bytes!("captured/election-smaller.bin")[..]);

@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use zookeeper::client::{self, Call, ConnectRequest, ConnectResponse};
 use zookeeper::config::Ensemble;
-use zookeeper::election::{self, Greeting};
+use zookeeper::election::{self, InitialMessage};
 use zookeeper::quorum::{self, snapshot};
 use zookeeper::{opcode, request, txn};
 
@@ -54,7 +54,7 @@ proptest! {
                 break;
             }
         }
-        let _ = Greeting::decode(&mut BytesMut::from(&said[..]));
+        let _ = InitialMessage::decode(&mut BytesMut::from(&said[..]));
         let mut buffer = BytesMut::from(&said[..]);
         while let Ok(Some(frame)) = election::frame(&mut buffer) {
             let _ = election::notification(&frame);

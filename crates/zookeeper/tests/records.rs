@@ -5,12 +5,12 @@ use consensus::{Entry, EntryKind, Position};
 use std::collections::BTreeMap;
 use zab::Packet;
 use znodes::{
-    Acl, Answer, Change, CreateMode, Header, Id, Kind, Op, OpAnswer, Permissions, ReadOp, Renewal, Stat, TreeDigest, Txn,
+    Acl, Answer, Change, CreateMode, Header, Id, Kind, Op, OpAnswer, Permissions, ReadOp, SetWatches, Stat, TreeDigest, Txn,
     WatchEvent,
 };
 use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, Incoming, Reconfig, Reply};
 use zookeeper::jute::DEFAULT_LIMIT;
-use zookeeper::quorum::{PacketExtras, Received, SenderInfo, decode};
+use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
 use zookeeper::{opcode, request, txn};
 
 fn java(name: &str) -> Bytes {
@@ -91,7 +91,7 @@ fn calls() {
     call("call_multi", Call::write(9, multi));
     let reads = vec![ReadOp::GetData { path: "/a".into() }, ReadOp::GetChildren { path: "/b".into() }];
     call("call_multi_read", Call::read(10, ReadOp::MultiRead(reads), false));
-    let watched = Renewal {
+    let watched = SetWatches {
         relative_zxid: 5,
         data: vec!["/a".into()],
         exist: vec!["/b".into()],
@@ -212,7 +212,7 @@ fn transactions_of_older_versions_are_understood() {
     assert_eq!(txn::encode_bare_end(&end), java("txn_close_session_old_digest"), "and written, where all servers want it so");
 }
 
-fn packet(name: &str) -> Received {
+fn packet(name: &str) -> ReceivedPacket {
     let mut buffer = BytesMut::from(&java(name)[..]);
     let received = decode(&mut buffer, DEFAULT_LIMIT).unwrap().expect("a whole packet");
     assert!(buffer.is_empty(), "{name}");

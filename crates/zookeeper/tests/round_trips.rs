@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use zab::{Notification, Packet, State, Vote};
 use znodes::{Acl, Change, CreateMode, Header, Id, Kind, Op, Permissions, ReadOp, Request, TreeDigest, Txn};
 use zookeeper::client::{Call, ClientRequest};
-use zookeeper::election::{self, Greeting};
+use zookeeper::election::{self, InitialMessage};
 use zookeeper::jute::DEFAULT_LIMIT;
 use zookeeper::quorum::{self, SenderInfo};
 use zookeeper::{config::HostPort, opcode, request, txn};
@@ -239,10 +239,10 @@ proptest! {
     #[test]
     fn greetings(sid in 0..i64::MAX, hosts in vec(("[a-z.]{1,9}|::1", any::<u16>()), 1..4), rest in vec(any::<u8>(), 0..9)) {
         let addresses = hosts.into_iter().map(|(host, port)| HostPort { host, port }).collect();
-        let greeting = Greeting { sid, addresses };
+        let greeting = InitialMessage { sid, addresses };
         let mut buffer = BytesMut::from(&greeting.encode()[..]);
         buffer.extend_from_slice(&rest);
-        prop_assert_eq!(Greeting::decode(&mut buffer).unwrap(), Some(greeting));
+        prop_assert_eq!(InitialMessage::decode(&mut buffer).unwrap(), Some(greeting));
         prop_assert_eq!(&buffer[..], rest);
     }
 }
@@ -250,7 +250,7 @@ proptest! {
 #[test]
 fn a_greeting_of_before_3_5_is_an_id() {
     let mut buffer = BytesMut::from(&[0, 0, 0, 0, 0, 0, 0, 9, 1][..]);
-    assert_eq!(Greeting::decode(&mut buffer).unwrap(), Some(Greeting { sid: 9, addresses: Vec::new() }));
+    assert_eq!(InitialMessage::decode(&mut buffer).unwrap(), Some(InitialMessage { sid: 9, addresses: Vec::new() }));
     assert_eq!(buffer[..], [1]);
 }
 

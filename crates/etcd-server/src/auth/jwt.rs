@@ -22,28 +22,28 @@ const REMEMBERED: usize = 4096;
 
 /// How a token is signed, and looked at.
 #[derive(Clone, Copy)]
-enum Method {
+enum SigningMethod {
     Hmac(hmac::Algorithm),
     Rsa(&'static dyn RsaEncoding, &'static dyn VerificationAlgorithm),
     Ecdsa(&'static EcdsaSigningAlgorithm, &'static dyn VerificationAlgorithm),
     Ed25519,
 }
 
-impl Method {
-    fn of(name: &str) -> Option<Method> {
+impl SigningMethod {
+    fn of(name: &str) -> Option<SigningMethod> {
         Some(match name {
-            "HS256" => Method::Hmac(hmac::HMAC_SHA256),
-            "HS384" => Method::Hmac(hmac::HMAC_SHA384),
-            "HS512" => Method::Hmac(hmac::HMAC_SHA512),
-            "RS256" => Method::Rsa(&sign::RSA_PKCS1_SHA256, &sign::RSA_PKCS1_2048_8192_SHA256),
-            "RS384" => Method::Rsa(&sign::RSA_PKCS1_SHA384, &sign::RSA_PKCS1_2048_8192_SHA384),
-            "RS512" => Method::Rsa(&sign::RSA_PKCS1_SHA512, &sign::RSA_PKCS1_2048_8192_SHA512),
-            "PS256" => Method::Rsa(&sign::RSA_PSS_SHA256, &sign::RSA_PSS_2048_8192_SHA256),
-            "PS384" => Method::Rsa(&sign::RSA_PSS_SHA384, &sign::RSA_PSS_2048_8192_SHA384),
-            "PS512" => Method::Rsa(&sign::RSA_PSS_SHA512, &sign::RSA_PSS_2048_8192_SHA512),
-            "ES256" => Method::Ecdsa(&sign::ECDSA_P256_SHA256_FIXED_SIGNING, &sign::ECDSA_P256_SHA256_FIXED),
-            "ES384" => Method::Ecdsa(&sign::ECDSA_P384_SHA384_FIXED_SIGNING, &sign::ECDSA_P384_SHA384_FIXED),
-            "EdDSA" => Method::Ed25519,
+            "HS256" => SigningMethod::Hmac(hmac::HMAC_SHA256),
+            "HS384" => SigningMethod::Hmac(hmac::HMAC_SHA384),
+            "HS512" => SigningMethod::Hmac(hmac::HMAC_SHA512),
+            "RS256" => SigningMethod::Rsa(&sign::RSA_PKCS1_SHA256, &sign::RSA_PKCS1_2048_8192_SHA256),
+            "RS384" => SigningMethod::Rsa(&sign::RSA_PKCS1_SHA384, &sign::RSA_PKCS1_2048_8192_SHA384),
+            "RS512" => SigningMethod::Rsa(&sign::RSA_PKCS1_SHA512, &sign::RSA_PKCS1_2048_8192_SHA512),
+            "PS256" => SigningMethod::Rsa(&sign::RSA_PSS_SHA256, &sign::RSA_PSS_2048_8192_SHA256),
+            "PS384" => SigningMethod::Rsa(&sign::RSA_PSS_SHA384, &sign::RSA_PSS_2048_8192_SHA384),
+            "PS512" => SigningMethod::Rsa(&sign::RSA_PSS_SHA512, &sign::RSA_PSS_2048_8192_SHA512),
+            "ES256" => SigningMethod::Ecdsa(&sign::ECDSA_P256_SHA256_FIXED_SIGNING, &sign::ECDSA_P256_SHA256_FIXED),
+            "ES384" => SigningMethod::Ecdsa(&sign::ECDSA_P384_SHA384_FIXED_SIGNING, &sign::ECDSA_P384_SHA384_FIXED),
+            "EdDSA" => SigningMethod::Ed25519,
             _ => return None,
         })
     }
@@ -109,9 +109,9 @@ impl Claims {
 impl JwtKeys {
     /// From the content of the key files; for HMAC the private one alone counts, as it is.
     pub(super) fn new(method: &str, public: Option<&[u8]>, private: Option<&[u8]>, ttl: Duration) -> Result<JwtKeys, TokenError> {
-        let how = Method::of(method).ok_or_else(|| TokenError::Method(method.to_owned()))?;
+        let how = SigningMethod::of(method).ok_or_else(|| TokenError::Method(method.to_owned()))?;
         let (signer, verifier) = match how {
-            Method::Hmac(algorithm) => {
+            SigningMethod::Hmac(algorithm) => {
                 let key = private.filter(|key| !key.is_empty()).ok_or(TokenError::NoKey("priv-key"))?;
                 let key = hmac::Key::new(algorithm, key);
                 (Some(Signer::Hmac(key.clone())), Verifier::Hmac(key))
@@ -127,8 +127,8 @@ impl JwtKeys {
                 }
                 let key = of_private.or(public).ok_or(TokenError::NoKey("priv-key or pub-key"))?;
                 let algorithm: &'static dyn VerificationAlgorithm = match how {
-                    Method::Rsa(_, algorithm) | Method::Ecdsa(_, algorithm) => algorithm,
-                    Method::Ed25519 | Method::Hmac(_) => &sign::ED25519,
+                    SigningMethod::Rsa(_, algorithm) | SigningMethod::Ecdsa(_, algorithm) => algorithm,
+                    SigningMethod::Ed25519 | SigningMethod::Hmac(_) => &sign::ED25519,
                 };
                 (signer, Verifier::Public(UnparsedPublicKey::new(algorithm, key)))
             }
@@ -208,20 +208,20 @@ impl Signer {
     }
 }
 
-fn signer(how: Method, file: &[u8]) -> Option<Signer> {
+fn signer(how: SigningMethod, file: &[u8]) -> Option<Signer> {
     let blocks = pem(str::from_utf8(file).ok()?);
     blocks.iter().find_map(|block| {
         let der = &block.der;
         let named = &*block.label;
         match how {
-            Method::Rsa(encoding, _) => {
+            SigningMethod::Rsa(encoding, _) => {
                 let pair = match named {
                     "RSA PRIVATE KEY" => RsaKeyPair::from_der(der),
                     _ => RsaKeyPair::from_pkcs8(der),
                 };
                 Some(Signer::Rsa(Box::new(pair.ok()?), encoding))
             }
-            Method::Ecdsa(algorithm, _) => {
+            SigningMethod::Ecdsa(algorithm, _) => {
                 let random = SystemRandom::new();
                 let pair = match named {
                     "EC PRIVATE KEY" => {
@@ -232,14 +232,14 @@ fn signer(how: Method, file: &[u8]) -> Option<Signer> {
                 };
                 pair.ok().map(Signer::Ecdsa)
             }
-            Method::Ed25519 => Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).ok().map(Signer::Ed25519),
-            Method::Hmac(_) => None,
+            SigningMethod::Ed25519 => Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).ok().map(Signer::Ed25519),
+            SigningMethod::Hmac(_) => None,
         }
     })
 }
 
 /// As it is compared with signatures. That it is of the right kind shows then.
-fn public_key(how: Method, file: &[u8]) -> Option<Vec<u8>> {
+fn public_key(how: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
     let blocks = pem(str::from_utf8(file).ok()?);
     let key = blocks.iter().find_map(|block| match &*block.label {
         "PUBLIC KEY" => of_public_key(&block.der),
@@ -249,10 +249,10 @@ fn public_key(how: Method, file: &[u8]) -> Option<Vec<u8>> {
     })?;
     // A point of P-256 or P-384, not compressed; a point of Edwards' curve; two numbers in DER.
     let fits = match how {
-        Method::Ecdsa(..) => matches!((key.len(), key.first()), (65 | 97, Some(4))),
-        Method::Ed25519 => key.len() == 32,
-        Method::Rsa(..) => key.len() > 97,
-        Method::Hmac(_) => false,
+        SigningMethod::Ecdsa(..) => matches!((key.len(), key.first()), (65 | 97, Some(4))),
+        SigningMethod::Ed25519 => key.len() == 32,
+        SigningMethod::Rsa(..) => key.len() > 97,
+        SigningMethod::Hmac(_) => false,
     };
     fits.then(|| key.to_vec())
 }

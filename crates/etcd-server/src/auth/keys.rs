@@ -37,9 +37,9 @@ const FIRST: u8 = 0xa0;
 const SECOND: u8 = 0xa1;
 
 /// What of a DER structure was not read yet.
-struct Der<'a>(&'a [u8]);
+struct DerReader<'a>(&'a [u8]);
 
-impl<'a> Der<'a> {
+impl<'a> DerReader<'a> {
     /// The next element, which has to be of this kind.
     fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
         let (&found, rest) = self.0.split_first()?;
@@ -73,14 +73,14 @@ impl<'a> Der<'a> {
 
 /// The key within a SubjectPublicKeyInfo (RFC 5280).
 pub(super) fn of_public_key(der: &[u8]) -> Option<&[u8]> {
-    let mut info = Der(Der(der).take(SEQUENCE)?);
+    let mut info = DerReader(DerReader(der).take(SEQUENCE)?);
     info.take(SEQUENCE)?;
     info.bits()
 }
 
 /// The key within a certificate.
 pub(super) fn of_certificate(der: &[u8]) -> Option<&[u8]> {
-    let mut signed = Der(Der(Der(der).take(SEQUENCE)?).take(SEQUENCE)?);
+    let mut signed = DerReader(DerReader(DerReader(der).take(SEQUENCE)?).take(SEQUENCE)?);
     let _version = signed.take(FIRST);
     // Its number, how it was signed, by whom, for how long, and for whom.
     for _ in 0..5 {
@@ -91,9 +91,9 @@ pub(super) fn of_certificate(der: &[u8]) -> Option<&[u8]> {
 
 /// The private and the public key within an ECPrivateKey (RFC 5915).
 pub(super) fn of_ec_private_key(der: &[u8]) -> Option<(&[u8], &[u8])> {
-    let mut key = Der(Der(der).take(SEQUENCE)?);
+    let mut key = DerReader(DerReader(der).take(SEQUENCE)?);
     key.take(INTEGER)?;
     let private = key.take(BYTES)?;
     let _curve = key.take(FIRST);
-    Some((private, Der(key.take(SECOND)?).bits()?))
+    Some((private, DerReader(key.take(SECOND)?).bits()?))
 }

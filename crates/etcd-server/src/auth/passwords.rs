@@ -19,7 +19,7 @@ const WAITING_MAX: usize = 128;
 /// bcrypt looks at no more of a password.
 const BYTES_MAX: usize = 72;
 
-type Job = Box<dyn FnOnce() + Send>;
+type PasswordJob = Box<dyn FnOnce() + Send>;
 
 /// Why there is no answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,23 +30,23 @@ pub(crate) enum PasswordError {
     TooLong,
 }
 
-struct Queues {
-    alone: mpsc::Sender<Job>,
-    crowd: mpsc::Sender<Job>,
+struct PasswordQueues {
+    alone: mpsc::Sender<PasswordJob>,
+    crowd: mpsc::Sender<PasswordJob>,
 }
 
 /// The threads.
-pub(crate) struct Passwords {
+pub(crate) struct PasswordWorkers {
     cost: u32,
     /// Started when they are needed for the first time.
-    jobs: OnceLock<Queues>,
+    jobs: OnceLock<PasswordQueues>,
     places: Arc<Semaphore>,
 }
 
-impl Passwords {
+impl PasswordWorkers {
     /// `cost`: as many times is the work doubled.
-    pub(crate) fn new(cost: u32) -> Passwords {
-        Passwords { cost, jobs: OnceLock::new(), places: Arc::new(Semaphore::new(WAITING_MAX)) }
+    pub(crate) fn new(cost: u32) -> PasswordWorkers {
+        PasswordWorkers { cost, jobs: OnceLock::new(), places: Arc::new(Semaphore::new(WAITING_MAX)) }
     }
 
     /// Makes a hash of a new password.
@@ -80,24 +80,24 @@ impl Passwords {
             }
             drop(place);
         };
-        let Queues { alone, crowd } = self.jobs.get_or_init(Queues::start);
+        let PasswordQueues { alone, crowd } = self.jobs.get_or_init(PasswordQueues::start);
         let queue = if self.places.available_permits() + 1 == WAITING_MAX { alone } else { crowd };
         queue.send(Box::new(job)).map_err(|_| PasswordError::Busy)?;
         answered.await.map_err(|_| PasswordError::Busy)
     }
 }
 
-impl Queues {
-    fn start() -> Queues {
+impl PasswordQueues {
+    fn start() -> PasswordQueues {
         // One processor is left for everything else, if there are several.
         let threads = available_parallelism().map_or(1, NonZero::get).saturating_sub(1).clamp(1, THREADS_MAX);
-        Queues { alone: start(1, || ()), crowd: start(threads, give_way) }
+        PasswordQueues { alone: start(1, || ()), crowd: start(threads, give_way) }
     }
 }
 
 /// Threads that end when nobody can send them anything any more.
-fn start(threads: usize, begin: fn()) -> mpsc::Sender<Job> {
-    let (jobs, received) = mpsc::channel::<Job>();
+fn start(threads: usize, begin: fn()) -> mpsc::Sender<PasswordJob> {
+    let (jobs, received) = mpsc::channel::<PasswordJob>();
     let received = Arc::new(Mutex::new(received));
     for _ in 0..threads {
         let received = received.clone();
@@ -123,7 +123,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_password_is_known_again_by_us_and_by_go() {
-        let passwords = Passwords::new(4);
+        let passwords = PasswordWorkers::new(4);
         let hash = passwords.hash("geheim".to_owned()).await.unwrap();
         assert!(hash.0.starts_with(b"$2a$04$"));
         assert_eq!(passwords.matches("geheim".to_owned(), hash.clone()).await, Ok(true));
@@ -136,7 +136,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_so_many_wait() {
-        let passwords = Passwords::new(4);
+        let passwords = PasswordWorkers::new(4);
         let mut held = Vec::new();
         let mut waiting = Vec::new();
         for _ in 0..WAITING_MAX {

@@ -4,7 +4,7 @@
 
 use super::TokenKind;
 use bytes::Bytes;
-use keyspace::{AuthStore, LoginNews};
+use keyspace::{AuthStore, LoginEvent};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::collections::HashMap;
 use std::fmt;
@@ -82,13 +82,13 @@ impl Logins {
     }
 
     /// Notes what was applied.
-    pub(crate) fn note(&self, store: &AuthStore, news: Vec<LoginNews>) {
+    pub(crate) fn note(&self, store: &AuthStore, news: Vec<LoginEvent>) {
         for news in news {
             match news {
-                LoginNews::In { user, token } if !token.is_empty() => self.remember(&user, &token),
-                LoginNews::In { .. } => {}
-                LoginNews::Out { user } => self.tokens().known.retain(|_, login| login.user != user),
-                LoginNews::AllOut => self.forget_all(),
+                LoginEvent::In { user, token } if !token.is_empty() => self.remember(&user, &token),
+                LoginEvent::In { .. } => {}
+                LoginEvent::Out { user } => self.tokens().known.retain(|_, login| login.user != user),
+                LoginEvent::AllOut => self.forget_all(),
             }
         }
         self.revision.store(store.revision, Ordering::Release);
@@ -182,7 +182,7 @@ mod tests {
 
     fn log_in(logins: &Logins, user: &'static str) -> String {
         let token = logins.begin_token();
-        logins.note(&AuthStore::default(), vec![LoginNews::In { user: user.into(), token: token.clone() }]);
+        logins.note(&AuthStore::default(), vec![LoginEvent::In { user: user.into(), token: token.clone() }]);
         logins.finish_token(&token, user, 1, 7).unwrap()
     }
 
@@ -193,9 +193,9 @@ mod tests {
         assert_eq!(alice.len(), LETTERS + ".7".len());
         let user = |name: &'static str| TokenLookup::User { name: name.into(), revision: None };
         assert_eq!((logins.find(&alice), logins.find(&bob)), (user("alice"), user("bob")));
-        logins.note(&AuthStore::default(), vec![LoginNews::Out { user: "alice".into() }]);
+        logins.note(&AuthStore::default(), vec![LoginEvent::Out { user: "alice".into() }]);
         assert_eq!((logins.find(&alice), logins.find(&bob)), (TokenLookup::Unknown { after: 7 }, user("bob")));
-        logins.note(&AuthStore::default(), vec![LoginNews::AllOut]);
+        logins.note(&AuthStore::default(), vec![LoginEvent::AllOut]);
         assert_eq!(logins.find(&bob), TokenLookup::Unknown { after: 7 });
         for nonsense in ["", ".", ".7", "a", "a.b", "a.7.8"] {
             assert!(matches!(logins.find(nonsense), TokenLookup::Invalid | TokenLookup::Unknown { .. }), "{nonsense}");
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn who_logs_in_with_tokens_that_nobody_remembers_leaves_no_empty_one_behind() {
         let logins = logins(Duration::from_secs(60));
-        logins.note(&AuthStore::default(), vec![LoginNews::In { user: "alice".into(), token: Bytes::new() }]);
+        logins.note(&AuthStore::default(), vec![LoginEvent::In { user: "alice".into(), token: Bytes::new() }]);
         assert_eq!(logins.find(".7"), TokenLookup::Unknown { after: 7 });
     }
 }

@@ -9,7 +9,7 @@ use bolt::Writer;
 use bytes::Bytes;
 use etcd::backend::{Bucket, KEYS, before_keys, behind_keys};
 use etcd::v2_store::Membership;
-use keyspace::{Head, etcd_row};
+use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Seek, Write};
 use std::thread;
@@ -103,7 +103,7 @@ fn write(folder: &DataFolder, file: &DataFile) -> Result<(UnnamedFile, Membershi
 }
 
 /// Who is in the cluster, as Go members are told.
-pub(crate) fn cluster(head: &Head) -> Membership {
+pub(crate) fn cluster(head: &SnapshotHead) -> Membership {
     Membership {
         position: head.applied,
         members: head.members.iter().map(|member| (member.id, member.clone())).collect(),

@@ -3,10 +3,10 @@
 use super::super::error::StopError;
 use super::super::metrics::Metrics;
 use super::{DiskEvent, failed};
-use etcd_member::File;
+use etcd_member::DataFileId;
 use keyspace::Flush;
 use server::disk_thread::DiskThread;
-use server::notes::{JournalKeeper, Note};
+use server::journal_queue::{JournalNote, JournalWriter};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
@@ -23,9 +23,9 @@ const RELEASE_DELAYS: Duration = Duration::from_secs(1);
 /// What the data thread is to do, in order.
 pub(crate) enum DataCommand {
     /// Write what the machine changed.
-    Flush { file: File, data: DataFile, flush: Flush },
+    Flush { file: DataFileId, data: DataFile, flush: Flush },
     /// Write a line into the journal.
-    Note(Note),
+    Note(JournalNote),
 }
 
 /// Starts the data thread. `lock` keeps other processes out of the folder for as long as the thread may write, which may be long after the
@@ -39,7 +39,7 @@ pub(crate) fn start(
 ) -> std::io::Result<DiskThread<DataCommand>> {
     DiskThread::start(format!("{name}-data"), failed(events.clone()), move |commands| {
         let _lock = lock;
-        let mut journal = JournalKeeper::new(journal);
+        let mut journal = JournalWriter::new(journal);
         if let Err(stop) = write(&mut journal, commands, &events, &metrics) {
             failed(events)(Some(stop));
             journal.write_last(commands, |command| match command {
@@ -52,7 +52,7 @@ pub(crate) fn start(
 }
 
 fn write(
-    journal: &mut JournalKeeper,
+    journal: &mut JournalWriter,
     commands: &Receiver<DataCommand>,
     events: &UnboundedSender<DiskEvent>,
     metrics: &Metrics,

@@ -11,7 +11,7 @@ use super::super::peer::snapshot::{OutgoingSnapshot, SnapshotChunk, SnapshotForm
 use super::super::restore::go_file::GoFile;
 use super::SnapshotTransfers;
 use super::transfer::{PIECE_BYTES, PIECES, configuration};
-use bolt::Source;
+use bolt::ReadAt;
 use consensus::{NodeId, Snapshot};
 use etcd::v2_store::Membership;
 use server::task::spawn;
@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 /// A Go member's file, here for as long as it is read.
 struct ReceivedFile(UnnamedFile);
 
-impl Source for ReceivedFile {
+impl ReadAt for ReceivedFile {
     fn read_exact_at(&self, mut offset: u64, mut buffer: &mut [u8]) -> io::Result<()> {
         while !buffer.is_empty() {
             match self.0.read_at(offset, buffer)? {

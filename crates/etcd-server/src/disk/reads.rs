@@ -6,7 +6,7 @@
 use super::super::error::StopError;
 use super::{DiskEvent, failed};
 use consensus::Fetch;
-use etcd_member::File;
+use etcd_member::DataFileId;
 use keyspace::PageRequest;
 use server::disk_thread::DiskThread;
 use storage::{LogReader, PageReader};
@@ -17,7 +17,7 @@ pub(crate) enum ReadCommand {
     /// Old entries.
     Fetch(Fetch),
     /// A page of the history.
-    Page { file: File, reader: PageReader, want: PageRequest },
+    Page { file: DataFileId, reader: PageReader, want: PageRequest },
 }
 
 /// Starts the reading thread.

@@ -24,12 +24,12 @@ pub(super) struct GoLog {
     pub(super) promise: Promise,
     /// The entries that there were snapshots of.
     pub(super) snapshots: Vec<Position>,
-    history: History,
+    history: GoLogTerms,
 }
 
 /// Which entries there are.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct History {
+struct GoLogTerms {
     /// What the entries follow.
     base: Position,
     /// (First index of a run, its term), ascending.
@@ -44,7 +44,7 @@ impl GoLog {
     pub(super) fn read(folder: &Path) -> Result<GoLog, ImportError> {
         let segments = segments(folder)?;
         let (mut owner, mut promise, mut snapshots) = (None, Promise::default(), Vec::new());
-        let mut history = History::default();
+        let mut history = GoLogTerms::default();
         // A snapshot that came from another member, until entries follow it.
         let mut received: Option<Position> = None;
         each(&segments, |path, record| {
@@ -61,7 +61,7 @@ impl GoLog {
                 Record::Snapshot(position) => {
                     snapshots.push(position);
                     match history.term_at(position.index) {
-                        Some(term) if term != position.epoch => history = History::after(position),
+                        Some(term) if term != position.epoch => history = GoLogTerms::after(position),
                         Some(_) => {}
                         None => received = Some(position),
                     }
@@ -70,7 +70,7 @@ impl GoLog {
                     let follows =
                         received.filter(|received| received.index + 1 == position.index && history.last < received.index);
                     if let Some(received) = follows {
-                        history = History::after(received);
+                        history = GoLogTerms::after(received);
                     }
                     if !history.take(position) {
                         return Err(senseless(format!("entry {position} comes after entry {}", history.last)));
@@ -80,7 +80,7 @@ impl GoLog {
             Ok(())
         })?;
         if let Some(received) = received.filter(|received| (history.last + 1..=promise.committed).contains(&received.index)) {
-            history = History::after(received);
+            history = GoLogTerms::after(received);
         }
         let lost = |what| ImportError::Log { path: folder.to_owned(), what };
         let (member, cluster) = owner.ok_or_else(|| lost("it does not say whose it is".to_owned()))?;
@@ -135,19 +135,19 @@ impl GoLog {
     }
 }
 
-impl History {
-    fn after(base: Position) -> History {
-        History { base, runs: Vec::new(), last: base.index, begun: true }
+impl GoLogTerms {
+    fn after(base: Position) -> GoLogTerms {
+        GoLogTerms { base, runs: Vec::new(), last: base.index, begun: true }
     }
 
     /// The next entry, or one that replaces what was there. False if some are missing before it.
     fn take(&mut self, position: Position) -> bool {
         if !self.begun && position.index == 1 {
-            *self = History::after(Position::ZERO);
+            *self = GoLogTerms::after(Position::ZERO);
         }
         // What is before the first entry of all is not known.
         if !self.begun || position.index <= self.base.index {
-            *self = History::after(position);
+            *self = GoLogTerms::after(position);
             return true;
         }
         if position.index > self.last + 1 {
@@ -220,8 +220,8 @@ mod tests {
 
     #[test]
     fn entries_that_come_again_replace_what_was_there() {
-        let mut history = History::default();
-        let take = |history: &mut History, term, index| history.take(Position::new(term, index));
+        let mut history = GoLogTerms::default();
+        let take = |history: &mut GoLogTerms, term, index| history.take(Position::new(term, index));
         for (term, index) in [(1, 1), (1, 2), (2, 3), (2, 4), (2, 5)] {
             assert!(take(&mut history, term, index));
         }
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_log_whose_beginning_is_gone_begins_after_its_first_entry() {
-        let mut history = History::default();
+        let mut history = GoLogTerms::default();
         assert!(history.take(Position::new(5, 100)) && history.take(Position::new(5, 101)));
         assert_eq!((history.base, history.position(99), history.last), (Position::new(5, 100), None, 101));
     }

@@ -5,15 +5,15 @@
 use super::ImportError;
 use super::go_log::GoLog;
 use consensus::{Position, RestoreError, SmallSet, StateMachine};
-use etcd::backend::Contents;
+use etcd::backend::BackendMetadata;
 use etcd::v2_store::{Membership, membership};
 use etcd::{Malformed, codec};
-use keyspace::{Command, Head, Keyspace, MemoryValues, row};
+use keyspace::{Command, Keyspace, MemoryValues, SnapshotHead, row};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Puts the members as of `contents.applied` into `contents`. `is_exact`: those that the keys' file has are of that moment, and have to be the same.
-pub(super) fn complete(contents: &mut Contents, folder: &Path, log: &GoLog, is_exact: bool) -> Result<(), ImportError> {
+pub(super) fn complete(contents: &mut BackendMetadata, folder: &Path, log: &GoLog, is_exact: bool) -> Result<(), ImportError> {
     let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
     let before = newest(folder, log)?;
     let Position { index: from, .. } = before.position;
@@ -88,7 +88,7 @@ fn newest(folder: &Path, log: &GoLog) -> Result<Membership, ImportError> {
 
 /// A machine that knows the members, and no keys.
 fn machine(known: &Membership) -> Result<Keyspace<MemoryValues>, RestoreError> {
-    let mut head = Head::new(known.position, 1, -1, SmallSet::new());
+    let mut head = SnapshotHead::new(known.position, 1, -1, SmallSet::new());
     head.members = known.members.values().cloned().collect();
     head.removed = known.removed.clone();
     head.cluster_version = known.cluster_version.clone();

@@ -11,7 +11,7 @@ use etcd::error::Known;
 use etcd::pb::authpb;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::auth_server::Auth;
-use keyspace::{Answer, AuthAnswer, AuthRequest, Command, Credentials, PasswordHash, Query, Right};
+use keyspace::{Answer, AuthAnswer, AuthRequest, Command, Credentials, PasswordHash, Privilege, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tracing::warn;
@@ -48,7 +48,7 @@ impl AuthService {
         asked: impl FnOnce(PasswordHash) -> AuthRequest,
     ) -> Result<Option<pb::ResponseHeader>, Status> {
         let port = self.admitted(request)?;
-        port.require(Right::Root).await?;
+        port.require(Privilege::Root).await?;
         let hash = port.passwords.hash(password.to_owned()).await.map_err(unhashed)?;
         answered(&port, port.ask(Operation::Write(Command::Auth(asked(hash)))).await?).map(|(header, _)| header)
     }

@@ -13,7 +13,7 @@ use super::super::unread::AnswerSize;
 use super::context::{ClientPort, known, mixed_up};
 use bytes::Bytes;
 use etcd::error::Known;
-use keyspace::{Answer, Caller, Command, Query, Right, TxnAnswer, TxnRequest};
+use keyspace::{Answer, Caller, Command, Privilege, Query, TxnAnswer, TxnRequest};
 use std::ops::Deref;
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
@@ -36,16 +36,16 @@ struct Credentials {
 
 /// Who calls.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Identity {
+pub(super) struct CallerIdentity {
     /// His name; empty: he did not say.
     pub(super) user: Bytes,
     /// See [`Query::By`].
     pub(super) revision: Option<u64>,
 }
 
-impl Identity {
-    pub(super) fn nobody() -> Identity {
-        Identity { user: Bytes::new(), revision: Some(0) }
+impl CallerIdentity {
+    pub(super) fn nobody() -> CallerIdentity {
+        CallerIdentity { user: Bytes::new(), revision: Some(0) }
     }
 
     fn is_nobody(&self) -> bool {
@@ -82,7 +82,7 @@ impl CallerPort {
     }
 
     /// Who calls; `None` while that does not matter.
-    pub(super) async fn identify(&self) -> Result<Option<Identity>, Status> {
+    pub(super) async fn identify(&self) -> Result<Option<CallerIdentity>, Status> {
         if let Err(TokenLookup::Unknown { after }) = self.look()
             && after >= self.board.status().applied.index
         {
@@ -93,19 +93,19 @@ impl CallerPort {
     }
 
     /// The same, as far as this member knows now. The error says what became of the token.
-    pub(super) fn look(&self) -> Result<Option<Identity>, TokenLookup> {
+    pub(super) fn look(&self) -> Result<Option<CallerIdentity>, TokenLookup> {
         if !self.logins.are_needed() {
             return Ok(None);
         }
         if let Some(token) = &self.credentials.token {
             return match self.logins.find(token) {
-                TokenLookup::User { name, revision } => Ok(Some(Identity { user: name, revision })),
+                TokenLookup::User { name, revision } => Ok(Some(CallerIdentity { user: name, revision })),
                 unknown => Err(unknown),
             };
         }
         Ok(Some(match &self.credentials.name {
-            Some(name) => Identity { user: name.clone(), revision: None },
-            None => Identity::nobody(),
+            Some(name) => CallerIdentity { user: name.clone(), revision: None },
+            None => CallerIdentity::nobody(),
         }))
     }
 
@@ -119,7 +119,7 @@ impl CallerPort {
         match what {
             Operation::Write(command) => {
                 if self.logins.are_needed() && (self.logins.is_alarmed() || command.is_judged_differently()) {
-                    self.require(Right::Write(Box::new(command.clone()))).await?;
+                    self.require(Privilege::Write(Box::new(command.clone()))).await?;
                 }
                 let command = self.sign(command).await?;
                 self.port.ask_for_much(Operation::Write(command)).await
@@ -159,7 +159,7 @@ impl CallerPort {
     /// A query with who asks, if that matters.
     pub(super) async fn signed_query(&self, query: Query) -> Result<Query, Status> {
         Ok(match self.identify().await? {
-            Some(Identity { user, revision }) => Query::By { user, revision, query: Box::new(query) },
+            Some(CallerIdentity { user, revision }) => Query::By { user, revision, query: Box::new(query) },
             None => query,
         })
     }
@@ -176,7 +176,7 @@ impl CallerPort {
     /// A command with who wants it.
     async fn sign(&self, command: Command) -> Result<Command, Status> {
         Ok(match self.identify().await? {
-            Some(Identity { user, revision }) if revision != Some(0) => {
+            Some(CallerIdentity { user, revision }) if revision != Some(0) => {
                 let revision = revision.unwrap_or_else(|| self.logins.revision());
                 Command::By(Caller { user, revision }, Box::new(command))
             }
@@ -185,17 +185,17 @@ impl CallerPort {
     }
 
     /// Whether the caller has a right, as far as this member knows.
-    pub(super) async fn require(&self, right: Right) -> Result<(), Status> {
+    pub(super) async fn require(&self, right: Privilege) -> Result<(), Status> {
         match self.identify().await? {
             None => Ok(()),
-            Some(caller) if right == Right::LoggedIn => {
+            Some(caller) if right == Privilege::LoggedIn => {
                 if caller.is_nobody() {
                     Err(known(Known::UserEmpty))
                 } else {
                     Ok(())
                 }
             }
-            Some(Identity { user, revision }) => {
+            Some(CallerIdentity { user, revision }) => {
                 let question = Query::By { user, revision, query: Box::new(Query::May(right)) };
                 let refused = match self.port.read(question.clone(), true).await {
                     Ok(_) => return Ok(()),

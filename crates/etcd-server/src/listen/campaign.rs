@@ -14,8 +14,8 @@
 
 use super::super::handle::Operation;
 use super::super::quota;
-use super::super::watch::{StreamMessage, WatchAsk, WatchHandle};
-use super::caller::{CallerPort, Identity};
+use super::super::watch::{StreamMessage, WatchCommand, WatchHandle};
+use super::caller::{CallerIdentity, CallerPort};
 use super::context::mixed_up;
 use bytes::Bytes;
 use etcd::codec;
@@ -23,9 +23,9 @@ use etcd::error::Known;
 use etcd::request_id::RequestIds;
 use etcd_member::WatchStreamRequest;
 use keyspace::{
-    Answer, Change, Command, Compare, DeleteRangeRequest, KeyValue, LeaseGrantRequest, Op, OpAnswer, Operand, Query, RangeAnswer,
-    RangeRequest, Relation, Right, SortOrder, SortTarget, StreamId, TxnAnswer, TxnRequest, WatchEvent, WatchNews, WatchRefusal,
-    WatchRequest, check_txn,
+    Answer, Change, Command, Compare, DeleteRangeRequest, KeyValue, LeaseGrantRequest, Op, OpAnswer, Operand, Privilege, Query,
+    RangeAnswer, RangeRequest, Relation, SortOrder, SortTarget, StreamId, TxnAnswer, TxnRequest, WatchEvent, WatchPayload,
+    WatchRefusal, WatchRequest, check_txn,
 };
 use server::task::spawn;
 use std::collections::VecDeque;
@@ -65,14 +65,14 @@ impl Campaign {
         loop {
             let last = range(&self.port, self.first(SortOrder::Descend, mine - 1)).await?;
             let Some(kv) = last.kvs.into_iter().next() else { return Ok(()) };
-            let mut events = Events::of(&self.port, kv.key, Bytes::new(), last.revision).await?;
+            let mut events = LocalWatch::of(&self.port, kv.key, Bytes::new(), last.revision).await?;
             while !matches!(events.next().await?.change, Change::Delete { .. }) {}
         }
     }
 
     /// What happens to those keys from `revision` on.
-    pub(super) async fn events(&self, revision: i64) -> Result<Events, Status> {
-        Events::of(&self.port, self.prefix.clone(), self.end(), revision).await
+    pub(super) async fn events(&self, revision: i64) -> Result<LocalWatch, Status> {
+        LocalWatch::of(&self.port, self.prefix.clone(), self.end(), revision).await
     }
 
     /// One key, by when it was created; not after `latest`, unless that is 0.
@@ -100,7 +100,7 @@ pub(super) async fn lease(port: &CallerPort, ids: &Mutex<RequestIds>, given: i64
         return Ok(given);
     }
     port.afford(quota::LEASE_BYTES).await.map_err(|status| unknown(status.message()))?;
-    port.require(Right::LoggedIn).await.map_err(|status| unknown(status.message()))?;
+    port.require(Privilege::LoggedIn).await.map_err(|status| unknown(status.message()))?;
     let id = ids.lock().expect("nobody panics while holding it").next_lease();
     match ask(port, Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL }))).await? {
         Answer::LeaseGrant { id, .. } => Ok(id),
@@ -165,13 +165,13 @@ async fn ask(port: &CallerPort, what: Operation) -> Result<Answer, Status> {
 }
 
 /// A watch that somebody wants. It is judged when it begins, also if nobody had to say who he is until just now.
-pub(super) fn watch_for(caller: Option<Identity>, request: WatchRequest) -> WatchStreamRequest {
-    let Identity { user, revision } = caller.unwrap_or_else(Identity::nobody);
+pub(super) fn watch_for(caller: Option<CallerIdentity>, request: WatchRequest) -> WatchStreamRequest {
+    let CallerIdentity { user, revision } = caller.unwrap_or_else(CallerIdentity::nobody);
     WatchStreamRequest::CreateFor { user, revision, request }
 }
 
 /// A watcher within the member.
-pub(super) struct Events {
+pub(super) struct LocalWatch {
     id: StreamId,
     handle: WatchHandle,
     hears: mpsc::UnboundedReceiver<StreamMessage>,
@@ -179,15 +179,15 @@ pub(super) struct Events {
     events: VecDeque<Arc<WatchEvent>>,
 }
 
-impl Events {
+impl LocalWatch {
     /// What happens to a key or a range from `revision` on.
-    pub(super) async fn of(port: &CallerPort, key: Bytes, range_end: Bytes, revision: i64) -> Result<Events, Status> {
+    pub(super) async fn of(port: &CallerPort, key: Bytes, range_end: Bytes, revision: i64) -> Result<LocalWatch, Status> {
         let caller = port.identify().await.map_err(|status| unknown(status.message()))?;
         let handle = &port.watches;
         let (id, hears) = port.open_watch()?;
         let request = WatchRequest { key, range_end, start_revision: revision, ..WatchRequest::default() };
-        handle.tell(WatchAsk::Request(id, watch_for(caller, request)));
-        Ok(Events { id, handle: handle.clone(), hears, events: VecDeque::new() })
+        handle.tell(WatchCommand::Request(id, watch_for(caller, request)));
+        Ok(LocalWatch { id, handle: handle.clone(), hears, events: VecDeque::new() })
     }
 
     pub(super) async fn next(&mut self) -> Result<Arc<WatchEvent>, Status> {
@@ -201,21 +201,21 @@ impl Events {
                 Some(StreamMessage::End(why)) => return Err(unknown(why.text())),
                 None => return Err(unknown(Known::Stopped.text())),
             };
-            self.handle.tell(WatchAsk::Request(self.id, WatchStreamRequest::Took(response.weight())));
+            self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(response.weight())));
             match response.what {
-                WatchNews::Events { events, .. } => self.events.extend(events),
-                WatchNews::Compacted { .. } => return Err(unknown(Known::Compacted.text())),
-                WatchNews::Refused(why @ WatchRefusal::Auth(_)) => return Err(unknown(why.reason())),
-                WatchNews::Refused(_) | WatchNews::Canceled => return Err(unknown(Known::WatchCanceled.text())),
-                WatchNews::Created | WatchNews::Progress => {}
+                WatchPayload::Events { events, .. } => self.events.extend(events),
+                WatchPayload::Compacted { .. } => return Err(unknown(Known::Compacted.text())),
+                WatchPayload::Refused(why @ WatchRefusal::Auth(_)) => return Err(unknown(why.reason())),
+                WatchPayload::Refused(_) | WatchPayload::Canceled => return Err(unknown(Known::WatchCanceled.text())),
+                WatchPayload::Created | WatchPayload::Progress => {}
             }
         }
     }
 }
 
-impl Drop for Events {
+impl Drop for LocalWatch {
     fn drop(&mut self) {
-        self.handle.tell(WatchAsk::Request(self.id, WatchStreamRequest::Close));
+        self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Close));
     }
 }
 

@@ -5,7 +5,7 @@ use super::caller::CallerPort;
 use super::context::{AnsweredBy, ClientPort, known, mixed_up, no_answer, refused};
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::cluster_server::Cluster;
-use keyspace::{Answer, MembersAnswer, Query, Right};
+use keyspace::{Answer, MembersAnswer, Privilege, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -28,13 +28,13 @@ impl Cluster for ClusterService {
         let Answer::Members(answer) = port.read(Query::Members, here).await? else {
             return Err(mixed_up(&Answer::Done));
         };
-        port.require(Right::LoggedIn).await?;
+        port.require(Privilege::LoggedIn).await?;
         Ok(Response::new(pb::MemberListResponse { header: self.header(), members: listed(answer) }))
     }
 
     async fn member_add(&self, request: Request<pb::MemberAddRequest>) -> Result<Response<pb::MemberAddResponse>, Status> {
         self.0.admit(request.metadata(), AnsweredBy::Voter)?;
-        CallerPort::of(&self.0, &request).require(Right::Root).await?;
+        CallerPort::of(&self.0, &request).require(Privilege::Root).await?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
         let (id, answer) = self.0.membership.add(&peer_ur_ls, is_learner).await.map_err(unchanged)?;
         let members = listed(answer);
@@ -47,7 +47,7 @@ impl Cluster for ClusterService {
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
         self.0.admit(request.metadata(), AnsweredBy::Voter)?;
-        CallerPort::of(&self.0, &request).require(Right::Root).await?;
+        CallerPort::of(&self.0, &request).require(Privilege::Root).await?;
         let answer = self.0.membership.remove(request.into_inner().id).await.map_err(unchanged)?;
         Ok(Response::new(pb::MemberRemoveResponse { header: self.header(), members: listed(answer) }))
     }
@@ -57,7 +57,7 @@ impl Cluster for ClusterService {
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
         self.0.admit(request.metadata(), AnsweredBy::Voter)?;
-        CallerPort::of(&self.0, &request).require(Right::Root).await?;
+        CallerPort::of(&self.0, &request).require(Privilege::Root).await?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
         let answer = self.0.membership.update(id, &peer_ur_ls).await.map_err(unchanged)?;
         Ok(Response::new(pb::MemberUpdateResponse { header: self.header(), members: listed(answer) }))
@@ -68,7 +68,7 @@ impl Cluster for ClusterService {
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
         self.0.admit(request.metadata(), AnsweredBy::Voter)?;
-        CallerPort::of(&self.0, &request).require(Right::Root).await?;
+        CallerPort::of(&self.0, &request).require(Privilege::Root).await?;
         let answer = self.0.membership.promote(request.into_inner().id).await.map_err(unchanged)?;
         Ok(Response::new(pb::MemberPromoteResponse { header: self.header(), members: listed(answer) }))
     }

@@ -1,11 +1,11 @@
 //! A client's connection, from its first byte to its end.
 
+use super::acceptor::Schemes;
 use super::descriptors::ConnectionSlot;
-use super::entrance::Schemes;
 use super::router::{Router, boxed};
 use super::{ConnectionServer, PortService, closed};
 use crate::config::Config;
-use http2::{PREFACE, Pings, Settings};
+use http2::{KeepAlive, PREFACE, Settings};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -88,7 +88,7 @@ async fn serve_http2(
     router: &Arc<Router>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
-    let pings = Pings { interval: config.grpc_keepalive_interval, timeout: config.grpc_keepalive_timeout };
+    let pings = KeepAlive { interval: config.grpc_keepalive_interval, timeout: config.grpc_keepalive_timeout };
     let settings = Settings {
         stream_window: STREAM_WINDOW,
         connection_window: CONNECTION_WINDOW,

@@ -1,6 +1,6 @@
 //! What every answer to a client needs.
 
-use super::super::auth::{Logins, Passwords};
+use super::super::auth::{Logins, PasswordWorkers};
 use super::super::config::Config;
 use super::super::disk::SnapshotTransfers;
 use super::super::handle::{NoAnswer, Operation, ReplicaHandle};
@@ -8,14 +8,14 @@ use super::super::lessor::Lessor;
 use super::super::membership::Membership;
 use super::super::metrics::Metrics;
 use super::super::quota::{self, Quota};
+use super::super::rejected_peers::RejectedPeers;
 use super::super::status::StatusBoard;
-use super::super::strangers::RejectedPeers;
 use super::super::unread::{AnswerSize, UnreadAnswers};
 use super::super::views::PublishedView;
 use super::super::watch::{StreamMessage, WatchHandle};
 use super::super::workers::Workers;
 use super::leaderless::is_abandoned;
-use super::metered::Meter;
+use super::metered::ClientBudgets;
 use consensus::{NodeId, Role};
 use etcd::error::{ClientError, Known};
 use etcd::kv::Header;
@@ -44,10 +44,10 @@ pub(crate) struct ClientPort {
     pub(super) lessor: Lessor,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) meter: Meter,
+    pub(super) meter: ClientBudgets,
     pub(super) strangers: RejectedPeers,
     pub(super) logins: Arc<Logins>,
-    pub(super) passwords: Passwords,
+    pub(super) passwords: PasswordWorkers,
     quota: Arc<Quota>,
 }
 
@@ -94,8 +94,8 @@ impl ClientPort {
             strangers,
             logins,
         } = inside;
-        let meter = Meter::new(unsent);
-        let passwords = Passwords::new(config.bcrypt_cost);
+        let meter = ClientBudgets::new(unsent);
+        let passwords = PasswordWorkers::new(config.bcrypt_cost);
         ClientPort {
             config,
             me,

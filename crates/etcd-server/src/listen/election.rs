@@ -1,7 +1,7 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
 use super::caller::CallerPort;
-use super::campaign::{Campaign, CampaignKey, Events, found, if_created, lease, one, range, unknown};
+use super::campaign::{Campaign, CampaignKey, LocalWatch, found, if_created, lease, one, range, unknown};
 use super::context::{AnsweredBy, ClientPort};
 use super::leaderless::led;
 use bytes::Bytes;
@@ -127,7 +127,7 @@ fn no_leader_key() -> Status {
 struct ObserveStream {
     campaign: Campaign,
     /// What happens to the key of who leads now.
-    leader: Option<Events>,
+    leader: Option<LocalWatch>,
 }
 
 impl ObserveStream {
@@ -154,7 +154,7 @@ impl ObserveStream {
                 }
             }
         };
-        self.leader = Some(Events::of(port, kv.key.clone(), Bytes::new(), revision + 1).await?);
+        self.leader = Some(LocalWatch::of(port, kv.key.clone(), Bytes::new(), revision + 1).await?);
         Ok((revision, kv))
     }
 }

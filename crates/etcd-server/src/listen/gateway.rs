@@ -14,7 +14,7 @@ mod requests;
 pub(super) mod websocket;
 
 use super::grpc::Services;
-use super::messages::Messages;
+use super::messages::MessageCounter;
 use crate::workers::make;
 use answers::{GrpcMessages, failure, lines};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, H
 use hyper::{Method, Request, Response, StatusCode};
 use methods::RpcMethod;
 use prometheus_client::metrics::counter::Counter;
-use requests::Requests;
+use requests::JsonRequestReader;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -64,12 +64,12 @@ pub(super) async fn answer(request: Request<Body>, services: &Services, named: b
 
 async fn call(request: Request<Body>, method: &RpcMethod, services: &Services) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let nobody = || Messages::new(Counter::default());
+    let nobody = || MessageCounter::new(Counter::default());
     // What is counted is the call that becomes of it.
     let body = services.port.meter.request(body, method.takes_many, Counter::default(), nobody())?;
     // Bytes are a third longer in base64, and fields have names.
     let limit = services.request_bytes_max(method.about_leases).saturating_mul(3) / 2;
-    let requests = Requests::new(body, method.input, limit);
+    let requests = JsonRequestReader::new(body, method.input, limit);
     let body = if method.takes_many { requests.stream(method.stays_open).await? } else { requests.only().await? };
     let mut inner = Request::new(body);
     *inner.method_mut() = Method::POST;

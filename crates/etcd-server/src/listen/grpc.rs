@@ -4,14 +4,14 @@ use super::auth::AuthService;
 use super::cluster::ClusterService;
 use super::context::ClientPort;
 use super::election::ElectionService;
+use super::grpc_health::HealthService;
 use super::kv::KvService;
 use super::lease::LeaseService;
 use super::lock::LockService;
 use super::maintenance::MaintenanceService;
-use super::messages::Messages;
+use super::messages::MessageCounter;
 use super::metered::weigh;
-use super::question::HealthService;
-use super::rpcs::{CountedRpc, RpcTimer, Rpcs};
+use super::rpcs::{CountedRpc, RpcTable, RpcTimer};
 use super::watch::WatchService;
 use etcd::grpc::server::Method;
 use etcd::pb::NOT_BUILT;
@@ -48,7 +48,7 @@ pub(super) struct Services {
     lock: Arc<LockService>,
     election: Arc<ElectionService>,
     health: Arc<HealthService>,
-    pub(super) rpcs: Rpcs,
+    pub(super) rpcs: RpcTable,
     /// As many calls of the JSON gateway go on at a time as of one client's connection: in etcd they share one (`--max-concurrent-streams`).
     pub(super) gateway_calls: Arc<Semaphore>,
 }
@@ -68,7 +68,7 @@ impl Services {
             lock: Arc::new(LockService::new(port.clone(), ids.clone())),
             election: Arc::new(ElectionService::new(port.clone(), ids)),
             health: Arc::new(HealthService(port.clone())),
-            rpcs: Rpcs::new(&port.metrics),
+            rpcs: RpcTable::new(&port.metrics),
             port,
         }
     }
@@ -80,7 +80,7 @@ impl Services {
         };
         let call = self.begin(rpc);
         let (head, body) = request.into_parts();
-        let (bytes, messages) = (self.port.metrics.grpc_received_bytes().clone(), Messages::new(rpc.received.clone()));
+        let (bytes, messages) = (self.port.metrics.grpc_received_bytes().clone(), MessageCounter::new(rpc.received.clone()));
         let answer = match self.port.meter.request(body, rpc.is_stream(), bytes, messages) {
             Ok(body) => weigh(mend_size_limit(self.route(Request::from_parts(head, Body::new(body))).await)).await,
             Err(refused) => refused.into_http(),

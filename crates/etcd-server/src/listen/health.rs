@@ -11,7 +11,7 @@ use tonic::Status;
 
 /// A part of a health check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Check {
+pub(super) enum HealthCheck {
     /// No CORRUPT alarm.
     DataCorruption,
     /// This member answers from its own state.
@@ -23,35 +23,36 @@ pub(super) enum Check {
 }
 
 /// The parts of `/livez`: is this process of any use?
-pub(super) const LIVE: [Check; 1] = [Check::SerializableRead];
+pub(super) const LIVE: [HealthCheck; 1] = [HealthCheck::SerializableRead];
 /// The parts of `/readyz`: should clients be sent here?
-pub(super) const READY: [Check; 4] = [Check::DataCorruption, Check::SerializableRead, Check::LinearizableRead, Check::NonLearner];
+pub(super) const READY: [HealthCheck; 4] =
+    [HealthCheck::DataCorruption, HealthCheck::SerializableRead, HealthCheck::LinearizableRead, HealthCheck::NonLearner];
 
-impl Check {
+impl HealthCheck {
     /// Its name in paths and answers.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Check::DataCorruption => DATA_CORRUPTION,
-            Check::SerializableRead => SERIALIZABLE_READ,
-            Check::LinearizableRead => LINEARIZABLE_READ,
-            Check::NonLearner => NON_LEARNER,
+            HealthCheck::DataCorruption => DATA_CORRUPTION,
+            HealthCheck::SerializableRead => SERIALIZABLE_READ,
+            HealthCheck::LinearizableRead => LINEARIZABLE_READ,
+            HealthCheck::NonLearner => NON_LEARNER,
         }
     }
 
     /// Ok, or what is wrong.
     pub(super) async fn run(self, port: &ClientPort) -> Result<(), String> {
         match self {
-            Check::DataCorruption => match alarms(port).await {
+            HealthCheck::DataCorruption => match alarms(port).await {
                 Ok(alarms) if alarms.contains(&AlarmKind::Corrupt) => Err("alarm activated: CORRUPT".to_owned()),
                 Ok(_) => Ok(()),
                 Err(status) => Err(status.message().to_owned()),
             },
-            Check::SerializableRead => read(port, true).await,
-            Check::LinearizableRead => read(port, false).await.map_err(|why| why + &alone_because(port)),
-            Check::NonLearner if matches!(port.board.status().role, Role::Learner { .. }) => {
+            HealthCheck::SerializableRead => read(port, true).await,
+            HealthCheck::LinearizableRead => read(port, false).await.map_err(|why| why + &alone_because(port)),
+            HealthCheck::NonLearner if matches!(port.board.status().role, Role::Learner { .. }) => {
                 Err("not supported for learner".to_owned())
             }
-            Check::NonLearner => Ok(()),
+            HealthCheck::NonLearner => Ok(()),
         }
     }
 }

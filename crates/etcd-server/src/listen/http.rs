@@ -4,11 +4,11 @@ use super::super::handle::Operation;
 use super::super::metrics::Metrics;
 use super::super::peer::seen::SeenPeer;
 use super::context::ClientPort;
-use super::health::{Check, LIVE, READY, is_well};
+use super::health::{HealthCheck, LIVE, READY, is_well};
 use super::page;
 use bytes::Bytes;
 use core::time::Duration;
-use etcd::health::{self, Checked};
+use etcd::health::{self, CheckOutcome};
 use etcd::json::{self, Health, Versions};
 use etcd::version::{SERVER, UNDECIDED};
 use http_body_util::Full;
@@ -44,7 +44,7 @@ pub(super) async fn answer_early(request: &Request<()>) -> Response<Body> {
         ("/health", _) => said(health::health(&Health::unwell(WAITING))),
         (_, Some((LIVEZ, _))) => said(health::report(&[], false)),
         (_, Some((_, checks))) => {
-            let failed = |check: Check| Checked { name: check.name(), failure: Some(WAITING.to_owned()) };
+            let failed = |check: HealthCheck| CheckOutcome { name: check.name(), failure: Some(WAITING.to_owned()) };
             said(health::report(&checks.into_iter().map(failed).collect::<Vec<_>>(), false))
         }
         _ => not_found(),
@@ -84,7 +84,7 @@ pub(super) async fn answer(request: &Request<()>, port: &ClientPort, whole: bool
     if let Some(answer) = beside_get(request.method()) {
         return answer;
     }
-    let query = Parameters(request.uri().query().unwrap_or(""));
+    let query = QueryParameters(request.uri().query().unwrap_or(""));
     match path {
         "/metrics" => {
             let accepted = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("");
@@ -92,7 +92,7 @@ pub(super) async fn answer(request: &Request<()>, port: &ClientPort, whole: bool
         }
         "/version" => version(port).await,
         "/quorate/status" => text(StatusCode::OK, JSON, status(port)),
-        "/quorate/journal" => match server::notes::read(&port.config.data_dir, Journal::tail).await {
+        "/quorate/journal" => match server::journal_queue::read(&port.config.data_dir, Journal::tail).await {
             Ok(lines) => text(StatusCode::OK, TEXT, lines),
             Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, why),
         },
@@ -111,7 +111,7 @@ pub(super) fn not_found() -> Response<Body> {
 }
 
 /// What `/livez`, `/readyz` and the paths below them check.
-fn checks(path: &str) -> Option<(&'static str, Vec<Check>)> {
+fn checks(path: &str) -> Option<(&'static str, Vec<HealthCheck>)> {
     let (kind, all, rest) = if let Some(rest) = path.strip_prefix("/livez") {
         (LIVEZ, LIVE.as_slice(), rest)
     } else if let Some(rest) = path.strip_prefix("/readyz") {
@@ -126,7 +126,7 @@ fn checks(path: &str) -> Option<(&'static str, Vec<Check>)> {
     all.iter().find(|check| check.name() == wanted).map(|&check| (kind, vec![check]))
 }
 
-async fn run_checks(port: &ClientPort, path: &str, query: &Parameters<'_>) -> Response<Body> {
+async fn run_checks(port: &ClientPort, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
     let Some((kind, checks)) = checks(path) else { return not_found() };
     let excluded = query.all("exclude");
     let mut results = Vec::new();
@@ -137,7 +137,7 @@ async fn run_checks(port: &ClientPort, path: &str, query: &Parameters<'_>) -> Re
         }
         let result = check.run(port).await;
         port.metrics.health_check(kind, name, result.is_ok());
-        results.push(Checked { name, failure: result.err() });
+        results.push(CheckOutcome { name, failure: result.err() });
     }
     said(health::report(&results, query.has("verbose")))
 }
@@ -256,9 +256,9 @@ fn text(status: StatusCode, kind: &'static str, words: String) -> Response<Body>
 }
 
 /// The parameters of a query. Their values here are words, so nothing is unescaped.
-struct Parameters<'a>(&'a str);
+struct QueryParameters<'a>(&'a str);
 
-impl<'a> Parameters<'a> {
+impl<'a> QueryParameters<'a> {
     fn pairs(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
         self.0.split('&').filter(|part| !part.is_empty()).map(|part| part.split_once('=').unwrap_or((part, "")))
     }

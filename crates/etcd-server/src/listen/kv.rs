@@ -13,8 +13,8 @@ use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::kv_server::Kv;
 use keyspace::{
-    Answer, Command, CompactRequest, DeleteRangeRequest, PutRequest, Query, RangeRequest, Right, TxnRequest, check_delete_range,
-    check_put, check_range, check_txn,
+    Answer, Command, CompactRequest, DeleteRangeRequest, Privilege, PutRequest, Query, RangeRequest, TxnRequest,
+    check_delete_range, check_put, check_range, check_txn,
 };
 use prost::Message;
 use prost::encoding::encoded_len_varint;
@@ -153,7 +153,7 @@ impl Kv for KvService {
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::Root).await?;
+        port.require(Privilege::Root).await?;
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
         let answer = port.ask(Operation::Write(Command::Compact(request))).await;

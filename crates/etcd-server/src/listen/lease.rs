@@ -1,7 +1,7 @@
 //! etcdserverpb.Lease.
 
 use super::super::handle::Operation;
-use super::super::lessor::{LeaderReply, LeaseQuestion, Unknown};
+use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
 use super::super::quota::LEASE_BYTES;
 use super::caller::CallerPort;
 use super::context::{AnsweredBy, ClientPort, known, mixed_up};
@@ -13,7 +13,7 @@ use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::lease_server::Lease;
 use etcd::request_id::RequestIds;
 use futures_util::StreamExt;
-use keyspace::{Answer, Command, LeaseGrantRequest, Query, Right};
+use keyspace::{Answer, Command, LeaseGrantRequest, Privilege, Query};
 use std::sync::{Arc, Mutex};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -39,8 +39,8 @@ impl LeaseService {
         // The revision is taken before the lease is renewed: a client must not see a renewal at a revision at which the lease had
         // ended already.
         let header = Some(port.header().at(port.board.revision()));
-        port.require(Right::RenewLease(id)).await?;
-        let ttl = match port.lessor.ask(LeaseQuestion::Renew { id }).await.map_err(unknown)? {
+        port.require(Privilege::RenewLease(id)).await?;
+        let ttl = match port.lessor.ask(LeaseQuery::Renew { id }).await.map_err(unknown)? {
             LeaderReply::Renewed(ttl) => ttl,
             _ => 0,
         };
@@ -53,7 +53,7 @@ impl Lease for LeaseService {
         let port = &CallerPort::of(&self.port, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
         port.afford(LEASE_BYTES).await?;
-        port.require(Right::LoggedIn).await?;
+        port.require(Privilege::LoggedIn).await?;
         let &pb::LeaseGrantRequest { ttl, id } = request.get_ref();
         let id = if id == 0 { self.ids.lock().expect("nobody panics while holding it").next_lease() } else { id };
         match port.ask(Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))).await? {
@@ -68,7 +68,7 @@ impl Lease for LeaseService {
     async fn lease_revoke(&self, request: Request<pb::LeaseRevokeRequest>) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
         let port = &CallerPort::of(&self.port, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::LoggedIn).await?;
+        port.require(Privilege::LoggedIn).await?;
         let id = request.get_ref().id;
         match port.ask(Operation::Write(Command::LeaseRevoke { id })).await? {
             Answer::LeaseRevoke { revision } => {
@@ -102,9 +102,9 @@ impl Lease for LeaseService {
         let port = &CallerPort::of(&self.port, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
         let &pb::LeaseTimeToLiveRequest { id, keys } = request.get_ref();
-        let right = if keys { Right::ReadLease(id) } else { Right::LoggedIn };
+        let right = if keys { Privilege::ReadLease(id) } else { Privilege::LoggedIn };
         port.require(right.clone()).await?;
-        let word = port.lessor.ask(LeaseQuestion::Look { id, keys }).await.map_err(unknown)?;
+        let word = port.lessor.ask(LeaseQuery::Look { id, keys }).await.map_err(unknown)?;
         // The leader does not know who asks, and keys may have come meanwhile.
         port.require(right).await?;
         let header = Some(port.header().at(port.board.revision()));
@@ -123,7 +123,7 @@ impl Lease for LeaseService {
     async fn lease_leases(&self, request: Request<pb::LeaseLeasesRequest>) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
         let port = &CallerPort::of(&self.port, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::ReadLeases).await?;
+        port.require(Privilege::ReadLeases).await?;
         match port.read(Query::Leases, true).await? {
             Answer::Leases { revision, ids } => {
                 let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
@@ -134,10 +134,10 @@ impl Lease for LeaseService {
     }
 }
 
-fn unknown(why: Unknown) -> Status {
+fn unknown(why: LeaseQueryError) -> Status {
     known(match why {
-        Unknown::NoLeader => Known::NoLeader,
-        Unknown::TimedOut => Known::Timeout,
-        Unknown::Stopped => Known::Stopped,
+        LeaseQueryError::NoLeader => Known::NoLeader,
+        LeaseQueryError::TimedOut => Known::Timeout,
+        LeaseQueryError::Stopped => Known::Stopped,
     })
 }

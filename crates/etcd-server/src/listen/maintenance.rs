@@ -9,9 +9,9 @@ use etcd::error::Known;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd::version::SERVER;
-use etcd_member::Checksum;
+use etcd_member::ChecksumRequest;
 use futures_util::stream::{self, Stream};
-use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Query, Right};
+use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Privilege, Query};
 use std::sync::Arc;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -31,7 +31,7 @@ impl Maintenance for MaintenanceService {
     async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Anyone)?;
-        port.require(Right::LoggedIn).await?;
+        port.require(Privilege::LoggedIn).await?;
         let Answer::Status(machine) = port.read(Query::Status, true).await? else { return Err(mixed_up(&Answer::Done)) };
         let status = port.board.status();
         let mut errors = Vec::new();
@@ -58,7 +58,7 @@ impl Maintenance for MaintenanceService {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
         let request = alarm_request(request.get_ref())?;
-        port.require(if request.action == AlarmAction::Get { Right::LoggedIn } else { Right::Root }).await?;
+        port.require(if request.action == AlarmAction::Get { Privilege::LoggedIn } else { Privilege::Root }).await?;
         let Answer::Alarm(alarms) = port.ask(Operation::Write(Command::Alarm(request))).await? else {
             return Err(mixed_up(&Answer::Done));
         };
@@ -71,9 +71,9 @@ impl Maintenance for MaintenanceService {
     async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<Response<pb::HashKvResponse>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::Root).await?;
+        port.require(Privilege::Root).await?;
         let revision = request.get_ref().revision;
-        let Answer::HashKv(answer) = port.ask(Operation::Checksum(Checksum::History(revision))).await? else {
+        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumRequest::History(revision))).await? else {
             return Err(mixed_up(&Answer::Done));
         };
         Ok(Response::new(pb::HashKvResponse {
@@ -89,7 +89,7 @@ impl Maintenance for MaintenanceService {
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::Root).await?;
+        port.require(Privilege::Root).await?;
         port.handle.swept().await;
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
@@ -98,8 +98,8 @@ impl Maintenance for MaintenanceService {
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::Root).await?;
-        let Answer::HashKv(answer) = port.ask(Operation::Checksum(Checksum::Everything)).await? else {
+        port.require(Privilege::Root).await?;
+        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumRequest::Everything)).await? else {
             return Err(mixed_up(&Answer::Done));
         };
         Ok(Response::new(pb::HashResponse { header: Some(port.header().at(answer.revision)), hash: answer.hash }))
@@ -108,7 +108,7 @@ impl Maintenance for MaintenanceService {
     async fn snapshot(&self, request: Request<pb::SnapshotRequest>) -> Result<Response<BoxStream<pb::SnapshotResponse>>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit_answers(request.metadata(), AnsweredBy::Anyone)?;
-        port.require(Right::Root).await?;
+        port.require(Privilege::Root).await?;
         // Whatever a client was told before is in it, unless there is no quorum to ask: then it is what this member has, as etcd's always is.
         if port.board.status().leader.is_some()
             && let Err(why) = port.confirm(0).await
@@ -124,7 +124,7 @@ impl Maintenance for MaintenanceService {
     async fn move_leader(&self, request: Request<pb::MoveLeaderRequest>) -> Result<Response<pb::MoveLeaderResponse>, Status> {
         let port = &CallerPort::of(&self.0, &request);
         port.admit(request.metadata(), AnsweredBy::Voter)?;
-        port.require(Right::Root).await?;
+        port.require(Privilege::Root).await?;
         let target = NodeId(request.get_ref().target_id);
         if port.board.status().role != Role::Leader {
             return Err(known(Known::NotLeader));

@@ -5,7 +5,7 @@ use prometheus_client::metrics::counter::Counter;
 const HEAD: usize = 5;
 
 /// Counts the messages that pass, however they are cut into frames.
-pub(super) struct Messages {
+pub(super) struct MessageCounter {
     counter: Counter,
     /// What was seen of the next message's head.
     head: [u8; HEAD],
@@ -14,9 +14,9 @@ pub(super) struct Messages {
     left: usize,
 }
 
-impl Messages {
-    pub(super) fn new(counter: Counter) -> Messages {
-        Messages { counter, head: [0; HEAD], seen: 0, left: 0 }
+impl MessageCounter {
+    pub(super) fn new(counter: Counter) -> MessageCounter {
+        MessageCounter { counter, head: [0; HEAD], seen: 0, left: 0 }
     }
 
     pub(super) fn pass(&mut self, mut bytes: &[u8]) {
@@ -48,7 +48,7 @@ mod tests {
         let bytes = [message(0), message(9), message(1), message(0)].concat();
         for size in 1..=bytes.len() {
             let counter = Counter::default();
-            let mut messages = Messages::new(counter.clone());
+            let mut messages = MessageCounter::new(counter.clone());
             bytes.chunks(size).for_each(|piece| messages.pass(piece));
             assert_eq!(counter.get(), 4, "in pieces of {size}");
         }

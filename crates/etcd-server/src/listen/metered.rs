@@ -4,11 +4,11 @@
 //! a message on each of ten thousand streams, or asks for everything and reads nothing, is refused more instead of being buffered
 //! without end.
 
-use super::super::budget::{Budget, Share, shared};
+use super::super::budget::{BudgetShare, ByteBudget, shared};
 use super::super::unread::{AnswerSize, UnreadAnswers};
 use super::super::workers::make;
 use super::context::known;
-use super::messages::Messages;
+use super::messages::MessageCounter;
 use bytes::Bytes;
 use etcd::error::Known;
 use http_body_util::BodyExt;
@@ -46,9 +46,9 @@ const TURNS_MAX: usize = 1024;
 
 /// The client port's budgets.
 #[derive(Debug)]
-pub(super) struct Meter {
-    unread: Budget,
-    streams: Budget,
+pub(super) struct ClientBudgets {
+    unread: ByteBudget,
+    streams: ByteBudget,
     pub(super) unsent: UnreadAnswers,
     large: Arc<Semaphore>,
     /// Places to wait for one of these.
@@ -63,7 +63,7 @@ pub(super) struct AnswerPermit(Option<Arc<OwnedSemaphorePermit>>);
 
 /// What an answer takes; travels with it as an extension until its body is there.
 #[derive(Clone)]
-pub(super) struct AnswerShare(pub(super) Arc<Share>);
+pub(super) struct AnswerShare(pub(super) Arc<BudgetShare>);
 
 impl AnswerPermit {
     /// Of an answer that waits for no turn.
@@ -72,11 +72,11 @@ impl AnswerPermit {
     }
 }
 
-impl Meter {
-    pub(super) fn new(unsent: UnreadAnswers) -> Meter {
-        Meter {
-            unread: Budget::new(UNREAD_BYTES_MAX),
-            streams: Budget::new(STREAMS_MAX * REQUEST_BYTES),
+impl ClientBudgets {
+    pub(super) fn new(unsent: UnreadAnswers) -> ClientBudgets {
+        ClientBudgets {
+            unread: ByteBudget::new(UNREAD_BYTES_MAX),
+            streams: ByteBudget::new(STREAMS_MAX * REQUEST_BYTES),
             unsent,
             large: Arc::new(Semaphore::new(LARGE_MIB as usize)),
             places: Semaphore::new(TURNS_MAX),
@@ -85,12 +85,18 @@ impl Meter {
     }
 
     /// A request's body that counts from now on; its bytes and messages are counted.
-    pub(super) fn request(&self, body: Body, stream: bool, bytes: Counter, messages: Messages) -> Result<Metered, Status> {
-        Ok(Metered { body, share: self.place(stream)?, stream, bytes, messages })
+    pub(super) fn request(
+        &self,
+        body: Body,
+        stream: bool,
+        bytes: Counter,
+        messages: MessageCounter,
+    ) -> Result<MeteredRequestBody, Status> {
+        Ok(MeteredRequestBody { body, share: self.place(stream)?, stream, bytes, messages })
     }
 
     /// A small answer that its client has no room for. It counts with the call that holds it.
-    pub(super) fn held_up(&self, bytes: usize) -> Share {
+    pub(super) fn held_up(&self, bytes: usize) -> BudgetShare {
         self.unsent.hold(bytes + REQUEST_BYTES)
     }
 
@@ -101,7 +107,7 @@ impl Meter {
     }
 
     /// Of a stream of requests only the place counts: each of them is small, and read when it comes.
-    pub(super) fn place(&self, stream: bool) -> Result<Share, Status> {
+    pub(super) fn place(&self, stream: bool) -> Result<BudgetShare, Status> {
         let budget = if stream { &self.streams } else { &self.unread };
         budget.take(REQUEST_BYTES).ok_or_else(too_many)
     }
@@ -159,15 +165,15 @@ pub(super) fn too_many() -> Status {
 }
 
 /// A request's body.
-pub(super) struct Metered {
+pub(super) struct MeteredRequestBody {
     body: Body,
-    share: Share,
+    share: BudgetShare,
     stream: bool,
     bytes: Counter,
-    messages: Messages,
+    messages: MessageCounter,
 }
 
-impl HttpBody for Metered {
+impl HttpBody for MeteredRequestBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -219,7 +225,7 @@ pub(super) async fn weigh(answer: Response<Body>) -> Response<Body> {
 struct BudgetedBody {
     first: Option<Result<Frame<Bytes>, Status>>,
     body: Body,
-    share: Arc<Share>,
+    share: Arc<BudgetShare>,
 }
 
 impl HttpBody for BudgetedBody {
@@ -253,7 +259,7 @@ mod tests {
 
     #[tokio::test]
     async fn so_many_wait_for_their_turn_and_no_more() {
-        let meter = Meter::new(UnreadAnswers::new(1 << 30));
+        let meter = ClientBudgets::new(UnreadAnswers::new(1 << 30));
         let mut running = Vec::new();
         for _ in 0..LARGE_MIB as usize * (1 << 20) / FIRST_BYTES {
             running.push(meter.turn(true).await.expect("it is their turn"));
@@ -273,8 +279,8 @@ mod tests {
 
     #[test]
     fn open_streams_leave_the_other_requests_their_room() {
-        let meter = Meter::new(UnreadAnswers::new(1 << 30));
-        let streams: Vec<Share> = std::iter::from_fn(|| meter.place(true).ok()).collect();
+        let meter = ClientBudgets::new(UnreadAnswers::new(1 << 30));
+        let streams: Vec<BudgetShare> = std::iter::from_fn(|| meter.place(true).ok()).collect();
         assert_eq!(streams.len(), STREAMS_MAX);
         assert!(meter.place(false).is_ok());
     }
@@ -282,7 +288,7 @@ mod tests {
     #[tokio::test]
     async fn what_was_made_counts_before_it_is_sent() {
         let unsent = UnreadAnswers::new(100);
-        let meter = Meter::new(unsent.clone());
+        let meter = ClientBudgets::new(unsent.clone());
         let made = AnswerSize::default();
         made.count(&unsent, 150);
         assert!(is_too_many(meter.turn(true).await) && meter.turn(false).await.is_ok());

@@ -8,12 +8,12 @@ use consensus::{NodeId, Role, SmallMap};
 use http_body_util::Full;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use server::page::{self, Link, LinkState, Member, Sentence, View, Vote, vote_in, wall_ms};
+use server::page::{self, ClusterView, EventText, Link, LinkState, Member, Vote, vote_in, wall_ms};
 use std::time::Duration;
 use tonic::body::Body;
 
 /// The answer to a request for this path, if it is one of the page's.
-pub(super) async fn answer(path: &str, view: impl AsyncFnOnce() -> View) -> Option<Response<Body>> {
+pub(super) async fn answer(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<Response<Body>> {
     let part = page::at(path, view).await?;
     let mut answer = Response::new(Body::new(Full::new(Bytes::from(part.text.into_owned()))));
     let headers = answer.headers_mut();
@@ -25,19 +25,19 @@ pub(super) async fn answer(path: &str, view: impl AsyncFnOnce() -> View) -> Opti
 }
 
 /// Before this member takes part.
-pub(super) fn waiting(why: &str) -> View {
+pub(super) fn waiting(why: &str) -> ClusterView {
     let now = wall_ms();
-    View {
+    ClusterView {
         now,
         title: "etcd member".to_owned(),
         era: "term",
-        story: vec![Sentence { at: now, text: why.to_owned() }],
-        ..View::default()
+        story: vec![EventText { at: now, text: why.to_owned() }],
+        ..ClusterView::default()
     }
 }
 
 /// What this member knows of itself and of the others.
-pub(super) fn view(port: &ClientPort) -> View {
+pub(super) fn view(port: &ClientPort) -> ClusterView {
     let now = wall_ms();
     let (status, logs, me) = (port.board.status(), port.board.look_at_logs(), port.config.name.clone());
     let log = |id| logs.get(&id).map(u64::to_string).unwrap_or_default();
@@ -81,10 +81,10 @@ pub(super) fn view(port: &ClientPort) -> View {
     });
     let votes = votes.filter(|vote| vote.is_fresh(now) && vote.to != me).collect();
     let story = decisions.iter();
-    let story = story.map(|told| Sentence { at: told.wall_ms, text: in_names(&format!("{} {}", port.me, told.text)) });
+    let story = story.map(|told| EventText { at: told.wall_ms, text: in_names(&format!("{} {}", port.me, told.text)) });
     let mut reigns = port.board.reigns();
     reigns.iter_mut().for_each(|reign| reign.leader = in_names(&reign.leader));
-    View {
+    ClusterView {
         title: format!("{me}, etcd"),
         now,
         era: "term",

@@ -7,7 +7,7 @@
 //! A call has been handled when its answer's last byte was taken, or nobody takes it any more: a watch may be open for weeks.
 
 use super::super::metrics::{Metrics, RpcCounters, RpcName};
-use super::messages::Messages;
+use super::messages::MessageCounter;
 use bytes::Bytes;
 use hyper::Response;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -92,7 +92,7 @@ const RPCS: [(&str, RpcName); 48] = [
 ];
 
 /// All of them, each with the counters that every call of it turns: they are looked up once.
-pub(super) struct Rpcs {
+pub(super) struct RpcTable {
     counted: [Arc<CountedRpc>; RPCS.len()],
 }
 
@@ -107,13 +107,13 @@ pub(super) struct CountedRpc {
     sent: Counter,
 }
 
-impl Rpcs {
-    pub(super) fn new(metrics: &Arc<Metrics>) -> Rpcs {
+impl RpcTable {
+    pub(super) fn new(metrics: &Arc<Metrics>) -> RpcTable {
         let counted = |(_, name)| {
             let RpcCounters { started, done, received, sent } = metrics.rpc(name);
             Arc::new(CountedRpc { metrics: metrics.clone(), name, started, done, received, sent })
         };
-        Rpcs { counted: RPCS.map(counted) }
+        RpcTable { counted: RPCS.map(counted) }
     }
 
     /// The RPC at a path.
@@ -164,7 +164,7 @@ impl RpcTimer {
             return answer;
         }
         let bytes = self.rpc.metrics.grpc_sent_bytes().clone();
-        let messages = Messages::new(self.rpc.sent.clone());
+        let messages = MessageCounter::new(self.rpc.sent.clone());
         answer.map(|body| Body::new(StatusBody { body, call: self, bytes, messages }))
     }
 }
@@ -187,7 +187,7 @@ struct StatusBody {
     body: Body,
     call: RpcTimer,
     bytes: Counter,
-    messages: Messages,
+    messages: MessageCounter,
 }
 
 impl HttpBody for StatusBody {

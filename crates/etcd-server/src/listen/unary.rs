@@ -10,7 +10,7 @@ use super::long_range::{LongRange, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
 use super::router::{Router, is_grpc};
 use super::rpcs::CountedRpc;
-use crate::budget::Share;
+use crate::budget::BudgetShare;
 use crate::workers::make;
 use bytes::{Bytes, BytesMut};
 use etcd::grpc::server::{Method, UnaryCall, typed};
@@ -30,7 +30,7 @@ static TRAILERS: LazyLock<HeaderBlock> =
     LazyLock::new(|| HeaderBlock::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
 
 /// A call that takes the short way.
-pub(super) struct Unary<'a> {
+pub(super) struct UnaryRpc<'a> {
     router: &'a Router,
     services: &'a Services,
     rpc: &'a Arc<CountedRpc>,
@@ -41,12 +41,12 @@ pub(super) struct Unary<'a> {
 /// What a call is answered with.
 enum Reply {
     /// A message, and what counts it if it is large.
-    Whole(Vec<u8>, Option<Arc<Share>>),
+    Whole(Vec<u8>, Option<Arc<BudgetShare>>),
     Long(Box<LongRange>),
 }
 
 /// Whether a call takes the short way. Nothing of it is read here.
-pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &RequestBody) -> Option<Unary<'a>> {
+pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &RequestBody) -> Option<UnaryRpc<'a>> {
     let services = router.grpc()?;
     let rpc = services.rpcs.find(head.path()).filter(|rpc| rpc.is_unary())?;
     let field = |wanted: &str| head.fields().iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value);
@@ -58,10 +58,10 @@ pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &Reques
     let [0, length @ ..] = poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx)).await? else { return None };
     let length = u32::from_be_bytes(length) as usize;
     let fits = length <= services.request_bytes_max(rpc.name.grpc_service == LEASE);
-    fits.then_some(Unary { router, services, rpc, bytes: PREFIX_BYTES + length })
+    fits.then_some(UnaryRpc { router, services, rpc, bytes: PREFIX_BYTES + length })
 }
 
-impl Unary<'_> {
+impl UnaryRpc<'_> {
     pub(super) async fn answer(self, head: Head, body: &mut RequestBody, mut responder: Responder) {
         let call = self.services.begin(self.rpc);
         let (message, share) = match self.perform(head, body).await {

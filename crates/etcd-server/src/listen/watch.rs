@@ -4,7 +4,7 @@
 //! looks at what the client wants first, and at what the client is to be told. So a client that does not read is not listened to
 //! either, and nothing of it moves.
 
-use super::super::watch::{StreamMessage, WatchAsk, WatchHandle};
+use super::super::watch::{StreamMessage, WatchCommand, WatchHandle};
 use super::caller::CallerPort;
 use super::campaign::watch_for;
 use super::context::{ClientPort, known};
@@ -17,7 +17,7 @@ use etcd::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd::pb::etcdserverpb::watch_server::Watch;
 use etcd::watch::{fragments, watch_request, watch_response};
 use etcd_member::WatchStreamRequest;
-use keyspace::{StreamId, WatchNews, WatchOptions, WatchRefusal, WatchResponse};
+use keyspace::{StreamId, WatchOptions, WatchPayload, WatchRefusal, WatchResponse};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -93,7 +93,7 @@ impl WatchStream {
                 Poll::Ready(Some(Ok(request))) => {
                     let Some(wanted) = self.wanted(request) else { continue };
                     self.unanswered += 1;
-                    self.handle.tell(WatchAsk::Request(self.id, wanted));
+                    self.handle.tell(WatchCommand::Request(self.id, wanted));
                 }
             }
         }
@@ -116,10 +116,10 @@ impl WatchStream {
     fn message(&mut self, response: WatchResponse) -> pb::WatchResponse {
         self.untold += response.weight();
         if self.untold >= self.told_every {
-            self.handle.tell(WatchAsk::Request(self.id, WatchStreamRequest::Took(std::mem::take(&mut self.untold))));
+            self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(std::mem::take(&mut self.untold))));
         }
         let message = watch_response(self.port.header(), &response);
-        let WatchNews::Events { events, fragment, .. } = &response.what else { return message };
+        let WatchPayload::Events { events, fragment, .. } = &response.what else { return message };
         self.port.metrics.watches.sent(events.len());
         if !fragment {
             return message;
@@ -170,10 +170,10 @@ impl Stream for WatchStream {
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        self.handle.tell(WatchAsk::Request(self.id, WatchStreamRequest::Close));
+        self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Close));
         self.hears.close();
         while let Ok(said) = self.hears.try_recv() {
-            if let StreamMessage::News(WatchResponse { what: WatchNews::Events { events, .. }, .. }) = said {
+            if let StreamMessage::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) = said {
                 self.port.metrics.watches.sent(events.len());
             }
         }

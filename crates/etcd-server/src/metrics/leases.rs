@@ -1,7 +1,7 @@
 //! What `/metrics` says of leases. The machine counts; here it only gets its names.
 
 use super::metric;
-use keyspace::{LeaseTally, TTL_BUCKETS};
+use keyspace::{LeaseCounts, TTL_BUCKETS};
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
@@ -16,7 +16,7 @@ pub(crate) struct LeaseMetrics {
     revoked: Counter,
     renewed: Counter,
     expired: Counter,
-    ttls: Ttls,
+    ttls: TtlHistogram,
 }
 
 impl LeaseMetrics {
@@ -35,7 +35,7 @@ impl LeaseMetrics {
     }
 
     /// What happened to leases.
-    pub(crate) fn set(&self, tally: LeaseTally) {
+    pub(crate) fn set(&self, tally: LeaseCounts) {
         let counted = [
             (&self.granted, tally.granted),
             (&self.revoked, tally.revoked),
@@ -51,9 +51,9 @@ impl LeaseMetrics {
 
 /// A histogram that was counted elsewhere.
 #[derive(Clone, Debug, Default)]
-struct Ttls(Arc<Mutex<LeaseTally>>);
+struct TtlHistogram(Arc<Mutex<LeaseCounts>>);
 
-impl EncodeMetric for Ttls {
+impl EncodeMetric for TtlHistogram {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         let tally = *self.0.lock().expect("nobody panics while holding it");
         let bounds = (0..TTL_BUCKETS).map(|power| f64::from(1 << power)).chain([f64::INFINITY]);
@@ -75,7 +75,7 @@ mod tests {
     fn leases_are_shown_under_the_names_of_etcd() {
         let mut registry = Registry::default();
         let metrics = LeaseMetrics::new(&mut registry);
-        let mut tally = LeaseTally { granted: 3, revoked: 2, renewed: 9, expired: 1, ttl_seconds: 70, ..LeaseTally::default() };
+        let mut tally = LeaseCounts { granted: 3, revoked: 2, renewed: 9, expired: 1, ttl_seconds: 70, ..LeaseCounts::default() };
         (tally.ttls[2], tally.ttls[6]) = (2, 1);
         metrics.set(tally);
         let mut text = String::new();

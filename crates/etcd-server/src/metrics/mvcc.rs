@@ -1,7 +1,7 @@
 //! What is kept, and what is done with it.
 
 use super::{Metrics, Number, histogram, metric};
-use keyspace::KeyTally;
+use keyspace::KeyCounts;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
@@ -70,7 +70,7 @@ impl Metrics {
     }
 
     /// What was done with keys through the log.
-    pub(crate) fn keys(&self, tally: KeyTally) {
+    pub(crate) fn keys(&self, tally: KeyCounts) {
         let MvccMetrics { ranges, puts, deletes, txns, reads, .. } = &self.mvcc;
         let ranged = tally.ranges + reads.load(Ordering::Relaxed);
         for (counter, count) in [(ranges, ranged), (puts, tally.puts), (deletes, tally.deletes), (txns, tally.txns)] {

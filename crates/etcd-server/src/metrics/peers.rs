@@ -12,12 +12,12 @@ use std::time::Duration;
 
 /// Links to peers and what they carry, counted.
 pub(super) struct PeerMetrics {
-    active: Family<Pair, Number>,
-    disconnected: Family<Pair, Counter>,
+    active: Family<PeerPairLabels, Number>,
+    disconnected: Family<PeerPairLabels, Counter>,
     sent: Family<PeerLabel<RecipientLabel>, Counter>,
-    received: Family<PeerLabel<From_>, Counter>,
+    received: Family<PeerLabel<SenderLabel>, Counter>,
     send_failures: Family<PeerLabel<RecipientLabel>, Counter>,
-    receive_failures: Family<PeerLabel<From_>, Counter>,
+    receive_failures: Family<PeerLabel<SenderLabel>, Counter>,
     heartbeat_send_failures: Counter,
     snapshots_sent: Family<PeerLabel<RecipientLabel>, Number>,
     snapshot_failures: Family<PeerLabel<RecipientLabel>, Number>,
@@ -53,12 +53,12 @@ impl Metrics {
     }
 
     pub(crate) fn peer_connected(&self, me: NodeId, peer: NodeId) {
-        self.peers.active.get_or_create(&Pair::of(me, peer)).set(1);
+        self.peers.active.get_or_create(&PeerPairLabels::of(me, peer)).set(1);
     }
 
     pub(crate) fn peer_disconnected(&self, me: NodeId, peer: NodeId) {
-        self.peers.active.get_or_create(&Pair::of(me, peer)).set(0);
-        self.peers.disconnected.get_or_create(&Pair::of(me, peer)).inc();
+        self.peers.active.get_or_create(&PeerPairLabels::of(me, peer)).set(0);
+        self.peers.disconnected.get_or_create(&PeerPairLabels::of(me, peer)).inc();
     }
 
     /// Counts bytes sent to a peer.
@@ -115,13 +115,13 @@ trait Direction {
 struct RecipientLabel;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct From_;
+struct SenderLabel;
 
 impl Direction for RecipientLabel {
     const LABEL: &'static str = "To";
 }
 
-impl Direction for From_ {
+impl Direction for SenderLabel {
     const LABEL: &'static str = "From";
 }
 
@@ -133,13 +133,13 @@ impl<D: Direction + Clone + PartialEq + Eq + std::hash::Hash + fmt::Debug> Encod
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
 #[expect(non_snake_case, reason = "etcd's labels")]
-struct Pair {
+struct PeerPairLabels {
     Local: String,
     Remote: String,
 }
 
-impl Pair {
-    fn of(me: NodeId, peer: NodeId) -> Pair {
-        Pair { Local: me.to_string(), Remote: peer.to_string() }
+impl PeerPairLabels {
+    fn of(me: NodeId, peer: NodeId) -> PeerPairLabels {
+        PeerPairLabels { Local: me.to_string(), Remote: peer.to_string() }
     }
 }

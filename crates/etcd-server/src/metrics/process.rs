@@ -10,9 +10,9 @@ use std::fmt;
 
 /// This process.
 #[derive(Debug)]
-pub(super) struct Process;
+pub(super) struct ProcessCollector;
 
-impl Collector for Process {
+impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         if let Some(usage) = ProcessUsage::read() {
             let cpu = ConstCounter::new(usage.cpu_seconds);

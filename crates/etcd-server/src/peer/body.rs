@@ -1,6 +1,6 @@
 //! The bodies of peers' requests, read whole: none too long, none for ever, and not too many at a time.
 
-use super::super::budget::Budget;
+use super::super::budget::ByteBudget;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
@@ -15,12 +15,12 @@ const UNREAD_BYTES_MAX: usize = 128 << 20;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What all requests together may hold.
-pub(super) fn budget() -> Budget {
-    Budget::new(UNREAD_BYTES_MAX)
+pub(super) fn budget() -> ByteBudget {
+    ByteBudget::new(UNREAD_BYTES_MAX)
 }
 
 /// The whole body; `None` if it is too long, breaks off, stands still, or finds no room.
-pub(super) async fn whole(mut body: Incoming, budget: &Budget) -> Option<Bytes> {
+pub(super) async fn whole(mut body: Incoming, budget: &ByteBudget) -> Option<Bytes> {
     if body.size_hint().lower() > MESSAGE_BYTES_MAX as u64 {
         return None;
     }

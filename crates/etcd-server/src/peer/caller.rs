@@ -7,11 +7,11 @@
 //!                                       refused                        └─ another, or nobody: a copy ──▶ refused
 //! ```
 
-use super::super::strangers::Kind;
+use super::super::rejected_peers::RejectionKind;
 use super::identity::{LISTENS, incarnation};
-use super::known_members::Rejected;
+use super::known_members::PeerRejected;
 use super::{Peer, Transport};
-use consensus::Home;
+use consensus::AddressProbe;
 use etcd::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
 use hyper::header::HeaderMap;
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 
 /// Refuses a caller of this cluster that is not the member that it says to be. Who names none, or none that is known, is for others to judge;
 /// a Go member is taken as it comes.
-pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), Rejected> {
+pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), PeerRejected> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     if said(CLUSTER_ID) != Some(format!("{:x}", transport.shared.identity.cluster).as_str()) {
         return Ok(());
@@ -39,12 +39,19 @@ pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
     Err(refuse(transport, &peer, home, caller, said(LISTENS), from))
 }
 
-fn refuse(transport: &Transport, peer: &Peer, home: Home, caller: u64, listens: Option<&str>, from: SocketAddr) -> Rejected {
+fn refuse(
+    transport: &Transport,
+    peer: &Peer,
+    home: AddressProbe,
+    caller: u64,
+    listens: Option<&str>,
+    from: SocketAddr,
+) -> PeerRejected {
     let name = transport.shared.known_members.name(peer.id);
     let found = match home {
-        Home::Process(process) => format!("process {process:x} answers there"),
-        Home::Nobody => "nobody listens there".to_owned(),
-        Home::Unknown => "nobody answers there".to_owned(),
+        AddressProbe::Process(process) => format!("process {process:x} answers there"),
+        AddressProbe::Nobody => "nobody listens there".to_owned(),
+        AddressProbe::Unknown => "nobody answers there".to_owned(),
     };
     let listens = listens.map_or(String::new(), |urls| format!(", listening on {urls}"));
     let why = format!(
@@ -54,11 +61,11 @@ fn refuse(transport: &Transport, peer: &Peer, home: Home, caller: u64, listens: 
         from.ip()
     );
     // It may as well have died since it called, or the network may carry one way only for a moment.
-    let certain = matches!(home, Home::Process(_)) || peer.address_check.persists(caller);
+    let certain = matches!(home, AddressProbe::Process(_)) || peer.address_check.persists(caller);
     if !certain {
         debug!(peer = %peer.id, "{why}");
-    } else if transport.shared.strangers.note(peer.id, Kind::Copy, &why) {
+    } else if transport.shared.strangers.note(peer.id, RejectionKind::Copy, &why) {
         warn!(peer = %peer.id, "{why}");
     }
-    Rejected::Copy(why)
+    PeerRejected::Copy(why)
 }

@@ -2,17 +2,17 @@
 
 use super::super::address::{authority, connect};
 use super::super::codec;
-use super::super::strangers::Kind;
+use super::super::rejected_peers::RejectionKind;
 use super::framing::Decoder;
 use super::http::with_causes;
 use super::identity::incarnation;
-use super::known_members::{COPY, Rejected};
+use super::known_members::{COPY, PeerRejected};
 use super::link::{OpenStream, StreamEnd};
-use super::{Peer, Shared};
+use super::{Peer, TransportState};
 use bytes::Bytes;
 use consensus::NodeId;
 use etcd::Malformed;
-use etcd::peer::Received;
+use etcd::peer::ReceivedMessage;
 use etcd::peer::http::{RAFT_TO, Refusal, SERVER_VERSION, Stream};
 use etcd::url::Url;
 use etcd::version::Version;
@@ -54,7 +54,7 @@ enum DialError {
     #[error("{status}: {text}")]
     Refused { status: StatusCode, text: String },
     #[error(transparent)]
-    Rejected(#[from] Rejected),
+    Rejected(#[from] PeerRejected),
     #[error("the peer answers for version {0:?}, whose streams differ")]
     Version(String),
 }
@@ -92,7 +92,7 @@ impl DialError {
 }
 
 /// Keeps one stream to `peer` open, for ever.
-pub(crate) async fn keep_reading(shared: Arc<Shared>, peer: Arc<Peer>, kind: Stream) {
+pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, kind: Stream) {
     let mut last_error = String::new();
     let mut strange = 0;
     for round in 0.. {
@@ -106,8 +106,8 @@ pub(crate) async fn keep_reading(shared: Arc<Shared>, peer: Arc<Peer>, kind: Str
             }
             Err(error) => {
                 strange = if matches!(error, DialError::Rejected(_)) { strange + 1 } else { 0 };
-                if let DialError::Rejected(Rejected::Copy(why)) = &error
-                    && shared.strangers.note(shared.identity.me, Kind::Copy, why)
+                if let DialError::Rejected(PeerRejected::Copy(why)) = &error
+                    && shared.strangers.note(shared.identity.me, RejectionKind::Copy, why)
                 {
                     warn!("the cluster takes nothing from this process: {why}");
                 }
@@ -137,7 +137,7 @@ pub(crate) async fn keep_reading(shared: Arc<Shared>, peer: Arc<Peer>, kind: Str
 }
 
 /// Opens the stream and reads it to its end.
-async fn read_once(shared: &Shared, peer: &Arc<Peer>, kind: Stream, url: &Url) -> Result<(), DialError> {
+async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, url: &Url) -> Result<(), DialError> {
     let socket = timeout(shared.dial_timeout, connect(url))
         .await
         .map_err(|_| DialError::TimedOut(shared.dial_timeout))?
@@ -163,7 +163,7 @@ async fn read_once(shared: &Shared, peer: &Arc<Peer>, kind: Stream, url: &Url) -
     }
 }
 
-fn request(shared: &Shared, peer: &Peer, kind: Stream, url: &Url) -> Request<Empty<Bytes>> {
+fn request(shared: &TransportState, peer: &Peer, kind: Stream, url: &Url) -> Request<Empty<Bytes>> {
     let mut request = Request::new(Empty::new());
     *request.uri_mut() = kind.path(shared.identity.me).parse().expect("hex digits make a path");
     let headers = request.headers_mut();
@@ -176,7 +176,7 @@ fn request(shared: &Shared, peer: &Peer, kind: Stream, url: &Url) -> Request<Emp
 }
 
 /// Whether the peer agreed to the stream.
-async fn accept(shared: &Shared, peer: &Peer, answer: Response<Incoming>) -> Result<Response<Incoming>, DialError> {
+async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>) -> Result<Response<Incoming>, DialError> {
     // Before 3.0 streams spoke another way; the version decides even before the status (etcd's streamReader.dial).
     // A refusal that names none, as of a member that is still starting, says nothing of versions.
     let version = answer.headers().get(SERVER_VERSION).and_then(|value| value.to_str().ok());
@@ -193,19 +193,19 @@ async fn accept(shared: &Shared, peer: &Peer, answer: Response<Incoming>) -> Res
         status => {
             let text = Limited::new(answer.into_body(), 4096).collect().await.map(|body| body.to_bytes()).unwrap_or_default();
             let text = String::from_utf8_lossy(&text).trim_end().to_owned();
-            Err(if status == COPY { Rejected::Copy(text).into() } else { DialError::Refused { status, text } })
+            Err(if status == COPY { PeerRejected::Copy(text).into() } else { DialError::Refused { status, text } })
         }
     }
 }
 
 /// Reads frames until the stream ends.
-async fn read(shared: &Shared, peer: &Arc<Peer>, kind: Stream, answer: Response<Incoming>) {
+async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, answer: Response<Incoming>) {
     let standing = peer.link.stand(incarnation(answer.headers()));
     info!(peer = %peer.id, stream = ?kind, "reading from peer");
     let received = shared.metrics.peer_received(peer.id);
     let mut body = answer.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
-    let mut refused = Refusals::default();
+    let mut refused = RefusedMessages::default();
     let end = loop {
         let data = match timeout(SILENCE_MAX, body.frame()).await {
             Err(_) => break StreamEnd::Abandoned,
@@ -230,13 +230,13 @@ async fn read(shared: &Shared, peer: &Arc<Peer>, kind: Stream, answer: Response<
 
 /// Messages of one stream whose entries cannot be applied here.
 #[derive(Default)]
-struct Refusals {
+struct RefusedMessages {
     last: String,
 }
 
-impl Refusals {
+impl RefusedMessages {
     /// Each new reason is logged once: the leader sends the same entry again and again.
-    fn note(&mut self, shared: &Shared, from: NodeId, why: &Undecodable) {
+    fn note(&mut self, shared: &TransportState, from: NodeId, why: &Undecodable) {
         shared.metrics.peer_receive_failed(from);
         if self.last != why.0 {
             warn!(peer = %from, %why, "did not take an entry into the log that could not be applied here");
@@ -247,16 +247,16 @@ impl Refusals {
 
 /// Hands all whole messages over; false if the link was lost meanwhile.
 async fn deliver(
-    shared: &Shared,
+    shared: &TransportState,
     standing: &OpenStream,
     decoder: &mut Decoder,
-    refused: &mut Refusals,
+    refused: &mut RefusedMessages,
 ) -> Result<bool, Malformed> {
     while let Some(received) = decoder.next()? {
         match received {
-            Received::LinkHeartbeat => {}
-            Received::Ignored { kind } => debug!(kind, "ignored a message of a type that members do not send"),
-            Received::Message(envelope) => {
+            ReceivedMessage::LinkHeartbeat => {}
+            ReceivedMessage::Ignored { kind } => debug!(kind, "ignored a message of a type that members do not send"),
+            ReceivedMessage::Message(envelope) => {
                 if !shared.takes(&envelope) {
                     continue;
                 }

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use consensus::NodeId;
 use etcd::Malformed;
 use etcd::peer::http::Stream;
-use etcd::peer::{Envelope, Received, frame, msgapp};
+use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
 
 /// The writing end of a new connection.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl Decoder {
         }
     }
 
-    pub(crate) fn next(&mut self) -> Result<Option<Received>, Malformed> {
+    pub(crate) fn next(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
         match self {
             Decoder::MsgApp(decoder) => decoder.next(),
             Decoder::Message(decoder) => decoder.next(),

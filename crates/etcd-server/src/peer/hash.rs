@@ -1,6 +1,6 @@
 //! HashKV between members: the question, and both sides of the answer.
 
-use super::Shared;
+use super::TransportState;
 use super::http::{HttpError, full, refusal, request, whole};
 use bytes::Bytes;
 use consensus::NodeId;
@@ -37,7 +37,7 @@ pub(crate) enum NoHash {
 
 /// Asks a member at its URLs, one after the other.
 pub(crate) async fn ask(
-    shared: &Shared,
+    shared: &TransportState,
     member: NodeId,
     urls: &[Url],
     revision: i64,
@@ -54,7 +54,7 @@ pub(crate) async fn ask(
     Err(last)
 }
 
-async fn ask_at(shared: &Shared, member: NodeId, url: &Url, revision: i64) -> Result<HashKv, NoHash> {
+async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i64) -> Result<HashKv, NoHash> {
     let question = full(json::to_string(&HashKvQuestion { revision }).into());
     // Go asks by a GET that has a body.
     let mut request = request(Method::GET, url, HASH_KV, question)?;

@@ -1,9 +1,9 @@
 //! The one way by which other members' words reach the replica.
 
 use super::snapshot::SnapshotPermit;
-use consensus::{How, NodeId};
+use consensus::{LinkLoss, NodeId};
 use raft::Message;
-use server::sight::ProbeResult;
+use server::leader_probe::ProbeResult;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -26,7 +26,7 @@ pub(crate) enum PeerEvent {
     },
     Disconnected {
         peer: NodeId,
-        how: How,
+        how: LinkLoss,
     },
     SnapshotSent {
         to: NodeId,

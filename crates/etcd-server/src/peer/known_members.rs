@@ -5,8 +5,8 @@
 //! they come.
 
 use super::super::disk::LogCommand;
-use super::super::strangers::{Kind, RejectedPeers};
-use consensus::{Births, Difference, NodeId, SmallMap};
+use super::super::rejected_peers::{RejectedPeers, RejectionKind};
+use consensus::{BirthMismatch, Births, NodeId, SmallMap};
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use std::sync::mpsc::Sender;
@@ -37,7 +37,7 @@ pub(crate) const COPY: StatusCode = StatusCode::CONFLICT;
 
 /// Nothing may be taken from the other side, nor given to it; why, in a sentence.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum Rejected {
+pub(crate) enum PeerRejected {
     /// It belongs to another founding.
     #[error("{0}")]
     OtherHistory(String),
@@ -49,13 +49,13 @@ pub(crate) enum Rejected {
     Unclear(String),
 }
 
-impl Rejected {
+impl PeerRejected {
     /// Never 403 or 410, which Go members take for their removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            Rejected::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
-            Rejected::Copy(_) => COPY,
-            Rejected::Unclear(_) => StatusCode::BAD_REQUEST,
+            PeerRejected::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
+            PeerRejected::Copy(_) => COPY,
+            PeerRejected::Unclear(_) => StatusCode::BAD_REQUEST,
         }
     }
 }
@@ -131,11 +131,11 @@ impl KnownMembers {
     }
 
     /// Meets `peer`, which says this of itself. Returns once what it added is durable.
-    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), Rejected> {
+    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejected> {
         let Some(said) = headers.get(BIRTHS) else { return Ok(()) };
         let theirs = said.to_str().ok().and_then(Births::parse);
         let theirs = theirs
-            .ok_or_else(|| Rejected::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits")))?;
+            .ok_or_else(|| PeerRejected::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits")))?;
         // Of whoever is no member nothing needs to be known.
         let theirs = theirs.among(|member| self.knows(member));
         if !self.joined(&theirs, peer)?.1 {
@@ -149,7 +149,7 @@ impl KnownMembers {
             let (done, kept) = oneshot::channel();
             let _ = writer.send(LogCommand::Remember { file: file.clone(), births: both.clone(), done });
             // A disk that fails stops the member.
-            kept.await.map_err(|_| Rejected::Unclear("this member is stopping".to_owned()))?;
+            kept.await.map_err(|_| PeerRejected::Unclear("this member is stopping".to_owned()))?;
             *self.known() = both;
             self.grown.send_replace(());
         }
@@ -157,7 +157,7 @@ impl KnownMembers {
     }
 
     /// What both know, and whether that is more than is known here.
-    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), Rejected> {
+    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), PeerRejected> {
         let known = self.known();
         match known.meet(theirs) {
             Ok(both) => {
@@ -167,15 +167,15 @@ impl KnownMembers {
             Err(difference) => {
                 // Of several the one that is told is the peer's own, if there is one: the same each time.
                 let own = known.get(peer).zip(theirs.get(peer)).filter(|(here, there)| here != there);
-                let difference = own.map_or(difference, |(here, there)| Difference { member: peer, here, there });
+                let difference = own.map_or(difference, |(here, there)| BirthMismatch { member: peer, here, there });
                 drop(known);
                 Err(self.part(peer, difference))
             }
         }
     }
 
-    fn part(&self, peer: NodeId, difference: Difference) -> Rejected {
-        let Difference { member, here, there } = difference;
+    fn part(&self, peer: NodeId, difference: BirthMismatch) -> PeerRejected {
+        let BirthMismatch { member, here, there } = difference;
         let name = self.name(peer);
         let whose = if member == peer { "its disk".to_owned() } else { format!("the disk of {}", self.name(member)) };
         let why = format!(
@@ -184,10 +184,10 @@ impl KnownMembers {
              history goes on: a member of the other one joins it once its folder was put aside and it is started on an empty one; \
              `quorate restore` makes a cluster of its own of what a folder holds"
         );
-        if self.strangers.note(peer, Kind::OtherHistory, &why) {
+        if self.strangers.note(peer, RejectionKind::OtherHistory, &why) {
             warn!(peer = %peer, "{why}");
         }
-        Rejected::OtherHistory(why)
+        PeerRejected::OtherHistory(why)
     }
 
     /// Tells whenever more is known than before.

@@ -3,8 +3,8 @@
 //! A POST each, the bodies protobuf. What the leader refuses says why in a line of text, as Go's http.Error writes it; 404 is the
 //! one refusal that is an answer: there is no such lease.
 
-use super::super::lessor::{LeaderReply, LeaseQuestion, LeaseUnavailable, Lessor};
-use super::Shared;
+use super::super::lessor::{LeaderReply, LeaseQuery, LeaseUnavailable, Lessor};
+use super::TransportState;
 use super::http::{HttpError, full, request, whole_up_to};
 use bytes::Bytes;
 use consensus::NodeId;
@@ -26,15 +26,15 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// Asks `leader` at `url`; `None` if it does not say.
-pub(crate) async fn ask(shared: &Shared, leader: NodeId, url: &Url, question: LeaseQuestion) -> Option<LeaderReply> {
+pub(crate) async fn ask(shared: &TransportState, leader: NodeId, url: &Url, question: LeaseQuery) -> Option<LeaderReply> {
     let to = (leader, url);
     match question {
-        LeaseQuestion::Renew { id } => {
+        LeaseQuery::Renew { id } => {
             let asked = pb::LeaseKeepAliveRequest { id };
             let renewed = |answer: pb::LeaseKeepAliveResponse| (answer.id == id).then_some(LeaderReply::Renewed(answer.ttl));
             post(shared, to, LEASES, asked.encode_to_vec(), renewed).await
         }
-        LeaseQuestion::Look { id, keys } => {
+        LeaseQuery::Look { id, keys } => {
             let asked = LeaseInternalRequest { lease_time_to_live_request: Some(pb::LeaseTimeToLiveRequest { id, keys }) };
             let looked = |answer: LeaseInternalResponse| answer.lease_time_to_live_response.filter(|a| a.id == id).map(lease);
             post(shared, to, LEASES_INTERNAL, asked.encode_to_vec(), looked).await
@@ -49,7 +49,7 @@ fn lease(answer: pb::LeaseTimeToLiveResponse) -> LeaderReply {
 
 /// The word that an answer or a refusal stands for, if there is one.
 async fn post<A: Message + Default>(
-    shared: &Shared,
+    shared: &TransportState,
     (leader, url): (NodeId, &Url),
     path: &str,
     body: Vec<u8>,
@@ -94,7 +94,7 @@ const TIMED_OUT: (StatusCode, &str) =
 /// Answers `/leases`.
 pub(super) async fn renewed(body: Bytes, lessor: &Lessor) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
-    match in_time(lessor, LeaseQuestion::Renew { id }, StatusCode::BAD_REQUEST).await? {
+    match in_time(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
         LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
         // Go's members ask again upon this; an answer that waited for the end would keep others from asking.
         LeaderReply::Expired => Err(TIMED_OUT),
@@ -106,7 +106,7 @@ pub(super) async fn renewed(body: Bytes, lessor: &Lessor) -> LeaseReply {
 pub(super) async fn looked(body: Bytes, lessor: &Lessor) -> LeaseReply {
     let asked = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
     let pb::LeaseTimeToLiveRequest { id, keys } = asked.lease_time_to_live_request.ok_or(UNREADABLE)?;
-    let LeaderReply::Lease(lease) = in_time(lessor, LeaseQuestion::Look { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
+    let LeaderReply::Lease(lease) = in_time(lessor, LeaseQuery::Look { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
     else {
         return Err(NOT_FOUND);
     };
@@ -118,7 +118,7 @@ pub(super) async fn looked(body: Bytes, lessor: &Lessor) -> LeaseReply {
 
 async fn in_time(
     lessor: &Lessor,
-    question: LeaseQuestion,
+    question: LeaseQuery,
     not_primary: StatusCode,
 ) -> Result<LeaderReply, (StatusCode, &'static str)> {
     match timeout(PATIENCE, lessor.ask_here(question)).await {

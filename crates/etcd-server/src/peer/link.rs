@@ -18,8 +18,8 @@ use super::super::address::resolve;
 use super::inbox::{Inbox, PeerEvent};
 use super::outbox::weight;
 use super::snapshot::SnapshotPermit;
-use super::urls::Urls;
-use consensus::{How, NodeId};
+use super::urls::UrlPicker;
+use consensus::{LinkLoss, NodeId};
 use etcd::peer::Envelope;
 use etcd::url::Url;
 use etcd_member::{LinkRecord, LinkState};
@@ -37,7 +37,7 @@ const SECOND_LOOKS: [Duration; 4] =
 #[derive(Debug)]
 pub(crate) struct Link {
     peer: NodeId,
-    urls: Arc<Urls>,
+    urls: Arc<UrlPicker>,
     dial_timeout: Duration,
     inbox: Inbox,
     panic_watch: PanicWatch,
@@ -75,7 +75,13 @@ pub(crate) enum StreamEnd {
 }
 
 impl Link {
-    pub(super) fn new(peer: NodeId, urls: Arc<Urls>, dial_timeout: Duration, inbox: Inbox, panic_watch: PanicWatch) -> Arc<Link> {
+    pub(super) fn new(
+        peer: NodeId,
+        urls: Arc<UrlPicker>,
+        dial_timeout: Duration,
+        inbox: Inbox,
+        panic_watch: PanicWatch,
+    ) -> Arc<Link> {
         Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default() })
     }
 
@@ -84,7 +90,7 @@ impl Link {
         let mut state = self.state();
         // Another process than the one before, perhaps of the other kind: the old one is gone, even if its streams have not ended here yet.
         if state.link.is_up() && incarnation != state.link.incarnation() {
-            self.report_down(&mut state, How::Lost);
+            self.report_down(&mut state, LinkLoss::Lost);
         }
         state.standing += 1;
         state.suspected = false;
@@ -147,7 +153,7 @@ impl Link {
     pub(crate) fn part(&self) {
         let mut state = self.state();
         if state.link.is_up() {
-            self.report_down(&mut state, How::Lost);
+            self.report_down(&mut state, LinkLoss::Lost);
         }
     }
 
@@ -170,7 +176,7 @@ impl Link {
             self.probe(&mut state);
         }
         if state.standing == 0 && !state.probing {
-            self.report_down(&mut state, How::Lost);
+            self.report_down(&mut state, LinkLoss::Lost);
         }
     }
 
@@ -196,23 +202,23 @@ impl Link {
             if refused {
                 state.suspected = false;
                 state.probing = false;
-                self.report_down(&mut state, How::Refused);
+                self.report_down(&mut state, LinkLoss::Refused);
                 return;
             }
             if state.standing == 0 && state.link.is_up() {
-                self.report_down(&mut state, How::Lost);
+                self.report_down(&mut state, LinkLoss::Lost);
             }
         }
         let mut state = self.state();
         state.probing = false;
         if state.standing == 0 && state.link.is_up() {
-            self.report_down(&mut state, How::Lost);
+            self.report_down(&mut state, LinkLoss::Lost);
         }
     }
 
     /// Says that the link is gone. `Refused` is also said of a link that was only known as lost before.
-    fn report_down(&self, state: &mut State, how: How) {
-        if state.link.is_up() || how == How::Refused {
+    fn report_down(&self, state: &mut State, how: LinkLoss) {
+        if state.link.is_up() || how == LinkLoss::Refused {
             self.inbox.put(PeerEvent::Disconnected { peer: self.peer, how });
         }
         state.link.lose(how);
@@ -289,7 +295,7 @@ mod tests {
     async fn link_to(port: u16) -> (Arc<Link>, UnboundedReceiver<PeerEvent>) {
         let (events, received) = unbounded_channel();
         let urls = vec![Url::parse(&format!("http://127.0.0.1:{port}")).unwrap()];
-        let urls = Arc::new(Urls::new(PeerUrls { urls, as_of: 0 }));
+        let urls = Arc::new(UrlPicker::new(PeerUrls { urls, as_of: 0 }));
         (Link::new(PEER, urls, Duration::from_secs(1), Inbox::new(events), PanicWatch::default()), received)
     }
 
@@ -299,7 +305,7 @@ mod tests {
         (listener, port)
     }
 
-    async fn disconnected(events: &mut UnboundedReceiver<PeerEvent>) -> How {
+    async fn disconnected(events: &mut UnboundedReceiver<PeerEvent>) -> LinkLoss {
         loop {
             if let Some(PeerEvent::Disconnected { how, .. }) = events.recv().await {
                 return how;
@@ -314,7 +320,7 @@ mod tests {
         let stream = link.stand(1);
         drop(listener);
         stream.end(StreamEnd::Closed);
-        assert_eq!(disconnected(&mut events).await, How::Refused);
+        assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
     }
 
     #[tokio::test]
@@ -322,7 +328,7 @@ mod tests {
         let (_listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         link.stand(1).end(StreamEnd::Closed);
-        assert_eq!(disconnected(&mut events).await, How::Lost);
+        assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
     #[tokio::test]
@@ -330,9 +336,9 @@ mod tests {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         link.stand(1).end(StreamEnd::Closed);
-        assert_eq!(disconnected(&mut events).await, How::Lost);
+        assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
         drop(listener);
-        assert_eq!(disconnected(&mut events).await, How::Refused);
+        assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
     }
 
     #[tokio::test]
@@ -341,7 +347,7 @@ mod tests {
         drop(listener);
         let (link, mut events) = link_to(port).await;
         link.stand(1).end(StreamEnd::Abandoned);
-        assert_eq!(disconnected(&mut events).await, How::Lost);
+        assert_eq!(disconnected(&mut events).await, LinkLoss::Lost);
     }
 
     #[tokio::test]
@@ -366,7 +372,7 @@ mod tests {
         let new = link.stand(2);
         assert!(old.is_void() && !new.is_void());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: How::Lost, .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         drop(old);
         assert!(events.try_recv().is_err(), "the end of a void stream says nothing");
@@ -384,7 +390,7 @@ mod tests {
         let message = raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         assert!(stream.is_void() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: How::Lost, .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
         link.part();
         assert!(events.try_recv().is_err());
     }
@@ -420,7 +426,7 @@ mod tests {
         tokio::task::yield_now().await;
         drop(listener);
         stream.end(StreamEnd::Closed);
-        assert_eq!(disconnected(&mut events).await, How::Refused);
+        assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
         drop(full);
         waiting.await.unwrap();
         // This one was still on its way.

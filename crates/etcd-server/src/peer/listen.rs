@@ -4,18 +4,18 @@
 //! a POST for "you were removed", upon which they stop. "Unknown yet" is therefore always 404.
 
 use super::super::address::Listener;
-use super::super::budget::Budget;
+use super::super::budget::ByteBudget;
 use super::super::codec;
 use super::super::disk::SnapshotTransfers;
 use super::super::lessor::Lessor;
+use super::super::listen::acceptor::{PortAcceptor, Schemes};
 use super::super::listen::descriptors::ConnectionSlots;
-use super::super::listen::entrance::{PortAcceptor, Schemes};
 use super::super::membership::{Membership, MembershipRefusal};
 use super::super::status::StatusBoard;
 use super::caller;
 use super::identity::incarnation;
 use super::stream::StreamBody;
-use super::watchdog::{Verdict, WatchdogStream};
+use super::watchdog::{TimedOutFlag, WatchdogStream};
 use super::{Transport, body, hash, lease, snapshot};
 use bytes::Bytes;
 use consensus::NodeId;
@@ -26,7 +26,7 @@ use etcd::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
     SNAPSHOT, Stream, TAKEN, VERSION,
 };
-use etcd::peer::{Received, message};
+use etcd::peer::{ReceivedMessage, message};
 use etcd::version::{SERVER, UNDECIDED};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
@@ -59,7 +59,7 @@ pub(crate) const STARTING: &str = "this member is starting\n";
 pub(crate) const HAS_DATA: HeaderName = HeaderName::from_static("x-quorate-has-data");
 
 /// What the peer port answers with.
-type Answer = Response<Either<Full<Bytes>, StreamBody>>;
+type PeerResponse = Response<Either<Full<Bytes>, StreamBody>>;
 
 /// What a request to the peer port may need.
 pub(crate) struct PeerPort {
@@ -68,7 +68,7 @@ pub(crate) struct PeerPort {
     snapshots: Arc<SnapshotTransfers>,
     board: StatusBoard,
     lessor: Lessor,
-    unread: Budget,
+    unread: ByteBudget,
 }
 
 impl PeerPort {
@@ -126,7 +126,7 @@ pub(crate) async fn serve(listener: Listener, speech: Schemes, entrance: PortAcc
 }
 
 async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Schemes, PortAcceptor), gate: Arc<StartGate>) {
-    let mut verdict = Verdict::default();
+    let mut verdict = TimedOutFlag::default();
     let watch = |socket| {
         let watched = WatchdogStream::new(socket);
         verdict = watched.verdict();
@@ -153,7 +153,7 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
 }
 
 /// Answers whoever is not a stranger that says to be a member.
-async fn answer_member(request: Request<Incoming>, from: SocketAddr, port: &PeerPort, verdict: Verdict) -> Answer {
+async fn answer_member(request: Request<Incoming>, from: SocketAddr, port: &PeerPort, verdict: TimedOutFlag) -> PeerResponse {
     let shared = &port.transport.shared;
     shared.look_at_caller(request.headers(), from);
     let mut answer = match caller::admit(&port.transport, request.headers(), from).await {
@@ -168,7 +168,7 @@ async fn answer_member(request: Request<Incoming>, from: SocketAddr, port: &Peer
     answer
 }
 
-async fn answer(request: Request<Incoming>, port: &PeerPort, verdict: Verdict) -> Answer {
+async fn answer(request: Request<Incoming>, port: &PeerPort, verdict: TimedOutFlag) -> PeerResponse {
     let identity = &port.transport.shared.identity;
     let (path, method) = (request.uri().path(), request.method());
     match (path, method) {
@@ -200,13 +200,13 @@ async fn answer(request: Request<Incoming>, port: &PeerPort, verdict: Verdict) -
     }
 }
 
-fn identified(port: &PeerPort, stream: bool, mut answer: Answer) -> Answer {
+fn identified(port: &PeerPort, stream: bool, mut answer: PeerResponse) -> PeerResponse {
     port.transport.shared.identity.put_on_answer(answer.headers_mut(), stream);
     answer
 }
 
 /// A message in a request of its own.
-async fn post(request: Request<Incoming>, port: &PeerPort) -> Answer {
+async fn post(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     if let Err(refusal) = port.transport.shared.identity.check(request.headers()) {
         return refuse(refusal);
     }
@@ -220,8 +220,8 @@ async fn post(request: Request<Incoming>, port: &PeerPort) -> Answer {
 async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Refusal> {
     // Whose connection it is matters only to a type that does not name its sender, and that one is answered by streams.
     let envelope = match message::decode(NodeId(0), body).map_err(|_| Refusal::Undecodable)? {
-        Received::LinkHeartbeat | Received::Ignored { .. } => return Ok(()),
-        Received::Message(envelope) => envelope,
+        ReceivedMessage::LinkHeartbeat | ReceivedMessage::Ignored { .. } => return Ok(()),
+        ReceivedMessage::Message(envelope) => envelope,
     };
     // A stranger, or a message for somebody else. Go means 403 here and, by an accident of its types, answers 500.
     let peer = port.transport.peer(envelope.from).filter(|_| port.transport.shared.takes(&envelope));
@@ -237,7 +237,7 @@ async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Re
 }
 
 /// A stream that the peer opens, to read from it.
-async fn stream(request: &Request<Incoming>, port: &PeerPort, verdict: Verdict) -> Result<StreamBody, Refusal> {
+async fn stream(request: &Request<Incoming>, port: &PeerPort, verdict: TimedOutFlag) -> Result<StreamBody, Refusal> {
     let shared = &port.transport.shared;
     shared.identity.check(request.headers())?;
     let (stream, from) = Stream::parse(request.uri().path())?;
@@ -252,7 +252,7 @@ async fn stream(request: &Request<Incoming>, port: &PeerPort, verdict: Verdict) 
     Ok(StreamBody::new(shared.clone(), peer, stream, incarnation(request.headers()), verdict))
 }
 
-async fn snapshot_post(request: Request<Incoming>, port: &PeerPort) -> Answer {
+async fn snapshot_post(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     if let Err(refusal) = port.transport.shared.identity.check(request.headers()) {
         return refuse(refusal);
     }
@@ -266,7 +266,7 @@ async fn snapshot_post(request: Request<Incoming>, port: &PeerPort) -> Answer {
 }
 
 /// A question about a lease, from a member that does not lead.
-async fn about_lease(request: Request<Incoming>, port: &PeerPort) -> Answer {
+async fn about_lease(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     let internal = request.uri().path() == LEASES_INTERNAL;
     let Some(body) = body::whole(request.into_body(), &port.unread).await else {
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
@@ -285,7 +285,7 @@ async fn about_lease(request: Request<Incoming>, port: &PeerPort) -> Answer {
 /// Who is a member. Until a first leader is elected that is what this member was told; from then on what all agree on. What happens to
 /// be applied here would not do: somebody who lost its disk could take the word of a member that has just been restarted, and has yet
 /// to apply the end of what it knew, for never having been here.
-async fn members(port: &PeerPort) -> Answer {
+async fn members(port: &PeerPort) -> PeerResponse {
     let members = if port.board.status().epoch > FIRST_TERM {
         tokio::time::timeout(AGREEING, port.membership.handle.agreed_members()).await.ok().flatten()
     } else {
@@ -307,7 +307,7 @@ async fn members(port: &PeerPort) -> Answer {
 }
 
 /// A member that does not lead was asked to promote a learner. Go reads the reasons from these statuses and texts.
-async fn promote(id: &str, port: &PeerPort) -> Answer {
+async fn promote(id: &str, port: &PeerPort) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
     };
@@ -333,7 +333,7 @@ async fn promote(id: &str, port: &PeerPort) -> Answer {
 }
 
 /// The checksum of the history here, by which members compare themselves.
-async fn hash_kv(request: Request<Incoming>, port: &PeerPort) -> Answer {
+async fn hash_kv(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     let identity = &port.transport.shared.identity;
     // Whoever does not say which cluster it means may be anybody: an operator with curl.
     let said = request.headers().get(CLUSTER_ID).map(|id| id.to_str().unwrap_or(""));
@@ -358,30 +358,30 @@ async fn version(port: &PeerPort) -> String {
     json::to_string(&Versions { server: SERVER.to_owned(), cluster })
 }
 
-fn taken() -> Answer {
+fn taken() -> PeerResponse {
     let mut answer = Response::new(Either::Left(Full::default()));
     *answer.status_mut() = StatusCode::from_u16(TAKEN).expect("a status");
     answer
 }
 
-fn in_json(text: String) -> Answer {
+fn in_json(text: String) -> PeerResponse {
     let mut answer = Response::new(Either::Left(Full::from(text)));
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     answer
 }
 
-fn wrong_method(allowed: &'static str) -> Answer {
+fn wrong_method(allowed: &'static str) -> PeerResponse {
     let mut answer = refuse(Refusal::MethodNotAllowed);
     answer.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
     answer
 }
 
-fn refuse(refusal: Refusal) -> Answer {
+fn refuse(refusal: Refusal) -> PeerResponse {
     text(StatusCode::from_u16(refusal.status()).expect("a status"), refusal.body().to_owned())
 }
 
 /// As Go's http.Error writes it.
-fn text(status: StatusCode, words: String) -> Answer {
+fn text(status: StatusCode, words: String) -> PeerResponse {
     let mut answer = Response::new(Either::Left(Full::from(words)));
     *answer.status_mut() = status;
     let headers = answer.headers_mut();

@@ -4,7 +4,7 @@
 //! - A member that lags behind the log is called by members that it does not know yet, or knows at other URLs. Each caller says its URLs
 //!   (`X-PeerURLs`, as in etcd), and up to which entry it knows them ([`Transport::find`]).
 
-use super::super::assemble::Cluster;
+use super::super::assemble::StoredCluster;
 use super::identity::{PeerUrls, urls_said};
 use super::{Peer, Transport, start_peer};
 use consensus::{NodeId, SmallMap, SmallSet};
@@ -49,7 +49,7 @@ impl Transport {
     }
 
     /// The members are these, as of the entry `as_of`.
-    pub(crate) fn keep(&self, cluster: &Cluster, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
+    pub(crate) fn keep(&self, cluster: &StoredCluster, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
         let me = self.shared.identity.me;
         self.shared.known_members.call(cluster.names());
         self.shared.identity.move_to(&cluster.urls_of(me), as_of);

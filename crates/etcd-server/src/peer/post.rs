@@ -1,8 +1,8 @@
 //! Messages to a peer that has opened no stream yet: one POST each.
 
-use super::Shared;
+use super::TransportState;
 use super::http::{HttpError, full, refusal, request, whole};
-use super::urls::Urls;
+use super::urls::UrlPicker;
 use bytes::{Bytes, BytesMut};
 use consensus::NodeId;
 use etcd::peer::http::{PROTOBUF, RAFT};
@@ -34,7 +34,7 @@ pub(crate) struct PostedMessages {
 }
 
 impl PostedMessages {
-    pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, urls: &Arc<Urls>) -> PostedMessages {
+    pub(crate) fn start(shared: &Arc<TransportState>, peer: NodeId, urls: &Arc<UrlPicker>) -> PostedMessages {
         let (queue, messages) = mpsc::channel(QUEUE);
         let messages = Arc::new(Mutex::new(messages));
         let waiting = Arc::new(AtomicUsize::new(0));
@@ -61,9 +61,9 @@ impl PostedMessages {
 }
 
 async fn work(
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
     peer: NodeId,
-    urls: Arc<Urls>,
+    urls: Arc<UrlPicker>,
     messages: Arc<Mutex<mpsc::Receiver<Message>>>,
     waiting: Arc<AtomicUsize>,
 ) {
@@ -82,7 +82,7 @@ async fn work(
     }
 }
 
-async fn post(shared: &Shared, url: &Url, body: Bytes) -> Result<(), HttpError> {
+async fn post(shared: &TransportState, url: &Url, body: Bytes) -> Result<(), HttpError> {
     let size = body.len();
     let mut request = request(Method::POST, url, RAFT, full(body))?;
     shared.introduce(request.headers_mut());

@@ -2,10 +2,10 @@
 //!
 //! Both sides say whom they know, as always. So that all of a founding know each other soon, whoever has learned of somebody asks at once.
 
-use super::Shared;
+use super::TransportState;
 use super::http::{HttpError, empty, request, whole};
 use super::link::Link;
-use super::urls::Urls;
+use super::urls::UrlPicker;
 use etcd::peer::http::PROBING;
 use etcd::url::Url;
 use hyper::Method;
@@ -20,7 +20,7 @@ const PROOFS: u32 = 3;
 const SOON: Duration = Duration::from_millis(300);
 
 /// Asks a member for ever, at the first of its URLs that answers.
-pub(super) async fn keep_probing(shared: Arc<Shared>, link: Arc<Link>, urls: Arc<Urls>) {
+pub(super) async fn keep_probing(shared: Arc<TransportState>, link: Arc<Link>, urls: Arc<UrlPicker>) {
     let mut growth = shared.known_members.growth();
     let (mut late, mut least) = (0, Duration::MAX);
     loop {
@@ -42,7 +42,7 @@ pub(super) async fn keep_probing(shared: Arc<Shared>, link: Arc<Link>, urls: Arc
     }
 }
 
-async fn probe(shared: &Shared, link: &Link, url: &Url) -> Result<(), HttpError> {
+async fn probe(shared: &TransportState, link: &Link, url: &Url) -> Result<(), HttpError> {
     let mut request = request(Method::GET, url, PROBING, empty())?;
     shared.introduce(request.headers_mut());
     let (head, _) = whole(shared.client.ask(request).await?).await?;

@@ -13,7 +13,7 @@ use super::{Peer, Transport};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{NodeId, Snapshot};
 use etcd::peer::http::{OCTET_STREAM, SNAPSHOT};
-use etcd::peer::{Envelope, Received, frame, message};
+use etcd::peer::{Envelope, ReceivedMessage, frame, message};
 use etcd::v2_store::{self, Membership};
 use http_body_util::BodyExt;
 use hyper::body::{Frame, Incoming};
@@ -89,7 +89,7 @@ pub(crate) enum SnapshotFormat {
 
 /// Why a snapshot was not taken.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Refused {
+pub(crate) enum SnapshotRefusal {
     #[error("wrong raft message type")]
     NoSnapshot,
     #[error("error processing raft message")]
@@ -106,12 +106,15 @@ pub(crate) enum Refused {
     Disk(String),
 }
 
-impl Refused {
+impl SnapshotRefusal {
     /// Never 403 or 410, which Go members take for their removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            Refused::NoSnapshot | Refused::Malformed(_) | Refused::Damaged | Refused::Truncated => StatusCode::BAD_REQUEST,
-            Refused::Rejected | Refused::Outdated | Refused::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            SnapshotRefusal::NoSnapshot
+            | SnapshotRefusal::Malformed(_)
+            | SnapshotRefusal::Damaged
+            | SnapshotRefusal::Truncated => StatusCode::BAD_REQUEST,
+            SnapshotRefusal::Rejected | SnapshotRefusal::Outdated | SnapshotRefusal::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
 }
@@ -217,27 +220,27 @@ pub(crate) async fn receive(
     request: Request<Incoming>,
     transport: &Transport,
     receiver: &SnapshotTransfers,
-) -> Result<(), Refused> {
-    let mut body = Reading { body: request.into_body(), unread: BytesMut::new(), outdated: watch::channel(false).1 };
+) -> Result<(), SnapshotRefusal> {
+    let mut body = BodyReader { body: request.into_body(), unread: BytesMut::new(), outdated: watch::channel(false).1 };
     let message = body.message().await?;
-    let malformed = |error: etcd::Malformed| Refused::Malformed(error.to_string());
-    let Received::Message(envelope) = message::decode(NodeId(0), &message).map_err(malformed)? else {
-        return Err(Refused::NoSnapshot);
+    let malformed = |error: etcd::Malformed| SnapshotRefusal::Malformed(error.to_string());
+    let ReceivedMessage::Message(envelope) = message::decode(NodeId(0), &message).map_err(malformed)? else {
+        return Err(SnapshotRefusal::NoSnapshot);
     };
-    let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(Refused::NoSnapshot) };
+    let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(SnapshotRefusal::NoSnapshot) };
     let Some(peer) = transport.peer(envelope.from).filter(|_| transport.shared.takes(&envelope)) else {
-        return Err(Refused::Rejected);
+        return Err(SnapshotRefusal::Rejected);
     };
     let first = body.take(MAGIC.len()).await?;
     let is_ours = first == MAGIC.as_slice();
     let cluster = if is_ours { None } else { Some(v2_store::membership_in_message(&message).map_err(malformed)?) };
     let incoming =
-        receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(Refused::Disk)?;
+        receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(SnapshotRefusal::Disk)?;
     let sealed = if is_ours { body.ours(incoming).await? } else { body.gos(first, incoming).await? };
     let turn = match sealed.await {
         Ok(Ok(turn)) => turn,
-        Ok(Err(why)) => return Err(Refused::Disk(why)),
-        Err(_) => return Err(Refused::Disk("the member is stopping".to_owned())),
+        Ok(Err(why)) => return Err(SnapshotRefusal::Disk(why)),
+        Err(_) => return Err(SnapshotRefusal::Disk("the member is stopping".to_owned())),
     };
     info!(from = %envelope.from, index = snapshot.position.index, "received a snapshot");
     peer.link.snapshot_arrived(envelope, turn);
@@ -245,33 +248,33 @@ pub(crate) async fn receive(
 }
 
 /// What becomes of a snapshot that has arrived.
-type Sealed = oneshot::Receiver<Result<SnapshotPermit, String>>;
+type SnapshotReceipt = oneshot::Receiver<Result<SnapshotPermit, String>>;
 
 /// The body of a request, read to measure.
-struct Reading {
+struct BodyReader {
     body: Incoming,
     unread: BytesMut,
     /// See [`IncomingSnapshot`].
     outdated: watch::Receiver<bool>,
 }
 
-impl Reading {
-    async fn message(&mut self) -> Result<Bytes, Refused> {
+impl BodyReader {
+    async fn message(&mut self) -> Result<Bytes, SnapshotRefusal> {
         let length = self.take(8).await?.get_u64();
         if length > MESSAGE_BYTES_MAX {
-            return Err(Refused::Malformed(format!("{length} bytes; at most {MESSAGE_BYTES_MAX} are taken")));
+            return Err(SnapshotRefusal::Malformed(format!("{length} bytes; at most {MESSAGE_BYTES_MAX} are taken")));
         }
         self.take(usize::try_from(length).unwrap_or(usize::MAX)).await
     }
 
     /// Hands over the rest of a snapshot of ours.
-    async fn ours(&mut self, incoming: IncomingSnapshot) -> Result<Sealed, Refused> {
+    async fn ours(&mut self, incoming: IncomingSnapshot) -> Result<SnapshotReceipt, SnapshotRefusal> {
         let IncomingSnapshot { pieces, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut left = self.take(8).await?.get_u64();
         let mut sum = 0;
         while left > 0 {
-            let piece = self.some(usize::try_from(left).unwrap_or(usize::MAX)).await?.ok_or(Refused::Truncated)?;
+            let piece = self.some(usize::try_from(left).unwrap_or(usize::MAX)).await?.ok_or(SnapshotRefusal::Truncated)?;
             left -= piece.len() as u64;
             sum = crc32c::crc32c_append(sum, &piece);
             // The other end goes away only when the disk failed, and says so in `sealed`.
@@ -280,14 +283,14 @@ impl Reading {
             }
         }
         if self.take(4).await?.get_u32() != sum {
-            return Err(Refused::Damaged);
+            return Err(SnapshotRefusal::Damaged);
         }
         let _ = pieces.send(SnapshotChunk::End).await;
         Ok(sealed)
     }
 
     /// Hands over the rest of a Go member's, which ends with the request.
-    async fn gos(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<Sealed, Refused> {
+    async fn gos(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<SnapshotReceipt, SnapshotRefusal> {
         let IncomingSnapshot { pieces, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut next = Some(first);
@@ -302,16 +305,16 @@ impl Reading {
     }
 
     /// At least one byte and at most `most`; `None` at the end.
-    async fn some(&mut self, most: usize) -> Result<Option<Bytes>, Refused> {
+    async fn some(&mut self, most: usize) -> Result<Option<Bytes>, SnapshotRefusal> {
         while self.unread.is_empty() {
             let frame = tokio::select! {
                 frame = tokio::time::timeout(PATIENCE, self.body.frame()) => frame,
-                () = silent_while_another_waits(&mut self.outdated) => return Err(Refused::Outdated),
+                () = silent_while_another_waits(&mut self.outdated) => return Err(SnapshotRefusal::Outdated),
             };
             match frame {
                 Ok(Some(Ok(frame))) => self.unread.extend_from_slice(&frame.into_data().unwrap_or_default()),
                 Ok(None) => return Ok(None),
-                Ok(Some(Err(_))) | Err(_) => return Err(Refused::Truncated),
+                Ok(Some(Err(_))) | Err(_) => return Err(SnapshotRefusal::Truncated),
             }
         }
         let most = most.min(self.unread.len());
@@ -319,10 +322,10 @@ impl Reading {
     }
 
     /// Exactly `count` bytes.
-    async fn take(&mut self, count: usize) -> Result<Bytes, Refused> {
+    async fn take(&mut self, count: usize) -> Result<Bytes, SnapshotRefusal> {
         let mut taken = BytesMut::with_capacity(count.min(BELIEVED));
         while taken.len() < count {
-            let piece = self.some(count - taken.len()).await?.ok_or(Refused::Truncated)?;
+            let piece = self.some(count - taken.len()).await?.ok_or(SnapshotRefusal::Truncated)?;
             taken.extend_from_slice(&piece);
         }
         Ok(taken.freeze())

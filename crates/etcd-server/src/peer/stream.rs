@@ -3,8 +3,8 @@
 use super::framing::Encoder;
 use super::link::{OpenStream, StreamEnd};
 use super::outbox::QueueReader;
-use super::watchdog::Verdict;
-use super::{Peer, Shared};
+use super::watchdog::TimedOutFlag;
+use super::{Peer, TransportState};
 use bytes::{Bytes, BytesMut};
 use etcd::peer::Envelope;
 use etcd::peer::http::Stream;
@@ -24,20 +24,26 @@ const BATCH_BYTES: usize = 256 << 10;
 
 /// Messages to a peer, framed.
 pub(crate) struct StreamBody {
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
     peer: Arc<Peer>,
     attachment: QueueReader,
     encoder: Encoder,
     standing: OpenStream,
     heartbeat: Pin<Box<Sleep>>,
-    verdict: Verdict,
+    verdict: TimedOutFlag,
     /// Bytes sent to this peer.
     sent: Counter,
 }
 
 impl StreamBody {
     /// A stream that `peer`'s process `incarnation` has just opened.
-    pub(crate) fn new(shared: Arc<Shared>, peer: Arc<Peer>, kind: Stream, incarnation: u64, verdict: Verdict) -> StreamBody {
+    pub(crate) fn new(
+        shared: Arc<TransportState>,
+        peer: Arc<Peer>,
+        kind: Stream,
+        incarnation: u64,
+        verdict: TimedOutFlag,
+    ) -> StreamBody {
         let attachment = peer.outbox(kind).attach();
         let standing = peer.link.stand(incarnation);
         let heartbeat = Box::pin(sleep(HEARTBEAT));

@@ -8,7 +8,7 @@ use std::sync::{RwLock, RwLockReadGuard};
 /// A peer's URLs, and the one that has not failed since it was picked (etcd's urlPicker). The cluster may give it others: its process goes on
 /// where it was until somebody starts it there.
 #[derive(Debug)]
-pub(crate) struct Urls {
+pub(crate) struct UrlPicker {
     at: RwLock<UrlState>,
     picked: AtomicUsize,
 }
@@ -19,9 +19,9 @@ struct UrlState {
     before: Vec<Url>,
 }
 
-impl Urls {
-    pub(super) fn new(now: PeerUrls) -> Urls {
-        Urls { at: RwLock::new(UrlState { now, before: Vec::new() }), picked: AtomicUsize::new(0) }
+impl UrlPicker {
+    pub(super) fn new(now: PeerUrls) -> UrlPicker {
+        UrlPicker { at: RwLock::new(UrlState { now, before: Vec::new() }), picked: AtomicUsize::new(0) }
     }
 
     pub(crate) fn all(&self) -> Vec<Url> {
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn who_knows_less_moves_nobody() {
         let at = |port: u16, as_of| PeerUrls { urls: vec![Url::parse(&format!("http://a:{port}")).unwrap()], as_of };
-        let urls = Urls::new(at(1, 10));
+        let urls = UrlPicker::new(at(1, 10));
         urls.move_to(at(2, 9));
         assert_eq!(urls.all(), at(1, 10).urls);
         urls.move_to(at(3, 11));

@@ -18,14 +18,14 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(crate) struct WatchdogStream {
     socket: TcpStream,
     stuck: Option<Pin<Box<Sleep>>>,
-    verdict: Verdict,
+    verdict: TimedOutFlag,
 }
 
 /// Whether the connection was given up; shared with whoever wants to know why it ended.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Verdict(Arc<AtomicBool>);
+pub(crate) struct TimedOutFlag(Arc<AtomicBool>);
 
-impl Verdict {
+impl TimedOutFlag {
     pub(crate) fn timed_out(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -33,10 +33,10 @@ impl Verdict {
 
 impl WatchdogStream {
     pub(crate) fn new(socket: TcpStream) -> WatchdogStream {
-        WatchdogStream { socket, stuck: None, verdict: Verdict::default() }
+        WatchdogStream { socket, stuck: None, verdict: TimedOutFlag::default() }
     }
 
-    pub(crate) fn verdict(&self) -> Verdict {
+    pub(crate) fn verdict(&self) -> TimedOutFlag {
         self.verdict.clone()
     }
 

@@ -5,10 +5,10 @@
 //!     └── rows ──▶ frames of our own snapshots ──▶ whatever takes those, and looks at each
 //! ```
 
-use bolt::{BoltError, BoltFile, Bucket, Source, Value};
+use bolt::{BoltError, BoltFile, Bucket, ReadAt, Value};
 use bytes::Bytes;
-use etcd::backend::{Contents, KEYS, UnknownRow, key_row};
-use keyspace::{Change, Head, KeyValue, Revision, row};
+use etcd::backend::{BackendMetadata, KEYS, UnknownRow, key_row};
+use keyspace::{Change, KeyValue, Revision, SnapshotHead, row};
 use ring::digest::{Context, SHA256};
 use std::fs::File;
 use std::io::{self, Read};
@@ -65,7 +65,7 @@ pub(crate) struct GoFile<S = File> {
     path: PathBuf,
     file: BoltFile<S>,
     keys: Bucket,
-    pub(crate) contents: Contents,
+    pub(crate) contents: BackendMetadata,
     /// Whether the rows without a key count, by which restores raised the revision: all members of the cluster have them, and compare
     /// checksums.
     pub(crate) keeps_raises: bool,
@@ -79,12 +79,12 @@ impl GoFile {
     }
 }
 
-impl<S: Source> GoFile<S> {
+impl<S: ReadAt> GoFile<S> {
     /// Reads all but the keys of something that errors call `path`.
     pub(crate) fn read(path: &Path, file: S) -> Result<GoFile<S>, GoFileError> {
         let bolt = |source| GoFileError::Bolt { path: path.to_owned(), source };
         let file = BoltFile::open(file).map_err(bolt)?;
-        let mut contents = Contents::default();
+        let mut contents = BackendMetadata::default();
         let mut keys = None;
         let mut buckets = file.rows(&file.root());
         while let Some(named) = buckets.next().map_err(bolt)? {
@@ -149,7 +149,7 @@ impl<S: Source> GoFile<S> {
         }))
     }
 
-    fn head(&self, newest: i64) -> Head {
+    fn head(&self, newest: i64) -> SnapshotHead {
         self.contents.head(newest)
     }
 

@@ -1,10 +1,10 @@
 //! The streams of watches that clients have open: what they ask goes to the housekeeping, what they are told comes from there.
 
 use super::super::metrics::Metrics;
-use super::{StreamMessage, WatchAsk};
+use super::{StreamMessage, WatchCommand};
 use etcd::error::Known;
 use etcd_member::{Housekeeping, WatchStreamRequest};
-use keyspace::{StreamId, WatchNews, WatchResponse};
+use keyspace::{StreamId, WatchPayload, WatchResponse};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -17,15 +17,15 @@ const BATCH: usize = 1024;
 pub(crate) struct Streams {
     /// Where each is told things.
     outlets: HashMap<StreamId, mpsc::UnboundedSender<StreamMessage>>,
-    asks: mpsc::UnboundedReceiver<WatchAsk>,
+    asks: mpsc::UnboundedReceiver<WatchCommand>,
     /// What was asked and not looked at yet.
-    taken: Vec<WatchAsk>,
+    taken: Vec<WatchCommand>,
     stopped: bool,
     metrics: Arc<Metrics>,
 }
 
 impl Streams {
-    pub(crate) fn new(asks: mpsc::UnboundedReceiver<WatchAsk>, metrics: Arc<Metrics>) -> Streams {
+    pub(crate) fn new(asks: mpsc::UnboundedReceiver<WatchCommand>, metrics: Arc<Metrics>) -> Streams {
         Streams { outlets: HashMap::new(), asks, taken: Vec::new(), stopped: false, metrics }
     }
 
@@ -38,20 +38,20 @@ impl Streams {
     pub(crate) fn pass_on<Proof: Copy>(&mut self, housekeeping: &mut Housekeeping<Proof>) {
         for ask in self.taken.drain(..) {
             match ask {
-                WatchAsk::Open { said, .. } if self.stopped => {
+                WatchCommand::Open { said, .. } if self.stopped => {
                     let _ = said.send(StreamMessage::End(Known::Stopped));
                 }
-                WatchAsk::Open { stream, said, .. } => {
+                WatchCommand::Open { stream, said, .. } => {
                     self.outlets.insert(stream, said);
                     housekeeping.on_stream(stream, WatchStreamRequest::Open);
                 }
-                WatchAsk::Request(stream, request) => {
+                WatchCommand::Request(stream, request) => {
                     if request == WatchStreamRequest::Close {
                         self.outlets.remove(&stream);
                     }
                     housekeeping.on_stream(stream, request);
                 }
-                WatchAsk::Stop => {
+                WatchCommand::Stop => {
                     self.stopped = true;
                     for &stream in self.outlets.keys() {
                         housekeeping.on_stream(stream, WatchStreamRequest::Close);
@@ -65,7 +65,7 @@ impl Streams {
     pub(crate) fn tell(&self, stream: StreamId, said: StreamMessage) {
         let Some(outlet) = self.outlets.get(&stream) else { return };
         let events = match &said {
-            StreamMessage::News(WatchResponse { what: WatchNews::Events { events, .. }, .. }) => events.len(),
+            StreamMessage::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) => events.len(),
             _ => 0,
         };
         // A stream that is gone is about to say so.

@@ -8,7 +8,7 @@ use crate::pb::etcdserverpb::AlarmMember;
 use crate::pb::mvccpb::KeyValue;
 use bytes::Bytes;
 use consensus::{Position, SmallMap, SmallSet};
-use keyspace::{Alarm, AlarmKind, AuthStore, Change, Head, LeaseTerms, Revision};
+use keyspace::{Alarm, AlarmKind, AuthStore, Change, LeaseTerms, Revision, SnapshotHead};
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub struct UnknownRow {
 
 /// All that a file holds beside the keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Contents {
+pub struct BackendMetadata {
     /// The last entry whose effect is in the file. Its term is 0 before etcd 3.5, which did not write it.
     pub applied: Position,
     /// The last compaction, which may not have removed everything yet; below 1: none.
@@ -46,7 +46,7 @@ pub struct Contents {
     alarms: SmallSet<Alarm>,
 }
 
-impl Contents {
+impl BackendMetadata {
     /// Takes in a row of any bucket but that of the keys.
     pub fn take(&mut self, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), UnknownRow> {
         let taken = match bucket {
@@ -65,11 +65,11 @@ impl Contents {
     }
 
     /// The beginning of our snapshot with the same in it. `newest`: the revision of the last row of the keys.
-    pub fn head(&self, newest: i64) -> Head {
+    pub fn head(&self, newest: i64) -> SnapshotHead {
         let compacted = if self.compacted > 0 { self.compacted } else { -1 };
         // All that was written last may have been compacted (etcd: store.restore).
         let revision = newest.max(compacted).max(1);
-        let mut head = Head::new(self.applied, revision, compacted, self.alarms.clone());
+        let mut head = SnapshotHead::new(self.applied, revision, compacted, self.alarms.clone());
         head.members = self.members.values().cloned().collect();
         head.removed = self.removed.clone();
         head.cluster_version = self.cluster_version.clone();
@@ -202,13 +202,13 @@ mod tests {
     use super::*;
     use keyspace::{PasswordHash, Permission, PermissionKind, Role, User};
 
-    fn contents() -> Contents {
+    fn contents() -> BackendMetadata {
         let member = |id| keyspace::Member { id, name: format!("m{id}"), is_learner: id == 3, ..keyspace::Member::default() };
         let password = PasswordHash(Bytes::from_static(b"$2a$10$..."));
         let alice = User { password, roles: ["reader".into(), "root".into()].into(), no_password: Some(false) };
         let key = Permission { kind: PermissionKind::ReadWrite, key: "a".into(), range_end: Bytes::new() };
         let range = Permission { kind: PermissionKind::Read, key: "b".into(), range_end: "\0".into() };
-        Contents {
+        BackendMetadata {
             applied: Position::new(4, 99),
             compacted: 17,
             leases: [(7, 600), (-1, 5)].map(|(id, ttl)| (id, LeaseTerms { ttl, remaining_ttl: ttl / 100 })).into(),
@@ -222,7 +222,7 @@ mod tests {
                 users: [("alice".into(), alice), ("root".into(), User::default())].into(),
                 roles: [("reader".into(), Role::new([key, range].into())), ("root".into(), Role::default())].into(),
             },
-            ..Contents::default()
+            ..BackendMetadata::default()
         }
     }
 
@@ -232,7 +232,7 @@ mod tests {
         let head = written.head(20);
         assert_eq!((head.revision, written.head(3).revision), (20, 17));
         let leases: Vec<_> = written.leases.clone().into_iter().collect();
-        let mut read = Contents::default();
+        let mut read = BackendMetadata::default();
         for Bucket { name, rows } in before_keys(&head).into_iter().chain(behind_keys(&head, &leases)) {
             assert!(rows.is_sorted());
             rows.iter().for_each(|(key, value)| read.take(name, key, value).unwrap());
@@ -242,7 +242,8 @@ mod tests {
 
     #[test]
     fn what_is_not_known_is_named() {
-        let complaint = |bucket, key: &[u8], value: &[u8]| Contents::default().take(bucket, key, value).unwrap_err().to_string();
+        let complaint =
+            |bucket, key: &[u8], value: &[u8]| BackendMetadata::default().take(bucket, key, value).unwrap_err().to_string();
         assert_eq!(
             complaint("quotas", b"a", b""),
             "row a of bucket quotas is not understood: there is no such bucket in etcd 3.4 to 3.7"

@@ -28,7 +28,7 @@ struct Envelope {
 
 /// A TxnRequest whose operations are still bytes.
 #[derive(Clone, PartialEq, Message)]
-struct Level {
+struct UndecodedTxn {
     #[prost(message, repeated, tag = "1")]
     compare: Vec<pb::Compare>,
     #[prost(bytes = "bytes", repeated, tag = "2")]
@@ -57,7 +57,7 @@ pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>
 /// `None`: deeper than `levels`.
 fn level(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
     let Some(left) = levels.checked_sub(1) else { return Ok(None) };
-    let Level { compare, success, failure } = Level::decode(txn)?;
+    let UndecodedTxn { compare, success, failure } = UndecodedTxn::decode(txn)?;
     let ops = |ops: Vec<Bytes>| ops.into_iter().map(|bytes| op(bytes, left)).collect::<Result<Option<Vec<Op>>, _>>();
     let (Some(success), Some(failure)) = (ops(success)?, ops(failure)?) else { return Ok(None) };
     Ok(Some(TxnRequest { compare: compare.into_iter().map(Into::into).collect(), success, failure }))

@@ -1,6 +1,6 @@
 //! The client's side of a call.
 
-use super::{Message, Outgoing, Streaming, Wire, outgoing, read};
+use super::{Message, OutgoingMessage, ProtobufCodec, Streaming, outgoing, read};
 use bytes::Bytes;
 use std::pin::Pin;
 use tonic::body::Body;
@@ -84,18 +84,18 @@ impl<T: Connection> Client<T> {
         Ok(self.stream_bytes(path, requests).await?.map(Streaming::new))
     }
 
-    async fn unary_bytes(&mut self, path: &'static str, request: Request<Outgoing>) -> Result<Response<Bytes>, Status> {
+    async fn unary_bytes(&mut self, path: &'static str, request: Request<OutgoingMessage>) -> Result<Response<Bytes>, Status> {
         self.ready().await?;
-        self.0.unary(request, PathAndQuery::from_static(path), Wire).await
+        self.0.unary(request, PathAndQuery::from_static(path), ProtobufCodec).await
     }
 
     async fn many_bytes(
         &mut self,
         path: &'static str,
-        request: Request<Outgoing>,
+        request: Request<OutgoingMessage>,
     ) -> Result<Response<tonic::Streaming<Bytes>>, Status> {
         self.ready().await?;
-        self.0.server_streaming(request, PathAndQuery::from_static(path), Wire).await
+        self.0.server_streaming(request, PathAndQuery::from_static(path), ProtobufCodec).await
     }
 
     async fn stream_bytes(
@@ -104,7 +104,7 @@ impl<T: Connection> Client<T> {
         requests: Request<OutgoingStream>,
     ) -> Result<Response<tonic::Streaming<Bytes>>, Status> {
         self.ready().await?;
-        self.0.streaming(requests, PathAndQuery::from_static(path), Wire).await
+        self.0.streaming(requests, PathAndQuery::from_static(path), ProtobufCodec).await
     }
 
     async fn ready(&mut self) -> Result<(), Status> {
@@ -113,7 +113,7 @@ impl<T: Connection> Client<T> {
     }
 }
 
-type OutgoingStream = Pin<Box<dyn Stream<Item = Outgoing> + Send>>;
+type OutgoingStream = Pin<Box<dyn Stream<Item = OutgoingMessage> + Send>>;
 
 fn typed<T: Message>(answer: Response<Bytes>) -> Result<Response<T>, Status> {
     let (metadata, bytes, extensions) = answer.into_parts();

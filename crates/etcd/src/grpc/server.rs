@@ -1,6 +1,6 @@
 //! The server's side of a call.
 
-use super::{Message, Outgoing, Streaming, Wire, outgoing, read};
+use super::{Message, OutgoingMessage, ProtobufCodec, Streaming, outgoing, read};
 use crate::pb::NOT_BUILT;
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -26,12 +26,12 @@ pub enum Method {
 }
 
 /// Makes an answer of a request's message.
-pub type UnaryCall = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<Outgoing>, Status> + Send>;
+pub type UnaryCall = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
 
 /// Makes answers of requests.
 pub struct StreamCall(Call);
 
-type Call = Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<Answers>, Status> + Send>;
+type Call = Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
 
 impl Method {
     /// One request, one answer.
@@ -50,7 +50,9 @@ impl Method {
     where
         F: Future<Output = Answer<BoxStream<O>>> + Send,
     {
-        Method::of(Box::new(|requests| Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(Answers::many)) })))
+        Method::of(Box::new(|requests| {
+            Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(ErasedResponses::many)) })
+        }))
     }
 
     /// Requests and answers come as streams.
@@ -58,7 +60,9 @@ impl Method {
     where
         F: Future<Output = Answer<BoxStream<O>>> + Send,
     {
-        Method::of(Box::new(|requests| Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(Answers::many)) })))
+        Method::of(Box::new(|requests| {
+            Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(ErasedResponses::many)) })
+        }))
     }
 
     fn of(call: Call) -> Method {
@@ -66,15 +70,15 @@ impl Method {
     }
 
     /// Answers a call. A request longer than `bytes_max` is refused; one that is compressed with gzip is read, too.
-    pub fn answer(self, request: http::Request<Body>, bytes_max: usize) -> Answering {
+    pub fn answer(self, request: http::Request<Body>, bytes_max: usize) -> ResponseFuture {
         let call: Call = match self {
             Method::Streams(StreamCall(call)) => call,
             Method::Unary(call) => Box::new(|requests| {
-                Box::pin(async { Ok(call(first(requests).await?).await?.map(|message| Answers::One(Some(message)))) })
+                Box::pin(async { Ok(call(first(requests).await?).await?.map(|message| ErasedResponses::One(Some(message)))) })
             }),
         };
         Box::pin(async move {
-            let grpc = Grpc::new(Wire).accept_compressed(CompressionEncoding::Gzip);
+            let grpc = Grpc::new(ProtobufCodec).accept_compressed(CompressionEncoding::Gzip);
             let mut grpc = grpc.max_decoding_message_size(bytes_max).max_encoding_message_size(usize::MAX);
             grpc.streaming(Service(Some(call)), request).await
         })
@@ -82,7 +86,7 @@ impl Method {
 }
 
 /// A call that is being answered.
-pub type Answering = Pin<Box<dyn Future<Output = http::Response<Body>> + Send>>;
+pub type ResponseFuture = Pin<Box<dyn Future<Output = http::Response<Body>> + Send>>;
 
 /// What a method that is not built answers.
 pub fn not_built<T: Send>() -> impl Future<Output = Answer<T>> + Send {
@@ -103,24 +107,24 @@ pub fn typed<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> 
 }
 
 /// Answers, of whatever type.
-enum Answers {
-    One(Option<Outgoing>),
-    Many(BoxStream<Outgoing>),
+enum ErasedResponses {
+    One(Option<OutgoingMessage>),
+    Many(BoxStream<OutgoingMessage>),
 }
 
-impl Answers {
-    fn many<T: Message>(answers: BoxStream<T>) -> Answers {
-        Answers::Many(Box::pin(answers.map(|answer| answer.map(outgoing))))
+impl ErasedResponses {
+    fn many<T: Message>(answers: BoxStream<T>) -> ErasedResponses {
+        ErasedResponses::Many(Box::pin(answers.map(|answer| answer.map(outgoing))))
     }
 }
 
-impl Stream for Answers {
-    type Item = Result<Outgoing, Status>;
+impl Stream for ErasedResponses {
+    type Item = Result<OutgoingMessage, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match &mut *self {
-            Answers::One(answer) => Poll::Ready(answer.take().map(Ok)),
-            Answers::Many(answers) => answers.as_mut().poll_next(cx),
+            ErasedResponses::One(answer) => Poll::Ready(answer.take().map(Ok)),
+            ErasedResponses::Many(answers) => answers.as_mut().poll_next(cx),
         }
     }
 }
@@ -129,9 +133,9 @@ impl Stream for Answers {
 struct Service(Option<Call>);
 
 impl StreamingService<Bytes> for Service {
-    type Response = Outgoing;
-    type ResponseStream = Answers;
-    type Future = BoxFuture<Response<Answers>, Status>;
+    type Response = OutgoingMessage;
+    type ResponseStream = ErasedResponses;
+    type Future = BoxFuture<Response<ErasedResponses>, Status>;
 
     fn call(&mut self, requests: Request<tonic::Streaming<Bytes>>) -> Self::Future {
         self.0.take().expect("tonic calls a service once for a request")(requests)

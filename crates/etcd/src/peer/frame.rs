@@ -4,7 +4,7 @@
 //! │ length: 8 bytes, big-endian │ raftpb.Message │ length │ raftpb.Message │ …
 //! ```
 
-use super::message::{self, Envelope, Received, link_heartbeat};
+use super::message::{self, Envelope, ReceivedMessage, link_heartbeat};
 use crate::Malformed;
 use bytes::{Buf, BufMut, BytesMut};
 use consensus::NodeId;
@@ -61,7 +61,7 @@ impl Decoder {
 
     /// The next message; `None` until more bytes come. After an error the connection is to be closed.
     #[expect(clippy::should_implement_trait, reason = "None is not the end, but a pause")]
-    pub fn next(&mut self) -> Result<Option<Received>, Malformed> {
+    pub fn next(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
         let Some(frame) = framed(&self.buffer, "message", LIMIT)? else { return Ok(None) };
         let length = frame.len();
         let received = message::decode(self.remote, frame)?;

@@ -13,7 +13,7 @@
 //! | 14 | TimeoutNow | `TimeoutNow` | – |
 //! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index |
 
-use super::raftpb::{Entries, Fields, kind};
+use super::raftpb::{BorrowedMessage, Entries, kind};
 use crate::Malformed;
 use crate::pb::raftpb as pb;
 use bytes::{BufMut, Bytes};
@@ -42,7 +42,7 @@ pub struct Envelope {
 
 /// What came over a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Received {
+pub enum ReceivedMessage {
     /// Nothing: the peer shows that the connection lives.
     LinkHeartbeat,
     /// Something for the protocol.
@@ -65,25 +65,27 @@ pub fn encode(envelope: &Envelope, out: &mut impl BufMut) {
 }
 
 /// The message that stands for nothing but a living connection: a heartbeat from nobody to nobody.
-pub(super) fn link_heartbeat() -> Fields<'static> {
-    Fields { kind: kind::HEARTBEAT, ..Fields::default() }
+pub(super) fn link_heartbeat() -> BorrowedMessage<'static> {
+    BorrowedMessage { kind: kind::HEARTBEAT, ..BorrowedMessage::default() }
 }
 
-fn fields(envelope: &Envelope) -> Fields<'_> {
+fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
     let Envelope { from, to, message: Message { term, body } } = envelope;
-    let plain = Fields { to: to.0, from: from.0, term: *term, ..Fields::default() };
+    let plain = BorrowedMessage { to: to.0, from: from.0, term: *term, ..BorrowedMessage::default() };
     match body {
-        Body::RequestPreVote { last } => Fields { kind: kind::PRE_VOTE, log_term: last.epoch, index: last.index, ..plain },
-        Body::PreVote { granted } => Fields { kind: kind::PRE_VOTE_RESP, reject: !granted, ..plain },
-        Body::RequestVote { last, transfer } => Fields {
+        Body::RequestPreVote { last } => {
+            BorrowedMessage { kind: kind::PRE_VOTE, log_term: last.epoch, index: last.index, ..plain }
+        }
+        Body::PreVote { granted } => BorrowedMessage { kind: kind::PRE_VOTE_RESP, reject: !granted, ..plain },
+        Body::RequestVote { last, transfer } => BorrowedMessage {
             kind: kind::VOTE,
             log_term: last.epoch,
             index: last.index,
             context: if *transfer { CAMPAIGN_TRANSFER } else { b"" },
             ..plain
         },
-        Body::Vote { granted } => Fields { kind: kind::VOTE_RESP, reject: !granted, ..plain },
-        Body::Append { previous, entries, commit } => Fields {
+        Body::Vote { granted } => BorrowedMessage { kind: kind::VOTE_RESP, reject: !granted, ..plain },
+        Body::Append { previous, entries, commit } => BorrowedMessage {
             kind: kind::APP,
             log_term: previous.epoch,
             index: previous.index,
@@ -91,8 +93,8 @@ fn fields(envelope: &Envelope) -> Fields<'_> {
             commit: *commit,
             ..plain
         },
-        Body::Appended { upto } => Fields { kind: kind::APP_RESP, index: *upto, ..plain },
-        Body::Refused { previous, hint } => Fields {
+        Body::Appended { upto } => BorrowedMessage { kind: kind::APP_RESP, index: *upto, ..plain },
+        Body::Refused { previous, hint } => BorrowedMessage {
             kind: kind::APP_RESP,
             log_term: hint.epoch,
             index: *previous,
@@ -100,38 +102,44 @@ fn fields(envelope: &Envelope) -> Fields<'_> {
             reject_hint: hint.index,
             ..plain
         },
-        Body::Heartbeat { commit, context } => Fields { kind: kind::HEARTBEAT, commit: *commit, context, ..plain },
-        Body::HeartbeatAck { context } => Fields { kind: kind::HEARTBEAT_RESP, context, ..plain },
-        Body::InstallSnapshot { snapshot } => Fields { kind: kind::SNAP, snapshot: Some(snapshot), ..plain },
+        Body::Heartbeat { commit, context } => BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..plain },
+        Body::HeartbeatAck { context } => BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..plain },
+        Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..plain },
         // Whoever forwards a client's wish speaks beside the terms: Go's receivers take term 0 for "not about terms".
-        Body::Propose { proposals } => Fields { kind: kind::PROP, term: 0, entries: Entries::Proposals(proposals), ..plain },
-        Body::ReadIndex { context } => Fields { kind: kind::READ_INDEX, term: 0, entries: Entries::Context(context), ..plain },
+        Body::Propose { proposals } => {
+            BorrowedMessage { kind: kind::PROP, term: 0, entries: Entries::Proposals(proposals), ..plain }
+        }
+        Body::ReadIndex { context } => {
+            BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: Entries::Context(context), ..plain }
+        }
         Body::ReadIndexReady { context, index } => {
-            Fields { kind: kind::READ_INDEX_RESP, index: *index, entries: Entries::Context(context), ..plain }
+            BorrowedMessage { kind: kind::READ_INDEX_RESP, index: *index, entries: Entries::Context(context), ..plain }
         }
         // The field that names the sender in every other message names the transferee in this one.
-        Body::TransferLeadership { to: transferee } => Fields { kind: kind::TRANSFER_LEADER, from: transferee.0, ..plain },
-        Body::TimeoutNow => Fields { kind: kind::TIMEOUT_NOW, ..plain },
+        Body::TransferLeadership { to: transferee } => {
+            BorrowedMessage { kind: kind::TRANSFER_LEADER, from: transferee.0, ..plain }
+        }
+        Body::TimeoutNow => BorrowedMessage { kind: kind::TIMEOUT_NOW, ..plain },
     }
 }
 
 /// Reads a raftpb.Message as 3.5, 3.6 or 3.7 write it. `remote` is whose connection it came over.
 ///
 /// Everything is copied out of `data`: entries may live long in memory, and would keep the buffer of a whole connection.
-pub fn decode(remote: NodeId, data: &[u8]) -> Result<Received, Malformed> {
+pub fn decode(remote: NodeId, data: &[u8]) -> Result<ReceivedMessage, Malformed> {
     count_entries(data)?;
     let message = pb::Message::decode(data).map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })?;
     let (from, to) = (NodeId(message.from()), NodeId(message.to()));
     if message.r#type() == kind::HEARTBEAT && from.0 == 0 && to.0 == 0 {
-        return Ok(Received::LinkHeartbeat);
+        return Ok(ReceivedMessage::LinkHeartbeat);
     }
     // This type names the transferee instead of the sender.
     let sender = if message.r#type() == kind::TRANSFER_LEADER { remote } else { from };
     let kind = message.r#type();
     let term = message.term();
     Ok(match body(message)? {
-        Some(body) => Received::Message(Envelope { from: sender, to, message: Message { term, body } }),
-        None => Received::Ignored { kind },
+        Some(body) => ReceivedMessage::Message(Envelope { from: sender, to, message: Message { term, body } }),
+        None => ReceivedMessage::Ignored { kind },
     })
 }
 

@@ -10,7 +10,7 @@
 //! and the index of the last entry sent. The first append on a connection is therefore a full one.
 
 use super::frame::{LIMIT, consume, framed};
-use super::message::{self, ENTRIES_MAX, Envelope, Received, follow};
+use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, follow};
 use super::raftpb::{entry_size, write_entry};
 use crate::Malformed;
 use crate::pb::raftpb as pb;
@@ -85,13 +85,13 @@ pub struct Decoder {
     remote: NodeId,
     told: Position,
     /// A frame of type 1 that is not whole yet.
-    partial: Option<Partial>,
+    partial: Option<PartialFrame>,
     buffer: BytesMut,
 }
 
 /// What has been read of a frame of type 1. It may hold many entries; none is looked at twice.
 #[derive(Debug)]
-struct Partial {
+struct PartialFrame {
     previous: Position,
     last: Position,
     missing: u64,
@@ -117,7 +117,7 @@ impl Decoder {
 
     /// The next message; `None` until more bytes come. After an error the connection is to be closed.
     #[expect(clippy::should_implement_trait, reason = "None is not the end, but a pause")]
-    pub fn next(&mut self) -> Result<Option<Received>, Malformed> {
+    pub fn next(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
         if self.partial.is_some() {
             return self.entries();
         }
@@ -125,7 +125,7 @@ impl Decoder {
             None => Ok(None),
             Some(&LINK_HEARTBEAT) => {
                 consume(&mut self.buffer, 1);
-                Ok(Some(Received::LinkHeartbeat))
+                Ok(Some(ReceivedMessage::LinkHeartbeat))
             }
             Some(&ENTRIES) => self.begin_entries(),
             Some(&MESSAGE) => self.message(),
@@ -133,23 +133,26 @@ impl Decoder {
         }
     }
 
-    fn message(&mut self) -> Result<Option<Received>, Malformed> {
+    fn message(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
         let Some(frame) = framed(&self.buffer[1..], "append", LIMIT)? else { return Ok(None) };
         let length = frame.len();
         let received = message::decode(self.remote, frame)?;
         consume(&mut self.buffer, 1 + NUMBER + length);
         match &received {
-            Received::LinkHeartbeat => {}
-            Received::Message(Envelope { message: Message { term, body: Body::Append { previous, entries, .. } }, .. }) => {
+            ReceivedMessage::LinkHeartbeat => {}
+            ReceivedMessage::Message(Envelope {
+                message: Message { term, body: Body::Append { previous, entries, .. } },
+                ..
+            }) => {
                 let index = entries.last().map_or(previous.index, |last| last.position.index);
                 self.told = Position::new(*term, index);
             }
-            Received::Message(_) | Received::Ignored { .. } => return Err(Malformed::NotAnAppend),
+            ReceivedMessage::Message(_) | ReceivedMessage::Ignored { .. } => return Err(Malformed::NotAnAppend),
         }
         Ok(Some(received))
     }
 
-    fn begin_entries(&mut self) -> Result<Option<Received>, Malformed> {
+    fn begin_entries(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
         let Some(count) = number(&self.buffer[1..]) else { return Ok(None) };
         consume(&mut self.buffer, 1 + NUMBER);
         if count > ENTRIES_MAX {
@@ -157,11 +160,11 @@ impl Decoder {
         }
         // The count is only believed as entries arrive.
         let (previous, last) = (self.told, self.told);
-        self.partial = Some(Partial { previous, last, missing: count, bytes: 0, entries: Vec::new() });
+        self.partial = Some(PartialFrame { previous, last, missing: count, bytes: 0, entries: Vec::new() });
         self.entries()
     }
 
-    fn entries(&mut self) -> Result<Option<Received>, Malformed> {
+    fn entries(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
         let partial = self.partial.as_mut().expect("next() asked");
         while partial.missing > 0 {
             let Some(frame) = framed(&self.buffer, "entry", LIMIT)? else { return Ok(None) };
@@ -179,10 +182,10 @@ impl Decoder {
         }
         let Some(commit) = number(&self.buffer) else { return Ok(None) };
         consume(&mut self.buffer, NUMBER);
-        let Partial { previous, last, entries, .. } = self.partial.take().expect("it was there above");
+        let PartialFrame { previous, last, entries, .. } = self.partial.take().expect("it was there above");
         self.told.index = last.index;
         let message = Message { term: self.told.epoch, body: Body::Append { previous, entries, commit } };
-        Ok(Some(Received::Message(Envelope { from: self.remote, to: self.local, message })))
+        Ok(Some(ReceivedMessage::Message(Envelope { from: self.remote, to: self.local, message })))
     }
 }
 

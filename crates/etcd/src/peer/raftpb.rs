@@ -27,7 +27,7 @@ pub(super) mod kind {
 
 /// raftpb.Message, its parts borrowed.
 #[derive(Default)]
-pub(super) struct Fields<'a> {
+pub(super) struct BorrowedMessage<'a> {
     pub(super) kind: u32,
     /// 0 in a link heartbeat, as is `from`.
     pub(super) to: u64,
@@ -69,7 +69,7 @@ impl Entries<'_> {
     }
 }
 
-impl Fields<'_> {
+impl BorrowedMessage<'_> {
     /// How many bytes `write` writes.
     pub(super) fn size(&self) -> usize {
         let mut size = 10 // tags

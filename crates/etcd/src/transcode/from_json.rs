@@ -15,13 +15,13 @@ const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIEN
 
 /// The message that the first value of `text` stands for. An error says where and what was expected.
 pub fn from_json(kind: &'static MessageType, text: &[u8]) -> Result<Vec<u8>, String> {
-    serde_json::Deserializer::from_slice(text).deserialize_any(Object(kind)).map_err(|error| error.to_string())
+    serde_json::Deserializer::from_slice(text).deserialize_any(ObjectVisitor(kind)).map_err(|error| error.to_string())
 }
 
 /// Reads an object, and gives its fields encoded.
-struct Object(&'static MessageType);
+struct ObjectVisitor(&'static MessageType);
 
-impl<'de> Visitor<'de> for Object {
+impl<'de> Visitor<'de> for ObjectVisitor {
     type Value = Vec<u8>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -177,7 +177,7 @@ impl<'de> Visitor<'de> for FieldValue {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
         match self.kind() {
-            Some(Kind::Message(place)) => Ok(self.bytes(&Object(MessageType::at(place)).visit_map(map)?)),
+            Some(Kind::Message(place)) => Ok(self.bytes(&ObjectVisitor(MessageType::at(place)).visit_map(map)?)),
             _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
         }
     }

@@ -50,18 +50,18 @@ pub(super) enum Kind {
 }
 
 /// The names and numbers of an enum.
-pub(super) type Variants = Vec<(&'static str, i32)>;
+pub(super) type EnumVariants = Vec<(&'static str, i32)>;
 
 struct Schema {
     messages: Vec<MessageType>,
-    enums: Vec<Variants>,
+    enums: Vec<EnumVariants>,
 }
 
 /// Descriptions by their full names.
-type Named = Vec<(String, &'static [u8])>;
+type TypesByName = Vec<(String, &'static [u8])>;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let (mut messages, mut enums) = (Named::new(), Named::new());
+    let (mut messages, mut enums) = (TypesByName::new(), TypesByName::new());
     for file in parts(DESCRIPTORS, 1) {
         gather(text(file, 2), file, [4, 5], &mut messages, &mut enums);
     }
@@ -105,12 +105,12 @@ impl MethodType {
     }
 }
 
-pub(super) fn variants(place: usize) -> &'static Variants {
+pub(super) fn variants(place: usize) -> &'static EnumVariants {
     &SCHEMA.enums[place]
 }
 
 /// Finds the messages and enums of a file or a message. `at`: the numbers of the fields that hold them there.
-fn gather(scope: &str, within: &'static [u8], at: [u32; 2], messages: &mut Named, enums: &mut Named) {
+fn gather(scope: &str, within: &'static [u8], at: [u32; 2], messages: &mut TypesByName, enums: &mut TypesByName) {
     for message in parts(within, at[0]) {
         let name = format!("{scope}.{}", text(message, 1));
         gather(&name, message, [3, 4], messages, enums);
@@ -119,12 +119,12 @@ fn gather(scope: &str, within: &'static [u8], at: [u32; 2], messages: &mut Named
     enums.extend(parts(within, at[1]).map(|found| (format!("{scope}.{}", text(found, 1)), found)));
 }
 
-fn fields(message: &'static [u8], messages: &Named, enums: &Named) -> Vec<Field> {
+fn fields(message: &'static [u8], messages: &TypesByName, enums: &TypesByName) -> Vec<Field> {
     const REPEATED: u64 = 3;
     let mut fields: Vec<Field> = Vec::new();
     for field in parts(message, 2) {
         let wanted = text(field, 6).trim_start_matches('.');
-        let place = |among: &Named| among.iter().position(|(name, _)| name == wanted).expect("a type of the .proto files");
+        let place = |among: &TypesByName| among.iter().position(|(name, _)| name == wanted).expect("a type of the .proto files");
         let kind = match number(field, 5) {
             Some(3) => Kind::Int64,
             Some(4) => Kind::Uint64,

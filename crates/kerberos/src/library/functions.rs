@@ -5,9 +5,9 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 /// A name, a credential or a context: only the library knows what it points to.
 pub(super) type Handle = *mut c_void;
 /// An argument that is always null here: a default is taken, or a result is not wanted.
-type Unused = *mut c_void;
+type NullArgument = *mut c_void;
 /// Where a function leaves the mechanism's own status. What it returns is the major status.
-pub(super) type Minor = *mut u32;
+pub(super) type MinorStatus = *mut u32;
 
 /// `gss_buffer_desc`.
 #[repr(C)]
@@ -32,23 +32,23 @@ pub(super) struct OidSet {
 
 /// `gss_key_value_element_desc`.
 #[repr(C)]
-pub(super) struct Entry {
+pub(super) struct KeyValueElement {
     pub(super) key: *const c_char,
     pub(super) value: *const c_char,
 }
 
 /// `gss_key_value_set_desc`: where keys and tickets are.
 #[repr(C)]
-pub(super) struct Store {
+pub(super) struct CredentialStore {
     pub(super) count: u32,
-    pub(super) elements: *const Entry,
+    pub(super) elements: *const KeyValueElement,
 }
 
 /// Declares each function once: as a field, and as what is looked up under that name.
 macro_rules! functions {
     ($($name:ident($($argument:ident: $kind:ty),*);)*) => {
         pub(super) struct Functions {
-            $(pub(super) $name: unsafe extern "C" fn(Minor, $($argument: $kind),*) -> u32,)*
+            $(pub(super) $name: unsafe extern "C" fn(MinorStatus, $($argument: $kind),*) -> u32,)*
         }
 
         impl Functions {
@@ -58,7 +58,7 @@ macro_rules! functions {
                 let library = found(unsafe { libc::dlopen(file.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) })?;
                 Ok(Functions {
                     $($name: {
-                        type Function = unsafe extern "C" fn(Minor, $($kind),*) -> u32;
+                        type Function = unsafe extern "C" fn(MinorStatus, $($kind),*) -> u32;
                         // SAFETY: the library is open, and the name ends with a zero.
                         let address = found(unsafe { libc::dlsym(library, concat!(stringify!($name), "\0").as_ptr().cast()) })?;
                         // SAFETY: the function of this name has this signature in every library with this file name.
@@ -73,25 +73,25 @@ macro_rules! functions {
 functions! {
     gss_import_name(text: *const Buffer, kind: *const Oid, name: *mut Handle);
     gss_canonicalize_name(name: Handle, mechanism: *const Oid, whole: *mut Handle);
-    gss_display_name(name: Handle, text: *mut Buffer, kind: Unused);
+    gss_display_name(name: Handle, text: *mut Buffer, kind: NullArgument);
     gss_release_name(name: *mut Handle);
     gss_acquire_cred_from(
-        name: Handle, seconds: u32, mechanisms: *const OidSet, usage: c_int, store: *const Store,
-        credential: *mut Handle, actual_mechanisms: Unused, seconds_left: *mut u32
+        name: Handle, seconds: u32, mechanisms: *const OidSet, usage: c_int, store: *const CredentialStore,
+        credential: *mut Handle, actual_mechanisms: NullArgument, seconds_left: *mut u32
     );
     gss_release_cred(credential: *mut Handle);
     gss_init_sec_context(
-        credential: Handle, context: *mut Handle, target: Handle, mechanism: *const Oid, flags: u32, seconds: u32, bindings: Unused,
-        input: *const Buffer, actual_mechanism: Unused, output: *mut Buffer, actual_flags: Unused, seconds_left: Unused
+        credential: Handle, context: *mut Handle, target: Handle, mechanism: *const Oid, flags: u32, seconds: u32, bindings: NullArgument,
+        input: *const Buffer, actual_mechanism: NullArgument, output: *mut Buffer, actual_flags: NullArgument, seconds_left: NullArgument
     );
     gss_accept_sec_context(
-        context: *mut Handle, credential: Handle, input: *const Buffer, bindings: Unused,
-        caller: *mut Handle, mechanism: Unused, output: *mut Buffer, flags: Unused, seconds_left: Unused, delegated: Unused
+        context: *mut Handle, credential: Handle, input: *const Buffer, bindings: NullArgument,
+        caller: *mut Handle, mechanism: NullArgument, output: *mut Buffer, flags: NullArgument, seconds_left: NullArgument, delegated: NullArgument
     );
-    gss_delete_sec_context(context: *mut Handle, output: Unused);
-    gss_wrap(context: Handle, encrypt: c_int, quality: u32, input: *const Buffer, encrypted: Unused, output: *mut Buffer);
-    gss_unwrap(context: Handle, input: *const Buffer, output: *mut Buffer, encrypted: Unused, quality: Unused);
-    gss_display_status(status: u32, kind: c_int, mechanism: Unused, more: *mut u32, text: *mut Buffer);
+    gss_delete_sec_context(context: *mut Handle, output: NullArgument);
+    gss_wrap(context: Handle, encrypt: c_int, quality: u32, input: *const Buffer, encrypted: NullArgument, output: *mut Buffer);
+    gss_unwrap(context: Handle, input: *const Buffer, output: *mut Buffer, encrypted: NullArgument, quality: NullArgument);
+    gss_display_status(status: u32, kind: c_int, mechanism: NullArgument, more: *mut u32, text: *mut Buffer);
     gss_release_buffer(buffer: *mut Buffer);
 }
 

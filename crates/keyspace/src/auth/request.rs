@@ -111,7 +111,7 @@ pub struct Caller {
 
 /// What somebody may or may not do, beside what a request that is judged as a whole says.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Right {
+pub enum Privilege {
     /// Whatever anybody may who has logged in.
     LoggedIn,
     /// Whatever only `root` may.

@@ -1,6 +1,6 @@
 //! A role: a list of permissions, and the keys that they come to.
 
-use super::spans::Spans;
+use super::spans::KeySpans;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -52,15 +52,15 @@ impl Permission {
 pub struct Role {
     permissions: Vec<Permission>,
     /// What they come to.
-    reads: Spans,
-    writes: Spans,
+    reads: KeySpans,
+    writes: KeySpans,
 }
 
 impl Role {
     /// A role with these permissions, in this order.
     pub fn new(permissions: Vec<Permission>) -> Role {
         let spans = |permits: fn(PermissionKind) -> bool| {
-            Spans::of(permissions.iter().filter(|permission| permits(permission.kind) && permission.is_valid()))
+            KeySpans::of(permissions.iter().filter(|permission| permits(permission.kind) && permission.is_valid()))
         };
         Role { reads: spans(PermissionKind::reads), writes: spans(PermissionKind::writes), permissions }
     }
@@ -77,7 +77,7 @@ impl Role {
     }
 
     /// The keys that whoever has it may read, or write.
-    pub(super) fn spans(&self, to_write: bool) -> &Spans {
+    pub(super) fn spans(&self, to_write: bool) -> &KeySpans {
         if to_write { &self.writes } else { &self.reads }
     }
 

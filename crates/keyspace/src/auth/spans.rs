@@ -6,38 +6,38 @@ use bytes::Bytes;
 
 /// Where a span of keys ends: before a key, or nowhere.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum End {
+pub(super) enum SpanEnd {
     Before(Bytes),
     Nowhere,
 }
 
-impl End {
+impl SpanEnd {
     /// Of a range that is more than one key.
-    pub(super) fn of_range(range_end: &Bytes) -> End {
-        if range_end[..] == *b"\0" { End::Nowhere } else { End::Before(range_end.clone()) }
+    pub(super) fn of_range(range_end: &Bytes) -> SpanEnd {
+        if range_end[..] == *b"\0" { SpanEnd::Nowhere } else { SpanEnd::Before(range_end.clone()) }
     }
 
     fn is_after(&self, key: &[u8]) -> bool {
         match self {
-            End::Before(end) => key < &end[..],
-            End::Nowhere => true,
+            SpanEnd::Before(end) => key < &end[..],
+            SpanEnd::Nowhere => true,
         }
     }
 }
 
 /// Spans of keys, in order. None touches the next.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Spans(Vec<(Bytes, End)>);
+pub(super) struct KeySpans(Vec<(Bytes, SpanEnd)>);
 
-impl Spans {
+impl KeySpans {
     /// What these permissions cover.
-    pub(super) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Spans {
-        let mut all: Vec<(Bytes, End)> = permissions.map(|permission| (permission.key.clone(), end(permission))).collect();
+    pub(super) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> KeySpans {
+        let mut all: Vec<(Bytes, SpanEnd)> = permissions.map(|permission| (permission.key.clone(), end(permission))).collect();
         all.sort_unstable();
-        let mut spans: Vec<(Bytes, End)> = Vec::new();
+        let mut spans: Vec<(Bytes, SpanEnd)> = Vec::new();
         for (first, end) in all {
             match spans.last_mut() {
-                Some((_, last)) if last.is_after(&first) || *last == End::Before(first.clone()) => {
+                Some((_, last)) if last.is_after(&first) || *last == SpanEnd::Before(first.clone()) => {
                     if end > *last {
                         *last = end;
                     }
@@ -45,11 +45,11 @@ impl Spans {
                 _ => spans.push((first, end)),
             }
         }
-        Spans(spans)
+        KeySpans(spans)
     }
 
     /// The end of the span that `key` is in.
-    pub(super) fn end_at(&self, key: &[u8]) -> Option<&End> {
+    pub(super) fn end_at(&self, key: &[u8]) -> Option<&SpanEnd> {
         let behind = self.0.partition_point(|(first, _)| &first[..] <= key);
         let (_, end) = &self.0[..behind].last()?;
         end.is_after(key).then_some(end)
@@ -57,29 +57,29 @@ impl Spans {
 }
 
 /// Where what a permission is for ends.
-pub(super) fn end(permission: &Permission) -> End {
+pub(super) fn end(permission: &Permission) -> SpanEnd {
     if permission.range_end.is_empty() {
         // The next key that there can be.
         let mut next = Vec::with_capacity(permission.key.len() + 1);
         next.extend_from_slice(&permission.key);
         next.push(0);
-        End::Before(next.into())
+        SpanEnd::Before(next.into())
     } else {
-        End::of_range(&permission.range_end)
+        SpanEnd::of_range(&permission.range_end)
     }
 }
 
 /// Whether these cover all keys of a range together; `range_end` empty: one key. It does not end before it begins.
-pub(super) fn cover<'a>(spans: impl Iterator<Item = &'a Spans> + Clone, key: &Bytes, range_end: &Bytes) -> bool {
-    let wanted = (!range_end.is_empty()).then(|| End::of_range(range_end));
+pub(super) fn cover<'a>(spans: impl Iterator<Item = &'a KeySpans> + Clone, key: &Bytes, range_end: &Bytes) -> bool {
+    let wanted = (!range_end.is_empty()).then(|| SpanEnd::of_range(range_end));
     let mut at = key.clone();
     loop {
         let Some(reached) = spans.clone().filter_map(|spans| spans.end_at(&at)).max() else { return false };
         match (&wanted, reached) {
             (None, _) => return true,
             (Some(wanted), reached) if reached >= wanted => return true,
-            (Some(_), End::Before(next)) => at = next.clone(),
-            (Some(_), End::Nowhere) => return true,
+            (Some(_), SpanEnd::Before(next)) => at = next.clone(),
+            (Some(_), SpanEnd::Nowhere) => return true,
         }
     }
 }
@@ -89,13 +89,13 @@ mod tests {
     use super::super::PermissionKind;
     use super::*;
 
-    fn spans(ranges: &[(&'static str, &'static str)]) -> Spans {
+    fn spans(ranges: &[(&'static str, &'static str)]) -> KeySpans {
         let permission = |&(key, range_end): &(&'static str, &'static str)| Permission {
             kind: PermissionKind::Read,
             key: key.into(),
             range_end: range_end.into(),
         };
-        Spans::of(ranges.iter().map(permission).collect::<Vec<_>>().iter())
+        KeySpans::of(ranges.iter().map(permission).collect::<Vec<_>>().iter())
     }
 
     #[test]

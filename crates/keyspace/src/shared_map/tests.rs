@@ -4,9 +4,9 @@ use consensus::Chance;
 
 /// It counts from this revision on.
 #[derive(Clone, Copy, PartialEq, Debug)]
-struct Since(i64);
+struct CountedSince(i64);
 
-impl Counted for Since {
+impl Counted for CountedSince {
     fn count(&self) -> Count {
         Count { alive: 1, since: self.0 }
     }
@@ -16,10 +16,10 @@ impl Counted for Since {
     }
 }
 
-type Model = BTreeMap<u64, Since>;
+type Model = BTreeMap<u64, CountedSince>;
 
 /// Removes up to `most` entries of one leaf, from `key` on.
-fn remove(map: &mut SharedMap<u64, Since>, model: &mut Model, key: u64, most: usize) {
+fn remove(map: &mut SharedMap<u64, CountedSince>, model: &mut Model, key: u64, most: usize) {
     map.edit(&key, |leaf| {
         for (key, _) in leaf.entries.drain(leaf.at..leaf.entries.len().min(leaf.at + most)) {
             leaf.counted.alive -= 1;
@@ -28,8 +28,8 @@ fn remove(map: &mut SharedMap<u64, Since>, model: &mut Model, key: u64, most: us
     });
 }
 
-fn compare(map: &SharedMap<u64, Since>, model: &Model, key: u64, end: u64, at: i64) {
-    let copied = |(&key, &value): (&u64, &Since)| (key, value);
+fn compare(map: &SharedMap<u64, CountedSince>, model: &Model, key: u64, end: u64, at: i64) {
+    let copied = |(&key, &value): (&u64, &CountedSince)| (key, value);
     assert_eq!(map.get(&key).copied(), model.get_key_value(&key).map(copied));
     assert_eq!(map.first().copied(), model.first_key_value().map(copied));
     assert_eq!(map.floor(&key).copied(), model.range(..=key).next_back().map(copied));
@@ -57,8 +57,8 @@ fn a_map_and_each_of_its_copies_hold_what_a_b_tree_would() {
         // It grows and shrinks, several times.
         if step % 30_000 >= 20_000 || chance.one_in(1, 50) {
             remove(&mut map, &mut model, key, chance.below(8) as usize);
-        } else if *model.entry(key).or_insert(Since(step)) == Since(step) {
-            map.insert(&key, Since(step));
+        } else if *model.entry(key).or_insert(CountedSince(step)) == CountedSince(step) {
+            map.insert(&key, CountedSince(step));
         }
         if step % 500 == 0 {
             compare(&map, &model, key, chance.below(keys), step - chance.below(300) as i64);
@@ -77,7 +77,7 @@ fn a_map_and_each_of_its_copies_hold_what_a_b_tree_would() {
 #[test]
 fn keys_that_only_grow_fill_their_leaves_and_leaves_that_empty_are_joined() {
     let (mut map, mut model) = (SharedMap::default(), Model::new());
-    (0..31_000).for_each(|key| map.insert(&key, Since(1)));
+    (0..31_000).for_each(|key| map.insert(&key, CountedSince(1)));
     assert_eq!(leaves(map.0.as_ref().unwrap()), 1_000);
     (0..31_000).filter(|key| key % 31 != 0).for_each(|key| remove(&mut map, &mut model, key, 1));
     assert_eq!(map.alive(), 1_000);

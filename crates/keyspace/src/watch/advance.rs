@@ -2,7 +2,7 @@
 
 use super::Watches;
 use super::page::PageRequest;
-use super::watcher::Pace;
+use super::watcher::SyncState;
 use crate::{Keyspace, Values};
 use alloc::vec::Vec;
 use consensus::Instant;
@@ -31,7 +31,7 @@ impl Watches {
         // A compaction that is not swept up yet took nothing from what is new; but a machine from a snapshot is swept already.
         let news = machine.values.page(want).filter(|page| page.through == newest && machine.has_all_since(want.from));
         match news {
-            Some(page) => self.tell(machine, Pace::Synced, page.changes, newest),
+            Some(page) => self.tell(machine, SyncState::Synced, page.changes, newest),
             None => self.leave_all_behind(before + 1),
         }
     }
@@ -39,10 +39,10 @@ impl Watches {
     /// Lets all catch up from `next` on whom what is new might concern.
     fn leave_all_behind(&mut self, next: i64) {
         let head = self.head;
-        let late = |&(_, watcher): &(u32, &super::Watcher)| watcher.pace == Pace::Synced && watcher.cursor <= head;
+        let late = |&(_, watcher): &(u32, &super::Watcher)| watcher.pace == SyncState::Synced && watcher.cursor <= head;
         let late: Vec<_> = self.watchers.slots().filter(late).map(|(slot, watcher)| (slot, watcher.cursor.max(next))).collect();
         for (slot, cursor) in late {
-            self.go(slot, Pace::Waiting, cursor);
+            self.go(slot, SyncState::Waiting, cursor);
         }
     }
 }

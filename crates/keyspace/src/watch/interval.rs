@@ -17,18 +17,18 @@ use core::mem;
 
 /// Where a range ends. Ordered: what never ends comes last.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum End {
+pub(super) enum RangeEnd {
     /// Before this key.
     Before(Bytes),
     /// With the last key.
     Never,
 }
 
-impl End {
+impl RangeEnd {
     fn is_after(&self, key: &[u8]) -> bool {
         match self {
-            End::Before(end) => key < &end[..],
-            End::Never => true,
+            RangeEnd::Before(end) => key < &end[..],
+            RangeEnd::Never => true,
         }
     }
 }
@@ -39,9 +39,9 @@ const NONE: u32 = u32::MAX;
 #[derive(Debug)]
 struct Node {
     start: Bytes,
-    end: End,
+    end: RangeEnd,
     /// The furthest end in the tree below and including this node.
-    furthest: End,
+    furthest: RangeEnd,
     /// Who watches exactly this range. Empty only in nodes that are free.
     watchers: BTreeSet<u32>,
     left: u32,
@@ -51,26 +51,26 @@ struct Node {
 
 /// Ranges, each with those who watch it.
 #[derive(Debug)]
-pub(super) struct Intervals {
+pub(super) struct IntervalTree {
     nodes: Vec<Node>,
     free: Vec<u32>,
     root: u32,
 }
 
-impl Default for Intervals {
-    fn default() -> Intervals {
-        Intervals { nodes: Vec::new(), free: Vec::new(), root: NONE }
+impl Default for IntervalTree {
+    fn default() -> IntervalTree {
+        IntervalTree { nodes: Vec::new(), free: Vec::new(), root: NONE }
     }
 }
 
-impl Intervals {
+impl IntervalTree {
     /// Adds a watcher of the range.
-    pub(super) fn insert(&mut self, start: &Bytes, end: &End, watcher: u32) {
+    pub(super) fn insert(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
         self.root = self.insert_below(self.root, start, end, watcher);
     }
 
     /// Removes a watcher of the range, who is there.
-    pub(super) fn remove(&mut self, start: &Bytes, end: &End, watcher: u32) {
+    pub(super) fn remove(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
         self.root = self.remove_below(self.root, start, end, watcher);
     }
 
@@ -97,7 +97,7 @@ impl Intervals {
         self.stab_below(node.right, key, found);
     }
 
-    fn insert_below(&mut self, at: u32, start: &Bytes, end: &End, watcher: u32) -> u32 {
+    fn insert_below(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
         if at == NONE {
             return self.take_node(start, end, watcher);
         }
@@ -118,7 +118,7 @@ impl Intervals {
         self.balance(at)
     }
 
-    fn remove_below(&mut self, at: u32, start: &Bytes, end: &End, watcher: u32) -> u32 {
+    fn remove_below(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
         assert!(at != NONE, "who leaves was there");
         match self.order(at, start, end) {
             Ordering::Equal => {
@@ -141,7 +141,7 @@ impl Intervals {
     }
 
     /// How a range stands to the node's.
-    fn order(&self, at: u32, start: &Bytes, end: &End) -> Ordering {
+    fn order(&self, at: u32, start: &Bytes, end: &RangeEnd) -> Ordering {
         let node = self.node(at);
         start.cmp(&node.start).then_with(|| end.cmp(&node.end))
     }
@@ -152,7 +152,7 @@ impl Intervals {
         self.free.push(at);
         // The key that the range held may be a large one.
         let node = self.node_mut(at);
-        (node.start, node.end, node.furthest) = (Bytes::new(), End::Never, End::Never);
+        (node.start, node.end, node.furthest) = (Bytes::new(), RangeEnd::Never, RangeEnd::Never);
         if right == NONE {
             return left;
         }
@@ -226,7 +226,7 @@ impl Intervals {
         if at == NONE { 0 } else { self.node(at).height }
     }
 
-    fn take_node(&mut self, start: &Bytes, end: &End, watcher: u32) -> u32 {
+    fn take_node(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
         let mut node = Node {
             start: start.clone(),
             end: end.clone(),
@@ -260,7 +260,7 @@ mod tests {
     use alloc::vec;
     use consensus::Chance;
 
-    impl Intervals {
+    impl IntervalTree {
         /// Checks order, balance and the furthest ends; returns the height.
         fn check(&self, at: u32) -> u8 {
             if at == NONE {
@@ -292,8 +292,8 @@ mod tests {
     fn a_key_finds_everyone_whose_range_holds_it() {
         for seed in 0..50 {
             let mut chance = Chance::new(seed);
-            let mut intervals = Intervals::default();
-            let mut naive: Vec<(Bytes, End, u32)> = Vec::new();
+            let mut intervals = IntervalTree::default();
+            let mut naive: Vec<(Bytes, RangeEnd, u32)> = Vec::new();
             for watcher in 0..300 {
                 if chance.one_in(2, 5) && !naive.is_empty() {
                     let (start, end, watcher) = naive.swap_remove(chance.below(naive.len() as u64) as usize);
@@ -301,8 +301,8 @@ mod tests {
                 } else {
                     let start = chance.below(20);
                     let end = match chance.below(22) {
-                        n if n < 21 => End::Before(key(start + 1 + n % (21 - start))),
-                        _ => End::Never,
+                        n if n < 21 => RangeEnd::Before(key(start + 1 + n % (21 - start))),
+                        _ => RangeEnd::Never,
                     };
                     intervals.insert(&key(start), &end, watcher);
                     naive.push((key(start), end, watcher));
@@ -325,10 +325,10 @@ mod tests {
 
     #[test]
     fn ten_thousand_ranges_in_order_make_a_low_tree() {
-        let mut intervals = Intervals::default();
+        let mut intervals = IntervalTree::default();
         for watcher in 0..10_000_u32 {
             let start = Bytes::copy_from_slice(&watcher.to_be_bytes());
-            intervals.insert(&start, &End::Before(Bytes::copy_from_slice(&(watcher + 1).to_be_bytes())), watcher);
+            intervals.insert(&start, &RangeEnd::Before(Bytes::copy_from_slice(&(watcher + 1).to_be_bytes())), watcher);
         }
         assert!(intervals.check(intervals.root) <= 19, "1.44 log2 of the number");
         let mut found = Vec::new();

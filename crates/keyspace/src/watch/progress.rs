@@ -7,9 +7,9 @@
 //! ```
 
 use super::Watches;
-use super::response::{NOBODY, WatchNews, WatchResponse};
+use super::response::{NOBODY, WatchPayload, WatchResponse};
 use super::stream::StreamId;
-use super::watcher::Pace;
+use super::watcher::SyncState;
 use alloc::vec::Vec;
 use consensus::Instant;
 
@@ -22,7 +22,7 @@ impl Watches {
         if stream.watchers.is_empty() || stream.is_behind() || self.is_full(id) || stream.watchers.values().any(waits) {
             return;
         }
-        self.say(id, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchNews::Progress });
+        self.say(id, WatchResponse { watch_id: NOBODY, revision: self.head, what: WatchPayload::Progress });
     }
 
     /// Notifies the idle watchers of the streams that are due.
@@ -43,8 +43,8 @@ impl Watches {
                     continue;
                 }
                 let quiet = core::mem::replace(&mut watcher.quiet, true);
-                if quiet && watcher.pace == Pace::Synced && watcher.start <= self.head && !full {
-                    let response = WatchResponse { watch_id: watcher.id, revision: self.head, what: WatchNews::Progress };
+                if quiet && watcher.pace == SyncState::Synced && watcher.start <= self.head && !full {
+                    let response = WatchResponse { watch_id: watcher.id, revision: self.head, what: WatchPayload::Progress };
                     self.say(id, response);
                 }
             }

@@ -6,9 +6,9 @@
 
 use super::Watches;
 use super::page::{Page, PageRequest};
-use super::response::{WatchNews, WatchResponse};
+use super::response::{WatchPayload, WatchResponse};
 use super::stream::StreamId;
-use super::watcher::Pace;
+use super::watcher::SyncState;
 use crate::{Keyspace, Values};
 use alloc::vec::Vec;
 
@@ -77,7 +77,7 @@ impl Watches {
         let places = REPLAYING_PER_STREAM.saturating_sub(stream.replaying.len());
         let chosen: Vec<_> = stream.waiting.iter().take(places).copied().collect();
         for (cursor, slot) in chosen {
-            self.go(slot, Pace::Replaying, cursor);
+            self.go(slot, SyncState::Replaying, cursor);
         }
     }
 
@@ -102,20 +102,20 @@ impl Watches {
                 return false;
             }
             self.leave_cursor(slot);
-            self.watchers[slot].pace = Pace::Served;
+            self.watchers[slot].pace = SyncState::Served;
             true
         });
-        self.tell(machine, Pace::Served, page.changes, page.through);
+        self.tell(machine, SyncState::Served, page.changes, page.through);
         for slot in served {
             let watcher = &mut self.watchers[slot];
-            if watcher.pace != Pace::Served {
+            if watcher.pace != SyncState::Served {
                 continue;
             }
             watcher.cursor = page.through + 1;
             if watcher.cursor > self.head {
-                self.go(slot, Pace::Synced, page.through + 1);
+                self.go(slot, SyncState::Synced, page.through + 1);
             } else {
-                watcher.pace = Pace::Replaying;
+                watcher.pace = SyncState::Replaying;
                 self.enter_cursor(slot);
             }
         }
@@ -124,7 +124,7 @@ impl Watches {
     fn say_compacted(&mut self, slot: u32, compact_revision: i64) {
         let (stream, watch_id) = (self.watchers[slot].stream, self.watchers[slot].id);
         self.forget(slot);
-        self.say(stream, WatchResponse { watch_id, revision: 0, what: WatchNews::Compacted { compact_revision } });
+        self.say(stream, WatchResponse { watch_id, revision: 0, what: WatchPayload::Compacted { compact_revision } });
     }
 
     /// Notes that a page is for this watcher if its cursor lies in it.

@@ -36,7 +36,7 @@ pub struct WatchResponse {
     /// The header's revision. With events: the watcher has been told everything up to here.
     pub revision: i64,
     /// What it says.
-    pub what: WatchNews,
+    pub what: WatchPayload,
 }
 
 /// The id of no watcher (clientv3's InvalidWatchID).
@@ -44,7 +44,7 @@ pub(super) const NOBODY: i64 = -1;
 
 /// What a response says.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum WatchNews {
+pub enum WatchPayload {
     /// The watcher is there.
     Created,
     /// It is not: created and cancelled at once, as etcd puts it.
@@ -138,7 +138,7 @@ impl WatchResponse {
     /// [`crate::Watches`] is given back to [`crate::Watches::took`].
     pub fn weight(&self) -> usize {
         match &self.what {
-            WatchNews::Events { events, prev_kv, .. } => {
+            WatchPayload::Events { events, prev_kv, .. } => {
                 OVERHEAD + events.iter().map(|event| event.weight(*prev_kv)).sum::<usize>()
             }
             _ => OVERHEAD,

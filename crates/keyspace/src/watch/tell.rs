@@ -4,8 +4,8 @@
 //! concerns; between two revisions what lies there is made into responses, for streams that have room.
 
 use super::Watches;
-use super::response::{WatchEvent, WatchNews, WatchResponse};
-use super::watcher::Pace;
+use super::response::{WatchEvent, WatchPayload, WatchResponse};
+use super::watcher::SyncState;
 use crate::{Change, KeyValue, Keyspace, Revision, Values};
 use alloc::sync::Arc;
 use alloc::vec::{IntoIter, Vec};
@@ -23,7 +23,13 @@ const RESPONSE_BYTES: usize = 256 << 10;
 impl Watches {
     /// Tells the watchers of this pace what happened: `changes` are all there were up to and including revision `through`. A watcher
     /// whose stream has no room is left behind, with its cursor at the first revision that it was not told.
-    pub(super) fn tell<V: Values>(&mut self, machine: &Keyspace<V>, pace: Pace, changes: Vec<(Revision, Change)>, through: i64) {
+    pub(super) fn tell<V: Values>(
+        &mut self,
+        machine: &Keyspace<V>,
+        pace: SyncState,
+        changes: Vec<(Revision, Change)>,
+        through: i64,
+    ) {
         let mut concerned = Vec::new();
         let (mut gathered, mut before) = (0, 0);
         let mut last = 0;
@@ -34,7 +40,7 @@ impl Watches {
             }
             last = at.main;
             concerned.clear();
-            let index = if pace == Pace::Synced { &self.synced } else { &self.replaying };
+            let index = if pace == SyncState::Synced { &self.synced } else { &self.replaying };
             index.watchers_of(change.key(), &mut concerned);
             let watchers = &self.watchers;
             concerned.retain(|&slot| {
@@ -78,19 +84,19 @@ impl Watches {
         let watcher = &mut self.watchers[slot];
         let (stream, watch_id, prev_kv, fragment) = (watcher.stream, watcher.id, watcher.prev_kv, watcher.fragment);
         // As with etcd, who keeps up has one response for each revision: programs count on it.
-        let bytes = if watcher.pace == Pace::Synced { 0 } else { RESPONSE_BYTES };
+        let bytes = if watcher.pace == SyncState::Synced { 0 } else { RESPONSE_BYTES };
         let mut rest = events.into_iter().peekable();
         while let Some(first) = rest.peek() {
             if self.is_full(stream) {
                 let cursor = first.revision.main;
-                return self.go(slot, Pace::Waiting, cursor);
+                return self.go(slot, SyncState::Waiting, cursor);
             }
             let piece = piece(&mut rest, prev_kv, bytes);
             // The header's revision promises that everything up to it was told, so that who resumes after it misses nothing. (etcd
             // gives the newest there is, with more to come.)
             let last = piece.last().expect("there is a first").revision.main;
             let revision = if rest.peek().is_none() { upto } else { last };
-            let what = WatchNews::Events { events: piece, prev_kv, fragment };
+            let what = WatchPayload::Events { events: piece, prev_kv, fragment };
             self.say(stream, WatchResponse { watch_id, revision, what });
             self.watchers[slot].quiet = false;
         }

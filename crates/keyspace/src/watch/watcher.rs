@@ -1,6 +1,6 @@
 //! One watcher, and the shelf on which they all lie.
 
-use super::interest::Interest;
+use super::interest::WatchTarget;
 use super::response::{WatchEvent, WatchRequest};
 use super::stream::StreamId;
 use crate::Change;
@@ -13,7 +13,7 @@ use core::ops;
 pub(super) struct Watcher {
     pub(super) stream: StreamId,
     pub(super) id: i64,
-    pub(super) interest: Interest,
+    pub(super) interest: WatchTarget,
     no_put: bool,
     no_delete: bool,
     pub(super) prev_kv: bool,
@@ -25,14 +25,14 @@ pub(super) struct Watcher {
     pub(super) start: i64,
     /// The first revision that it may be given: everything before was, or is not wanted. While it is synced the head may be further.
     pub(super) cursor: i64,
-    pub(super) pace: Pace,
+    pub(super) pace: SyncState,
     /// What it is about to be told.
     pub(super) gathered: Vec<Arc<WatchEvent>>,
 }
 
 /// How a watcher keeps up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Pace {
+pub(super) enum SyncState {
     /// With the head: it is told what is new.
     Synced,
     /// Behind, and nothing is read for it at the moment.
@@ -44,7 +44,14 @@ pub(super) enum Pace {
 }
 
 impl Watcher {
-    pub(super) fn new(stream: StreamId, id: i64, interest: Interest, request: &WatchRequest, cursor: i64, pace: Pace) -> Watcher {
+    pub(super) fn new(
+        stream: StreamId,
+        id: i64,
+        interest: WatchTarget,
+        request: &WatchRequest,
+        cursor: i64,
+        pace: SyncState,
+    ) -> Watcher {
         Watcher {
             stream,
             id,

@@ -1,6 +1,6 @@
 //! Many clients, each with one request under way.
 
-use crate::{Counts, PROGRESS_EVERY, Progress};
+use crate::{PROGRESS_EVERY, Progress, RequestStats};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Instant;
@@ -13,9 +13,9 @@ pub trait LoadClient: 'static {
 }
 
 /// Makes `total` requests, each by whichever client is free.
-pub async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: Progress) -> Result<Counts, String> {
+pub async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: Progress) -> Result<RequestStats, String> {
     let next = Rc::new(Cell::new(0));
-    let counts = Rc::new(RefCell::new(Counts::default()));
+    let counts = Rc::new(RefCell::new(RequestStats::default()));
     let mut running = Vec::new();
     for client in clients {
         running.push(tokio::task::spawn_local(go_on(client, Rc::clone(&next), total, Rc::clone(&counts), progress.clone())));
@@ -30,7 +30,13 @@ pub async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: Progres
     }
 }
 
-async fn go_on<A: LoadClient>(mut client: A, next: Rc<Cell<u64>>, total: u64, counts: Rc<RefCell<Counts>>, progress: Progress) {
+async fn go_on<A: LoadClient>(
+    mut client: A,
+    next: Rc<Cell<u64>>,
+    total: u64,
+    counts: Rc<RefCell<RequestStats>>,
+    progress: Progress,
+) {
     loop {
         let number = next.get();
         if number >= total {

@@ -17,14 +17,14 @@ use tonic::codegen::http::Request;
 const WINDOW: u32 = 16 << 20;
 
 /// The clients.
-pub struct Listers {
+pub struct ListClients {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Result<u64, String>>,
 }
 
-impl Listers {
+impl ListClients {
     /// One client for each of these members.
-    pub fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> Listers {
+    pub fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> ListClients {
         let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
@@ -33,7 +33,7 @@ impl Listers {
             let clients = members.iter().map(|(url, tls)| list(url, tls.as_ref(), &message, &stopped));
             runtime.block_on(futures_util::future::join_all(clients)).into_iter().sum()
         });
-        Listers { stop, thread }
+        ListClients { stop, thread }
     }
 
     /// Ends them at once. Returns how many bytes they have received.

@@ -2,7 +2,7 @@
 
 use super::member::{Member, peer};
 use crate::certificates::Certificates;
-use crate::cli::Tls;
+use crate::cli::TlsArgs;
 use crate::client::{self, reach, status_of};
 use crate::processes::{free_ports, this_program};
 use etcd::pb::etcdserverpb::StatusResponse;
@@ -62,7 +62,7 @@ impl Cluster {
         });
         let members: Vec<Member> = members.collect();
         let urls = members.iter().map(|member| member.client.clone()).collect();
-        let reached = client::Member::all(urls, &certificates.map_or_else(Tls::default, |made| made.files().into()))?;
+        let reached = client::Member::all(urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
         let mut cluster = Cluster { members, reached, folder: folder.clone() };
         for index in 0..count {
             cluster.spawn(index)?;

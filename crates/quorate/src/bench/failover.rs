@@ -8,8 +8,8 @@
 //!   the longest wait is that of the write, sent around or after the kill, that waited longest for any answer
 //! ```
 
-use super::figures::{FailoverResults, Round, Timing};
-use super::target::Target;
+use super::figures::{FailoverResults, FailoverRound, Timing};
+use super::target::ClusterUnderTest;
 use crate::cli::{self, FailoverPeer};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
@@ -39,8 +39,8 @@ pub(super) struct WriteOutcome {
     pub(super) error: Option<String>,
 }
 
-pub(super) async fn measure(options: &cli::Failover) -> Result<FailoverResults, String> {
-    let mut cluster = Target::start(options).await?;
+pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResults, String> {
+    let mut cluster = ClusterUnderTest::start(options).await?;
     let measured = rounds(options, &mut cluster).await;
     cluster.end().await;
     Ok(FailoverResults {
@@ -64,7 +64,7 @@ pub(super) async fn measure(options: &cli::Failover) -> Result<FailoverResults, 
     })
 }
 
-async fn rounds(options: &cli::Failover, cluster: &mut Target) -> Result<Vec<Round>, String> {
+async fn rounds(options: &cli::FailoverArgs, cluster: &mut ClusterUnderTest) -> Result<Vec<FailoverRound>, String> {
     let mut rounds = Vec::new();
     for number in 1..=options.kills {
         tokio::time::sleep(PEACE).await;
@@ -82,7 +82,7 @@ async fn rounds(options: &cli::Failover, cluster: &mut Target) -> Result<Vec<Rou
     Ok(rounds)
 }
 
-async fn round(cluster: &Target, leader: usize, hang: bool) -> Result<Round, String> {
+async fn round(cluster: &ClusterUnderTest, leader: usize, hang: bool) -> Result<FailoverRound, String> {
     let (fates, mut told) = mpsc::unbounded_channel();
     let load = cluster.write_to_survivors(leader, &fates).await?;
     drop(fates);
@@ -111,7 +111,7 @@ fn is_since(fate: &WriteOutcome, killed: Instant) -> bool {
     fate.error.is_none() && fate.sent >= killed + DYING
 }
 
-fn judge(fates: &[WriteOutcome], killed: Instant) -> Result<Round, String> {
+fn judge(fates: &[WriteOutcome], killed: Instant) -> Result<FailoverRound, String> {
     let since = |at: Instant| at.saturating_duration_since(killed);
     let acknowledged = fates.iter().filter(|fate| fate.error.is_none());
     if acknowledged.clone().all(|fate| fate.answered >= killed) {
@@ -124,7 +124,7 @@ fn judge(fates: &[WriteOutcome], killed: Instant) -> Result<Round, String> {
     for error in concerned().filter_map(|fate| fate.error.clone()) {
         *errors.entry(error).or_insert(0) += 1;
     }
-    Ok(Round {
+    Ok(FailoverRound {
         first_ack: after.ok_or("no write was acknowledged after the leader was killed")?,
         longest_wait: concerned().map(|fate| fate.answered - fate.sent).max().unwrap_or_default(),
         writes: concerned().count(),

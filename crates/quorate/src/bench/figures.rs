@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// One kill.
 #[derive(Clone, Debug)]
-pub(super) struct Round {
+pub(super) struct FailoverRound {
     /// From the kill to the first acknowledgement of a write that was sent since.
     pub(super) first_ack: Duration,
     /// The longest that a write waited for any answer.
@@ -24,7 +24,7 @@ pub(super) struct FailoverResults {
     pub(super) hang: bool,
     pub(super) members: u16,
     pub(super) timing: Timing,
-    pub(super) rounds: Vec<Round>,
+    pub(super) rounds: Vec<FailoverRound>,
 }
 
 /// The settings, in milliseconds or ticks, that decide how soon a silent leader is missed.
@@ -45,7 +45,7 @@ impl fmt::Display for Timing {
     }
 }
 
-impl fmt::Display for Round {
+impl fmt::Display for FailoverRound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let failed: usize = self.errors.values().sum();
         write!(
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn figures_are_told_in_words_and_in_json() {
-        let round = |first: u64, wait: u64| Round {
+        let round = |first: u64, wait: u64| FailoverRound {
             first_ack: Duration::from_millis(first),
             longest_wait: Duration::from_millis(wait),
             writes: 10,

@@ -1,34 +1,34 @@
 //! What a load came to, and what it cost meanwhile, for people and for programs.
 
 use super::usage::Usage;
-use load::Counts;
+use load::RequestStats;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 /// Looks at what servers of this machine, and this process, have cost since it was made.
-pub(super) struct Meter<'a> {
+pub(super) struct UsageMeter<'a> {
     servers: &'a [(String, u32)],
     before: Vec<Usage>,
     own: Usage,
     started: Instant,
 }
 
-impl<'a> Meter<'a> {
+impl<'a> UsageMeter<'a> {
     /// Of the servers with these addresses and process ids.
-    pub(super) fn start(servers: &'a [(String, u32)]) -> Meter<'a> {
-        Meter { servers, before: usage(servers), own: own(), started: Instant::now() }
+    pub(super) fn start(servers: &'a [(String, u32)]) -> UsageMeter<'a> {
+        UsageMeter { servers, before: usage(servers), own: own(), started: Instant::now() }
     }
 
-    pub(super) fn stop(self, counts: Counts) -> Measured {
+    pub(super) fn stop(self, counts: RequestStats) -> LoadResult {
         let (elapsed, own_after, after) = (self.started.elapsed(), own(), usage(self.servers));
         let costs = self.servers.iter().zip(self.before.into_iter().zip(after));
-        let cost = |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| Cost {
+        let cost = |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| ServerCost {
             address: address.clone(),
             cpu: after.cpu.saturating_sub(before.cpu),
             memory: after.memory,
         };
-        Measured { elapsed, counts, servers: costs.map(cost).collect(), client_cpu: own_after.cpu.saturating_sub(self.own.cpu) }
+        LoadResult { elapsed, counts, servers: costs.map(cost).collect(), client_cpu: own_after.cpu.saturating_sub(self.own.cpu) }
     }
 }
 
@@ -41,7 +41,7 @@ fn own() -> Usage {
 }
 
 /// What a server on this machine cost.
-pub(super) struct Cost {
+pub(super) struct ServerCost {
     pub(super) address: String,
     pub(super) cpu: Duration,
     /// What it held afterwards, in bytes.
@@ -49,23 +49,23 @@ pub(super) struct Cost {
 }
 
 /// What a load came to.
-pub(super) struct Measured {
+pub(super) struct LoadResult {
     /// From the first request to the last answer.
     pub(super) elapsed: Duration,
-    pub(super) counts: Counts,
-    pub(super) servers: Vec<Cost>,
+    pub(super) counts: RequestStats,
+    pub(super) servers: Vec<ServerCost>,
     /// What this process cost meanwhile.
     client_cpu: Duration,
 }
 
-impl Measured {
+impl LoadResult {
     /// Two loads of the same servers, one after the other, as one; memory is the later one's.
-    pub(super) fn and(mut self, later: Measured) -> Measured {
+    pub(super) fn and(mut self, later: LoadResult) -> LoadResult {
         self.counts.add(&later.counts);
         for (cost, other) in self.servers.iter_mut().zip(later.servers) {
-            *cost = Cost { address: other.address, cpu: cost.cpu + other.cpu, memory: other.memory };
+            *cost = ServerCost { address: other.address, cpu: cost.cpu + other.cpu, memory: other.memory };
         }
-        Measured { elapsed: self.elapsed + later.elapsed, client_cpu: self.client_cpu + later.client_cpu, ..self }
+        LoadResult { elapsed: self.elapsed + later.elapsed, client_cpu: self.client_cpu + later.client_cpu, ..self }
     }
 
     pub(super) fn requests(&self) -> u64 {
@@ -149,12 +149,12 @@ mod tests {
 
     #[test]
     fn a_load_is_told_in_words_and_in_json() {
-        let mut counts = Counts::default();
+        let mut counts = RequestStats::default();
         (1..=1000).for_each(|n| counts.took(Duration::from_micros(n * 10)));
         counts.failed("no leader");
         counts.failed("too many requests");
-        let cost = |address: &str, memory| Cost { address: address.to_owned(), cpu: Duration::from_millis(50), memory };
-        let measured = Measured {
+        let cost = |address: &str, memory| ServerCost { address: address.to_owned(), cpu: Duration::from_millis(50), memory };
+        let measured = LoadResult {
             elapsed: Duration::from_secs(2),
             counts,
             servers: vec![cost("a:1", 20_000_000), cost("b:1", 30_000_000)],

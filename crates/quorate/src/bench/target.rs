@@ -10,59 +10,61 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// Processes that make one cluster.
-pub(super) enum Target {
+pub(super) enum ClusterUnderTest {
     Etcd(Cluster),
     ZooKeeper(Ensemble),
 }
 
-impl Target {
+impl ClusterUnderTest {
     /// Starts what the options ask for, and waits until somebody leads.
-    pub(super) async fn start(options: &cli::Failover) -> Result<Target, String> {
+    pub(super) async fn start(options: &cli::FailoverArgs) -> Result<ClusterUnderTest, String> {
         let binary = options.binary.as_deref();
         let whose = match options.peer {
-            FailoverPeer::Quorate => return Target::etcd(Program::quorate(binary), options).await,
-            FailoverPeer::Etcd => return Target::etcd(Program::go(binary)?, options).await,
+            FailoverPeer::Quorate => return ClusterUnderTest::etcd(Program::quorate(binary), options).await,
+            FailoverPeer::Etcd => return ClusterUnderTest::etcd(Program::go(binary)?, options).await,
             FailoverPeer::QuorateZookeeper => ZooKeeperServer::Quorate,
             FailoverPeer::Zookeeper => ZooKeeperServer::Java,
         };
         let dir = options.dir.as_deref();
-        Ensemble::start(whose, options.members, dir, options.tick_time, options.sync_limit, false).await.map(Target::ZooKeeper)
+        Ensemble::start(whose, options.members, dir, options.tick_time, options.sync_limit, false)
+            .await
+            .map(ClusterUnderTest::ZooKeeper)
     }
 
-    async fn etcd(program: Program, options: &cli::Failover) -> Result<Target, String> {
+    async fn etcd(program: Program, options: &cli::FailoverArgs) -> Result<ClusterUnderTest, String> {
         let timing = [
             format!("--heartbeat-interval={}", options.heartbeat_interval),
             format!("--election-timeout={}", options.election_timeout),
         ];
-        Cluster::start(program, options.members, options.dir.as_deref(), false, &timing).await.map(Target::Etcd)
+        Cluster::start(program, options.members, options.dir.as_deref(), false, &timing).await.map(ClusterUnderTest::Etcd)
     }
 
     /// Waits until all members are well; returns the index of the one that leads.
     pub(super) async fn healthy(&self) -> Result<usize, String> {
         match self {
-            Target::Etcd(cluster) => cluster.healthy().await,
-            Target::ZooKeeper(ensemble) => ensemble.healthy().await,
+            ClusterUnderTest::Etcd(cluster) => cluster.healthy().await,
+            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.healthy().await,
         }
     }
 
     pub(super) fn signal(&self, index: usize, signal: Signal) {
         match self {
-            Target::Etcd(cluster) => cluster.signal(index, signal),
-            Target::ZooKeeper(ensemble) => ensemble.signal(index, signal),
+            ClusterUnderTest::Etcd(cluster) => cluster.signal(index, signal),
+            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.signal(index, signal),
         }
     }
 
     pub(super) async fn reap(&mut self, index: usize) {
         match self {
-            Target::Etcd(cluster) => cluster.reap(index).await,
-            Target::ZooKeeper(ensemble) => ensemble.reap(index).await,
+            ClusterUnderTest::Etcd(cluster) => cluster.reap(index).await,
+            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.reap(index).await,
         }
     }
 
     pub(super) fn spawn(&mut self, index: usize) -> Result<(), String> {
         match self {
-            Target::Etcd(cluster) => cluster.spawn(index),
-            Target::ZooKeeper(ensemble) => ensemble.spawn(index),
+            ClusterUnderTest::Etcd(cluster) => cluster.spawn(index),
+            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.spawn(index),
         }
     }
 
@@ -74,12 +76,12 @@ impl Target {
     ) -> Result<Vec<JoinHandle<()>>, String> {
         let mut writing = Vec::new();
         match self {
-            Target::Etcd(cluster) => {
+            ClusterUnderTest::Etcd(cluster) => {
                 for (index, url) in cluster.survivors(leader).into_iter().enumerate() {
                     writing.push(tokio::spawn(puts::send(index, puts::connect(&url).await?, fates.clone())));
                 }
             }
-            Target::ZooKeeper(ensemble) => {
+            ClusterUnderTest::ZooKeeper(ensemble) => {
                 let servers = ensemble.servers().into_iter().enumerate().filter(|(index, _)| *index != leader);
                 for (_, server) in servers {
                     let writer = sets::Writer::connect(&server).await?;
@@ -92,8 +94,8 @@ impl Target {
 
     pub(super) async fn end(self) {
         match self {
-            Target::Etcd(cluster) => cluster.end().await,
-            Target::ZooKeeper(ensemble) => ensemble.end().await,
+            ClusterUnderTest::Etcd(cluster) => cluster.end().await,
+            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.end().await,
         }
     }
 }

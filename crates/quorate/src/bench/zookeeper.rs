@@ -6,7 +6,7 @@ mod report;
 
 pub(crate) use ensemble::Ensemble;
 
-use super::measured::Meter;
+use super::measured::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::cli::ZooKeeperBench;
@@ -34,7 +34,7 @@ async fn with(options: &ZooKeeperBench, servers: &[String], encryption: &Encrypt
     clients::prepare(&mut clients, &value).await?;
     let processes = processes(servers);
     let bar = progress(options.total);
-    let meter = Meter::start(&processes);
+    let meter = UsageMeter::start(&processes);
     let (mut clients, counts) = clients::run(clients, options, &value, &bar).await?;
     let measured = meter.stop(counts);
     bar.finish_and_clear();

@@ -6,9 +6,9 @@ use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
 #[derive(Subcommand)]
-pub(crate) enum Bench {
+pub(crate) enum BenchCommand {
     /// How long the cluster takes no writes when its leader dies
-    Failover(Failover),
+    Failover(FailoverArgs),
     /// How much ZooKeeper servers can do, and what it costs them
     Zookeeper(ZooKeeperBench),
     /// How much etcd members can do, and what it costs them
@@ -82,7 +82,7 @@ pub(crate) struct ZooKeeperBench {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Failover {
+pub(crate) struct FailoverArgs {
     /// Whose members: this binary's, or the originals that `cargo xtask peers` fetched
     #[arg(long, default_value = "quorate")]
     pub(crate) peer: FailoverPeer,

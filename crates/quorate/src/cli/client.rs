@@ -1,12 +1,12 @@
 //! The small client's words.
 
-use super::Login;
+use super::LoginArgs;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use std::time::Duration;
 
 /// How to reach a cluster and how to print.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Client {
+pub(crate) struct ClientArgs {
     /// Members to ask, apart by commas [default: those of a running `quorate dev`, else 127.0.0.1:2379]
     #[arg(long, value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub(crate) endpoints: Vec<String>,
@@ -17,9 +17,9 @@ pub(crate) struct Client {
     #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = super::seconds)]
     pub(crate) timeout: Duration,
     #[command(flatten)]
-    pub(crate) tls: super::Tls,
+    pub(crate) tls: super::TlsArgs,
     #[command(flatten)]
-    pub(crate) login: Login,
+    pub(crate) login: LoginArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -34,7 +34,7 @@ pub(crate) enum OutputForm {
 
 /// A key, or a range of keys.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Keys {
+pub(crate) struct KeyRangeArgs {
     /// The key, or where the range begins
     pub(crate) key: String,
     /// Where the range ends (not part of it)
@@ -49,9 +49,9 @@ pub(crate) struct Keys {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate get --prefix users/ -w table")]
-pub(crate) struct Get {
+pub(crate) struct GetArgs {
     #[command(flatten)]
-    pub(crate) keys: Keys,
+    pub(crate) keys: KeyRangeArgs,
     /// At most so many keys; 0: all
     #[arg(long, default_value_t = 0)]
     pub(crate) limit: i64,
@@ -77,7 +77,7 @@ pub(crate) struct Get {
     #[arg(long, default_value = "l", value_parser = ["l", "s"])]
     pub(crate) consistency: String,
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -104,7 +104,7 @@ pub(crate) enum SortBy {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate put lock/a holder-1 --lease 694d9f2a81c0b313")]
-pub(crate) struct Put {
+pub(crate) struct PutArgs {
     /// The key
     pub(crate) key: String,
     /// Its value; read from standard input if absent
@@ -123,19 +123,19 @@ pub(crate) struct Put {
     #[arg(long, conflicts_with = "lease")]
     pub(crate) ignore_lease: bool,
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate del --prefix users/")]
-pub(crate) struct Del {
+pub(crate) struct DelArgs {
     #[command(flatten)]
-    pub(crate) keys: Keys,
+    pub(crate) keys: KeyRangeArgs,
     /// Print what was deleted
     #[arg(long)]
     pub(crate) prev_kv: bool,
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -143,9 +143,9 @@ pub(crate) struct Del {
     after_help = "Three parts, with an empty line between them: what has to hold; what is then done; what is done otherwise.\n\n\
                         Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n' | quorate txn"
 )]
-pub(crate) struct Txn {
+pub(crate) struct TxnArgs {
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 /// What to watch, and from when.
@@ -155,9 +155,9 @@ pub(crate) struct Txn {
     after_help = "When the member goes away, the watch goes on at another one, without losing or repeating an event.\n\n\
                   Example: quorate watch --prefix users/ --rev 1 -w table"
 )]
-pub(crate) struct Watch {
+pub(crate) struct WatchArgs {
     #[command(flatten)]
-    pub(crate) keys: Keys,
+    pub(crate) keys: KeyRangeArgs,
     /// From this revision on; 0: from now on
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
     pub(crate) rev: i64,
@@ -177,11 +177,11 @@ pub(crate) struct Watch {
     #[arg(long, value_name = "EVENTS")]
     pub(crate) limit: Option<u64>,
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 #[derive(Subcommand)]
-pub(crate) enum Lease {
+pub(crate) enum LeaseCommand {
     /// Makes a lease, which ends if nobody keeps it alive, and prints its id
     #[command(after_help = "Example: quorate lease grant 30")]
     Grant {
@@ -189,7 +189,7 @@ pub(crate) enum Lease {
         #[arg(value_parser = clap::value_parser!(i64).range(1..))]
         ttl: i64,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Ends a lease and deletes its keys
     #[command(after_help = "Example: quorate lease revoke 694d9f2a81c0b313")]
@@ -197,7 +197,7 @@ pub(crate) enum Lease {
         #[command(flatten)]
         lease: LeaseId,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Renews a lease every third of its time, until it is stopped or the lease has ended
     #[command(after_help = "Example: quorate lease keep-alive 694d9f2a81c0b313")]
@@ -208,7 +208,7 @@ pub(crate) enum Lease {
         #[arg(long)]
         once: bool,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// How long a lease still lives
     #[command(alias = "timetolive", after_help = "Example: quorate lease ttl 694d9f2a81c0b313 --keys")]
@@ -219,11 +219,11 @@ pub(crate) enum Lease {
         #[arg(long)]
         keys: bool,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// The ids of all leases
     #[command(after_help = "Example: quorate lease list")]
-    List(Client),
+    List(ClientArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -235,7 +235,7 @@ pub(crate) struct LeaseId {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate compact 1000")]
-pub(crate) struct Compact {
+pub(crate) struct CompactArgs {
     /// What was current at this revision stays readable; what was replaced before it does not
     #[arg(value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) revision: i64,
@@ -243,13 +243,13 @@ pub(crate) struct Compact {
     #[arg(long)]
     pub(crate) physical: bool,
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 #[derive(Subcommand)]
-pub(crate) enum Member {
+pub(crate) enum MemberCommand {
     /// Lists the members
-    List(Client),
+    List(ClientArgs),
     /// Adds a member, and prints how to start it
     #[command(after_help = "Example: quorate member add m4 --peer-urls http://10.0.0.4:2380")]
     Add {
@@ -262,7 +262,7 @@ pub(crate) enum Member {
         #[arg(long)]
         learner: bool,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Removes a member for good
     #[command(after_help = "Example: quorate member remove m3")]
@@ -270,7 +270,7 @@ pub(crate) enum Member {
         /// Its id or its name
         member: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Tells the cluster that a member is at other peer URLs
     #[command(after_help = "Example: quorate member update m3 --peer-urls http://10.0.0.5:2380")]
@@ -281,7 +281,7 @@ pub(crate) enum Member {
         #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
         peer_urls: Vec<String>,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Lets a learner vote
     #[command(after_help = "Example: quorate member promote m4")]
@@ -289,7 +289,7 @@ pub(crate) enum Member {
         /// Its id or its name
         member: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
 }
 

@@ -1,12 +1,12 @@
 //! Who calls, and what is done with users and roles: the words of etcdctl.
 
-use super::{Client, Keys};
+use super::{ClientArgs, KeyRangeArgs};
 use clap::{Args, Subcommand, ValueEnum};
 use std::fmt;
 
 /// As whom to log in.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Login {
+pub(crate) struct LoginArgs {
     /// Log in as this user
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ETCDCTL_USER", hide_env_values = true)]
     pub(crate) user: Option<Secret>,
@@ -32,18 +32,18 @@ impl fmt::Debug for Secret {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum Auth {
+pub(crate) enum AuthCommand {
     /// From now on clients have to log in, and may do what their roles permit
     #[command(after_help = "First add the user root, who may do everything: quorate user add root")]
-    Enable(Client),
+    Enable(ClientArgs),
     /// From now on everybody may do everything
-    Disable(Client),
+    Disable(ClientArgs),
     /// Whether clients have to log in
-    Status(Client),
+    Status(ClientArgs),
 }
 
 #[derive(Subcommand)]
-pub(crate) enum User {
+pub(crate) enum UserCommand {
     /// Adds a user
     #[command(after_help = "Example: quorate user add alice")]
     Add {
@@ -57,16 +57,16 @@ pub(crate) enum User {
         #[arg(long)]
         no_password: bool,
         #[command(flatten)]
-        asking: Asking,
+        asking: PasswordSource,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Deletes a user
     Delete {
         /// His name
         name: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Shows the roles of a user
     Get {
@@ -76,18 +76,18 @@ pub(crate) enum User {
         #[arg(long)]
         detail: bool,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Lists all users
-    List(Client),
+    List(ClientArgs),
     /// Gives a user another password, and ends his log-ins
     Passwd {
         /// His name
         name: String,
         #[command(flatten)]
-        asking: Asking,
+        asking: PasswordSource,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Gives a user a role
     #[command(after_help = "Example: quorate user grant-role alice reader")]
@@ -97,7 +97,7 @@ pub(crate) enum User {
         /// The role
         role: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Takes a role from a user
     RevokeRole {
@@ -106,44 +106,44 @@ pub(crate) enum User {
         /// The role
         role: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
 }
 
 /// Where a new password comes from.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Asking {
+pub(crate) struct PasswordSource {
     /// false: read the password from standard input, without a question
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = clap::ArgAction::Set)]
     pub(crate) interactive: bool,
 }
 
 #[derive(Subcommand)]
-pub(crate) enum Role {
+pub(crate) enum RoleCommand {
     /// Adds a role, which permits nothing yet
     #[command(after_help = "Example: quorate role add reader")]
     Add {
         /// Its name
         name: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Deletes a role, and takes it from all who have it
     Delete {
         /// Its name
         name: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Shows what a role permits
     Get {
         /// Its name
         name: String,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Lists all roles
-    List(Client),
+    List(ClientArgs),
     /// Permits whoever has a role to read or write a key, or many
     #[command(after_help = "Example: quorate role grant-permission reader read --prefix users/")]
     GrantPermission {
@@ -153,9 +153,9 @@ pub(crate) enum Role {
         #[arg(ignore_case = true)]
         permission: Permission,
         #[command(flatten)]
-        keys: Keys,
+        keys: KeyRangeArgs,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
     /// Takes a permission from a role. Give the same keys as in grant-permission
     #[command(after_help = "Example: quorate role revoke-permission reader --prefix users/")]
@@ -163,9 +163,9 @@ pub(crate) enum Role {
         /// The role
         role: String,
         #[command(flatten)]
-        keys: Keys,
+        keys: KeyRangeArgs,
         #[command(flatten)]
-        client: Client,
+        client: ClientArgs,
     },
 }
 

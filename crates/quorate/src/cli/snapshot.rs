@@ -1,6 +1,6 @@
 //! The words of `quorate snapshot`: those of `etcdctl snapshot` and `etcdutl snapshot`.
 
-use super::{Client, OutputForm, Restore};
+use super::{ClientArgs, OutputForm, RestoreArgs};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub(crate) enum SnapshotCommand {
     /// What a snapshot file holds; finds damage, too
     Status(SnapshotFile),
     /// Make a member of a new cluster of a snapshot, ours or Go etcd's: the same as `quorate restore`
-    Restore(Restore),
+    Restore(RestoreArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -20,7 +20,7 @@ pub(crate) struct SaveSnapshot {
     /// Where to put it. A file that is there is replaced once the new one is whole
     pub(crate) file: PathBuf,
     #[command(flatten)]
-    pub(crate) client: Client,
+    pub(crate) client: ClientArgs,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -5,7 +5,7 @@ use clap::{ArgAction, Args};
 
 /// Certificates, and what is done without them.
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Tls {
+pub(crate) struct TlsArgs {
     /// Authorities that the members' certificates come from [default: those that the system trusts]
     #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT", help_heading = "TLS")]
     pub(crate) cacert: Option<String>,
@@ -46,9 +46,9 @@ pub(crate) struct Tls {
     pub(crate) insecure_transport: bool,
 }
 
-impl Default for Tls {
+impl Default for TlsArgs {
     /// As if nothing was given.
-    fn default() -> Tls {
-        Tls { cacert: None, cert: None, key: None, insecure_skip_tls_verify: false, insecure_transport: true }
+    fn default() -> TlsArgs {
+        TlsArgs { cacert: None, cert: None, key: None, insecure_skip_tls_verify: false, insecure_transport: true }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::keys::{range_end, start};
 use super::login::Endpoints;
-use super::reach::{ANSWER_BYTES_MAX, ClientError, Kind, ask, reach, status_at};
+use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask, reach, status_at};
 use super::{auth, endpoints, lease, members, show, snapshot, txn, watch};
 use crate::cli::{self, OutputForm};
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -14,23 +14,23 @@ use std::time::Duration;
 
 /// What was asked for.
 pub(crate) enum Action {
-    Get(cli::Get),
-    Put(cli::Put),
-    Del(cli::Del),
-    Watch(cli::Watch),
-    Lease(cli::Lease),
-    Compact(cli::Compact),
-    Txn(cli::Txn),
+    Get(cli::GetArgs),
+    Put(cli::PutArgs),
+    Del(cli::DelArgs),
+    Watch(cli::WatchArgs),
+    Lease(cli::LeaseCommand),
+    Compact(cli::CompactArgs),
+    Txn(cli::TxnArgs),
     Save(cli::SaveSnapshot),
-    Status(cli::Client),
-    Member(cli::Member),
-    Auth(cli::Auth),
-    User(cli::User),
-    Role(cli::Role),
+    Status(cli::ClientArgs),
+    Member(cli::MemberCommand),
+    Auth(cli::AuthCommand),
+    User(cli::UserCommand),
+    Role(cli::RoleCommand),
 }
 
 /// What there is to print.
-pub(super) struct Printed {
+pub(super) struct CommandOutput {
     /// For standard output.
     pub(super) text: String,
     /// A sentence for standard error.
@@ -39,13 +39,13 @@ pub(super) struct Printed {
     pub(super) code: ExitCode,
 }
 
-impl Printed {
-    pub(super) fn new(text: String) -> Printed {
-        Printed { text, note: None, code: ExitCode::SUCCESS }
+impl CommandOutput {
+    pub(super) fn new(text: String) -> CommandOutput {
+        CommandOutput { text, note: None, code: ExitCode::SUCCESS }
     }
 }
 
-pub(super) async fn perform(action: Action) -> Result<Printed, ClientError> {
+pub(super) async fn perform(action: Action) -> Result<CommandOutput, ClientError> {
     match action {
         Action::Get(options) => get(options).await,
         Action::Put(options) => put(options).await,
@@ -63,9 +63,9 @@ pub(super) async fn perform(action: Action) -> Result<Printed, ClientError> {
     }
 }
 
-async fn get(options: cli::Get) -> Result<Printed, ClientError> {
+async fn get(options: cli::GetArgs) -> Result<CommandOutput, ClientError> {
     let request = range_request(&options);
-    let answer = ask(urls(&options.client)?, Kind::Read, options.client.timeout, async |channel| {
+    let answer = ask(urls(&options.client)?, RetrySafety::Read, options.client.timeout, async |channel| {
         let mut client = KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.range(request.clone()).await
     });
@@ -80,10 +80,10 @@ async fn get(options: cli::Get) -> Result<Printed, ClientError> {
         OutputForm::Table => show::range_table(&answer),
         OutputForm::Json => show::range_json(&answer),
     };
-    Ok(Printed { note, ..Printed::new(text) })
+    Ok(CommandOutput { note, ..CommandOutput::new(text) })
 }
 
-async fn put(mut options: cli::Put) -> Result<Printed, ClientError> {
+async fn put(mut options: cli::PutArgs) -> Result<CommandOutput, ClientError> {
     let value = match options.value.take() {
         Some(value) => value.into_bytes(),
         None if options.ignore_value => Vec::new(),
@@ -96,44 +96,44 @@ async fn put(mut options: cli::Put) -> Result<Printed, ClientError> {
     };
     let client = options.client.clone();
     let request = put_request(options, value);
-    let answer = ask(urls(&client)?, Kind::Write, client.timeout, async |channel| {
+    let answer = ask(urls(&client)?, RetrySafety::Write, client.timeout, async |channel| {
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).put(request.clone()).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(&client, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(&client, OutputForm::Simple) {
         OutputForm::Simple => show::put_simple(&answer),
         OutputForm::Table => show::put_table(&answer),
         OutputForm::Json => show::put_json(&answer),
     }))
 }
 
-async fn del(options: cli::Del) -> Result<Printed, ClientError> {
+async fn del(options: cli::DelArgs) -> Result<CommandOutput, ClientError> {
     let request = delete_request(&options);
-    let answer = ask(urls(&options.client)?, Kind::Write, options.client.timeout, async |channel| {
+    let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).delete_range(request.clone()).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(&options.client, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(&options.client, OutputForm::Simple) {
         OutputForm::Simple => show::del_simple(&answer),
         OutputForm::Table => show::del_table(&answer),
         OutputForm::Json => show::del_json(&answer),
     }))
 }
 
-async fn compact(options: &cli::Compact) -> Result<Printed, ClientError> {
+async fn compact(options: &cli::CompactArgs) -> Result<CommandOutput, ClientError> {
     let request = CompactionRequest { revision: options.revision, physical: options.physical };
-    let answer = ask(urls(&options.client)?, Kind::Write, options.client.timeout, async |channel| {
+    let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).compact(request).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(&options.client, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(&options.client, OutputForm::Simple) {
         OutputForm::Simple | OutputForm::Table => format!("compacted revision {}\n", options.revision),
         OutputForm::Json => show::compact_json(&answer),
     }))
 }
 
 /// Every member is asked, each by itself: one that is down does not hide how the others are.
-async fn status(options: &cli::Client) -> Result<Printed, ClientError> {
+async fn status(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
     let patience = options.timeout.min(Duration::from_secs(2));
     let mut statuses: Vec<(String, Result<StatusResponse, String>)> = Vec::new();
     let members = urls(options)?;
@@ -159,18 +159,18 @@ async fn status(options: &cli::Client) -> Result<Printed, ClientError> {
         let lines = statuses.iter().filter_map(|(url, answer)| Some(format!("\n  {url}: {}", answer.as_ref().err()?)));
         format!("{down} of {} members did not answer{}", statuses.len(), lines.collect::<String>())
     });
-    Ok(Printed { text, note, code: if down > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS } })
+    Ok(CommandOutput { text, note, code: if down > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS } })
 }
 
-pub(super) fn urls(options: &cli::Client) -> Result<Endpoints, ClientError> {
+pub(super) fn urls(options: &cli::ClientArgs) -> Result<Endpoints, ClientError> {
     Endpoints::new(endpoints::choose(&options.endpoints, &options.tls).map_err(ClientError::Usage)?, &options.login)
 }
 
-pub(super) fn form(options: &cli::Client, default: OutputForm) -> OutputForm {
+pub(super) fn form(options: &cli::ClientArgs, default: OutputForm) -> OutputForm {
     options.output.unwrap_or(default)
 }
 
-pub(super) fn put_request(options: cli::Put, value: Vec<u8>) -> PutRequest {
+pub(super) fn put_request(options: cli::PutArgs, value: Vec<u8>) -> PutRequest {
     PutRequest {
         key: options.key.into(),
         value: value.into(),
@@ -181,12 +181,12 @@ pub(super) fn put_request(options: cli::Put, value: Vec<u8>) -> PutRequest {
     }
 }
 
-pub(super) fn delete_request(options: &cli::Del) -> DeleteRangeRequest {
+pub(super) fn delete_request(options: &cli::DelArgs) -> DeleteRangeRequest {
     let (key, range_end) = (start(&options.keys).into(), range_end(&options.keys).into());
     DeleteRangeRequest { key, range_end, prev_kv: options.prev_kv }
 }
 
-pub(super) fn range_request(options: &cli::Get) -> RangeRequest {
+pub(super) fn range_request(options: &cli::GetArgs) -> RangeRequest {
     let target = match options.sort_by {
         None | Some(cli::SortBy::Key) => SortTarget::Key,
         Some(cli::SortBy::Version) => SortTarget::Version,

@@ -1,11 +1,11 @@
 //! `quorate user`, `quorate role` and `quorate auth`, which print what etcdctl prints.
 
-use super::actions::{Printed, form, urls};
+use super::actions::{CommandOutput, form, urls};
 use super::keys::{range_end, start};
 use super::login::{Channel, ask_new_password};
-use super::reach::{ClientError, Kind, ask};
+use super::reach::{ClientError, RetrySafety, ask};
 use super::show::{AuthJson, auth_json, role_simple};
-use crate::cli::{self, Auth, Client, OutputForm, Role, Secret, User};
+use crate::cli::{self, AuthCommand, ClientArgs, OutputForm, RoleCommand, Secret, UserCommand};
 use etcd::pb::authpb::{Permission, UserAddOptions};
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
@@ -18,38 +18,38 @@ const ROOT: &str = "root";
 
 /// Asks, and prints a sentence, or the whole answer in JSON.
 async fn tell<T: Into<AuthJson>>(
-    client: &Client,
-    kind: Kind,
+    client: &ClientArgs,
+    kind: RetrySafety,
     question: impl AsyncFn(AuthClient<Channel>) -> Result<Response<T>, Status>,
     sentence: impl FnOnce(&T) -> String,
-) -> Result<Printed, ClientError> {
+) -> Result<CommandOutput, ClientError> {
     let answer = ask(urls(client)?, kind, client.timeout, async |channel| question(AuthClient::new(channel)).await);
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(client, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(client, OutputForm::Simple) {
         OutputForm::Simple | OutputForm::Table => sentence(&answer),
         OutputForm::Json => auth_json(answer.into()),
     }))
 }
 
-pub(super) async fn auth(action: Auth) -> Result<Printed, ClientError> {
+pub(super) async fn auth(action: AuthCommand) -> Result<CommandOutput, ClientError> {
     match action {
-        Auth::Enable(client) => enable(&client).await,
-        Auth::Disable(client) => {
+        AuthCommand::Enable(client) => enable(&client).await,
+        AuthCommand::Disable(client) => {
             let question = async |mut auth: AuthClient<Channel>| auth.auth_disable(pb::AuthDisableRequest {}).await;
-            tell(&client, Kind::Write, question, |_| "Authentication Disabled\n".to_owned()).await
+            tell(&client, RetrySafety::Write, question, |_| "Authentication Disabled\n".to_owned()).await
         }
-        Auth::Status(client) => {
+        AuthCommand::Status(client) => {
             let question = async |mut auth: AuthClient<Channel>| auth.auth_status(pb::AuthStatusRequest {}).await;
             let sentence = |answer: &pb::AuthStatusResponse| {
                 format!("Authentication Status: {}\nAuthRevision: {}\n", answer.enabled, answer.auth_revision)
             };
-            tell(&client, Kind::Read, question, sentence).await
+            tell(&client, RetrySafety::Read, question, sentence).await
         }
     }
 }
 
 /// Gives the user `root` his role first, if that is all that is missing.
-async fn enable(client: &Client) -> Result<Printed, ClientError> {
+async fn enable(client: &ClientArgs) -> Result<CommandOutput, ClientError> {
     let question = async |mut auth: AuthClient<Channel>| {
         match auth.auth_enable(pb::AuthEnableRequest {}).await {
             Err(status) if status.message() == NO_ROOT_ROLE => {}
@@ -62,12 +62,12 @@ async fn enable(client: &Client) -> Result<Printed, ClientError> {
         auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }).await?;
         auth.auth_enable(pb::AuthEnableRequest {}).await
     };
-    tell(client, Kind::Write, question, |_| "Authentication Enabled\n".to_owned()).await
+    tell(client, RetrySafety::Write, question, |_| "Authentication Enabled\n".to_owned()).await
 }
 
-pub(super) async fn user(action: User) -> Result<Printed, ClientError> {
+pub(super) async fn user(action: UserCommand) -> Result<CommandOutput, ClientError> {
     match action {
-        User::Add { name: Secret(user), new_user_password, no_password, asking, client } => {
+        UserCommand::Add { name: Secret(user), new_user_password, no_password, asking, client } => {
             let (name, password) = match (new_user_password, user.split_once(':')) {
                 _ if no_password => (user, String::new()),
                 (Some(Secret(password)), _) => (user, password),
@@ -83,49 +83,49 @@ pub(super) async fn user(action: User) -> Result<Printed, ClientError> {
             let options = Some(UserAddOptions { no_password });
             let request = pb::AuthUserAddRequest { name: name.clone(), password, options, ..Default::default() };
             let question = async |mut auth: AuthClient<Channel>| auth.user_add(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("User {name} created\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("User {name} created\n")).await
         }
-        User::Delete { name, client } => {
+        UserCommand::Delete { name, client } => {
             let request = pb::AuthUserDeleteRequest { name: name.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.user_delete(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("User {name} deleted\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("User {name} deleted\n")).await
         }
-        User::Get { name, detail: true, client } => details(&name, &client).await,
-        User::Get { name, detail: false, client } => {
+        UserCommand::Get { name, detail: true, client } => details(&name, &client).await,
+        UserCommand::Get { name, detail: false, client } => {
             let request = pb::AuthUserGetRequest { name: name.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.user_get(request.clone()).await;
             let sentence = |answer: &pb::AuthUserGetResponse| {
                 let roles: String = answer.roles.iter().map(|role| format!(" {role}")).collect();
                 format!("User: {name}\nRoles:{roles}\n")
             };
-            tell(&client, Kind::Read, question, sentence).await
+            tell(&client, RetrySafety::Read, question, sentence).await
         }
-        User::List(client) => {
+        UserCommand::List(client) => {
             let question = async |mut auth: AuthClient<Channel>| auth.user_list(pb::AuthUserListRequest {}).await;
-            tell(&client, Kind::Read, question, |answer| lines(&answer.users)).await
+            tell(&client, RetrySafety::Read, question, |answer| lines(&answer.users)).await
         }
-        User::Passwd { name, asking, client } => {
+        UserCommand::Passwd { name, asking, client } => {
             let password = ask_new_password(&name, asking.interactive)?;
             let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
             let question = async |mut auth: AuthClient<Channel>| auth.user_change_password(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| "Password updated\n".to_owned()).await
+            tell(&client, RetrySafety::Write, question, |_| "Password updated\n".to_owned()).await
         }
-        User::GrantRole { name, role, client } => {
+        UserCommand::GrantRole { name, role, client } => {
             let request = pb::AuthUserGrantRoleRequest { user: name.clone(), role: role.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.user_grant_role(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("Role {role} is granted to user {name}\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("Role {role} is granted to user {name}\n")).await
         }
-        User::RevokeRole { name, role, client } => {
+        UserCommand::RevokeRole { name, role, client } => {
             let request = pb::AuthUserRevokeRoleRequest { name: name.clone(), role: role.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.user_revoke_role(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("Role {role} is revoked from user {name}\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("Role {role} is revoked from user {name}\n")).await
         }
     }
 }
 
 /// A user with all that he may do.
-async fn details(name: &str, client: &Client) -> Result<Printed, ClientError> {
-    let answer = ask(urls(client)?, Kind::Read, client.timeout, async |channel| {
+async fn details(name: &str, client: &ClientArgs) -> Result<CommandOutput, ClientError> {
+    let answer = ask(urls(client)?, RetrySafety::Read, client.timeout, async |channel| {
         let mut auth = AuthClient::new(channel);
         let user = auth.user_get(pb::AuthUserGetRequest { name: name.to_owned() }).await?.into_inner();
         let mut text = format!("User: {name}\n");
@@ -135,31 +135,31 @@ async fn details(name: &str, client: &Client) -> Result<Printed, ClientError> {
         }
         Ok(text)
     });
-    Ok(Printed::new(answer.await?))
+    Ok(CommandOutput::new(answer.await?))
 }
 
-pub(super) async fn role(action: Role) -> Result<Printed, ClientError> {
+pub(super) async fn role(action: RoleCommand) -> Result<CommandOutput, ClientError> {
     match action {
-        Role::Add { name, client } => {
+        RoleCommand::Add { name, client } => {
             let request = pb::AuthRoleAddRequest { name: name.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.role_add(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("Role {name} created\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("Role {name} created\n")).await
         }
-        Role::Delete { name, client } => {
+        RoleCommand::Delete { name, client } => {
             let request = pb::AuthRoleDeleteRequest { role: name.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.role_delete(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("Role {name} deleted\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("Role {name} deleted\n")).await
         }
-        Role::Get { name, client } => {
+        RoleCommand::Get { name, client } => {
             let request = pb::AuthRoleGetRequest { role: name.clone() };
             let question = async |mut auth: AuthClient<Channel>| auth.role_get(request.clone()).await;
-            tell(&client, Kind::Read, question, |answer| role_simple(&name, answer)).await
+            tell(&client, RetrySafety::Read, question, |answer| role_simple(&name, answer)).await
         }
-        Role::List(client) => {
+        RoleCommand::List(client) => {
             let question = async |mut auth: AuthClient<Channel>| auth.role_list(pb::AuthRoleListRequest {}).await;
-            tell(&client, Kind::Read, question, |answer| lines(&answer.roles)).await
+            tell(&client, RetrySafety::Read, question, |answer| lines(&answer.roles)).await
         }
-        Role::GrantPermission { role, permission, keys, client } => {
+        RoleCommand::GrantPermission { role, permission, keys, client } => {
             let perm_type = match permission {
                 cli::Permission::Read => 0,
                 cli::Permission::Write => 1,
@@ -168,9 +168,9 @@ pub(super) async fn role(action: Role) -> Result<Printed, ClientError> {
             let perm = Some(Permission { perm_type, key: start(&keys).into(), range_end: range_end(&keys).into() });
             let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm };
             let question = async |mut auth: AuthClient<Channel>| auth.role_grant_permission(request.clone()).await;
-            tell(&client, Kind::Write, question, |_| format!("Role {role} updated\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("Role {role} updated\n")).await
         }
-        Role::RevokePermission { role, keys, client } => {
+        RoleCommand::RevokePermission { role, keys, client } => {
             let (key, end) = (start(&keys), range_end(&keys));
             let request =
                 pb::AuthRoleRevokePermissionRequest { role: role.clone(), key: key.into(), range_end: end.clone().into() };
@@ -180,7 +180,7 @@ pub(super) async fn role(action: Role) -> Result<Printed, ClientError> {
                 b"\0" => format!("range [{}, <open ended>", keys.key),
                 end => format!("range [{}, {})", keys.key, String::from_utf8_lossy(end)),
             };
-            tell(&client, Kind::Write, question, |_| format!("Permission of {what} is revoked from role {role}\n")).await
+            tell(&client, RetrySafety::Write, question, |_| format!("Permission of {what} is revoked from role {role}\n")).await
         }
     }
 }

@@ -4,7 +4,7 @@
 //! `quorate get` needs no `--endpoints` beside it.
 
 use super::member::Member;
-use crate::cli::Tls;
+use crate::cli::TlsArgs;
 use serde::{Deserialize, Serialize};
 use std::env;
 use std::fs;
@@ -16,7 +16,7 @@ const DEFAULT: &str = "127.0.0.1:2379";
 
 /// Whose clients a note is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum Product {
     /// etcd's.
     Etcd,
     /// ZooKeeper's.
@@ -43,34 +43,34 @@ pub(crate) struct DevFiles {
     pub(crate) key: String,
 }
 
-impl From<DevFiles> for Tls {
-    fn from(files: DevFiles) -> Tls {
+impl From<DevFiles> for TlsArgs {
+    fn from(files: DevFiles) -> TlsArgs {
         let DevFiles { cacert, cert, key } = files;
-        Tls { cacert: Some(cacert), cert: Some(cert), key: Some(key), ..Tls::default() }
+        TlsArgs { cacert: Some(cacert), cert: Some(cert), key: Some(key), ..TlsArgs::default() }
     }
 }
 
 /// The members to ask, in order: those given, else a running dev's, else etcd's default.
-pub(super) fn choose(given: &[String], tls: &Tls) -> Result<Vec<Member>, String> {
+pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<Member>, String> {
     let given: Vec<&String> = given.iter().filter(|endpoint| !endpoint.is_empty()).collect();
     if !given.is_empty() {
         let urls: Result<_, String> = given.into_iter().map(|endpoint| url(endpoint, tls)).collect();
         return Member::all(urls?, tls);
     }
-    match read_dev(&note_path(Kind::Etcd)) {
-        Some(DevState { endpoints, tls: Some(files), .. }) if *tls == Tls::default() => Member::all(endpoints, &files.into()),
+    match read_dev(&note_path(Product::Etcd)) {
+        Some(DevState { endpoints, tls: Some(files), .. }) if *tls == TlsArgs::default() => Member::all(endpoints, &files.into()),
         Some(DevState { endpoints, .. }) => Member::all(endpoints, tls),
         None => Member::all(vec![url(DEFAULT, tls)?], tls),
     }
 }
 
 /// The members of a running dev cluster.
-pub(crate) fn dev_endpoints(kind: Kind) -> Option<Vec<String>> {
+pub(crate) fn dev_endpoints(kind: Product) -> Option<Vec<String>> {
     read_dev(&note_path(kind)).map(|dev| dev.endpoints)
 }
 
 /// `host:port` with or without a scheme, as etcdctl takes it.
-fn url(endpoint: &str, tls: &Tls) -> Result<String, String> {
+fn url(endpoint: &str, tls: &TlsArgs) -> Result<String, String> {
     let (scheme, address) = match endpoint.split_once("://") {
         None if tls.is_wanted() => ("https", endpoint),
         None => ("http", endpoint),
@@ -85,7 +85,7 @@ fn url(endpoint: &str, tls: &Tls) -> Result<String, String> {
 }
 
 /// Tells clients on this machine where a dev cluster's members listen.
-pub(crate) fn remember_dev(kind: Kind, state: &DevState) -> io::Result<()> {
+pub(crate) fn remember_dev(kind: Product, state: &DevState) -> io::Result<()> {
     let path = note_path(kind);
     let aside = path.with_extension(state.pid.to_string());
     fs::write(&aside, serde_json::to_vec(state)?)?;
@@ -93,7 +93,7 @@ pub(crate) fn remember_dev(kind: Kind, state: &DevState) -> io::Result<()> {
 }
 
 /// Takes back what this process told, unless another dev has told something else since.
-pub(crate) fn forget_dev(kind: Kind) {
+pub(crate) fn forget_dev(kind: Product) {
     forget(&note_path(kind));
 }
 
@@ -113,10 +113,10 @@ fn read_note(path: &Path) -> Option<DevState> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-fn note_path(kind: Kind) -> PathBuf {
+fn note_path(kind: Product) -> PathBuf {
     let name = match kind {
-        Kind::Etcd => "quorate-dev",
-        Kind::Zookeeper => "quorate-dev-zookeeper",
+        Product::Etcd => "quorate-dev",
+        Product::Zookeeper => "quorate-dev-zookeeper",
     };
     match env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|folder| folder.is_dir()) {
         Some(folder) => folder.join(format!("{name}.json")),
@@ -136,14 +136,14 @@ mod tests {
             ("[::1]:2379", "http://[::1]:2379"),
             ("https://a:1", "https://a:1"),
         ] {
-            assert_eq!(url(given, &Tls::default()).as_deref(), Ok(url_text));
+            assert_eq!(url(given, &TlsArgs::default()).as_deref(), Ok(url_text));
         }
-        let with_authority = Tls { cacert: Some("ca.pem".to_owned()), ..Tls::default() };
+        let with_authority = TlsArgs { cacert: Some("ca.pem".to_owned()), ..TlsArgs::default() };
         for (given, url_text) in [("a:1", "https://a:1"), ("http://a:1", "http://a:1")] {
             assert_eq!(url(given, &with_authority).as_deref(), Ok(url_text));
         }
         for bad in ["localhost", "unix:///x", "a:b", ":2379"] {
-            assert!(url(bad, &Tls::default()).is_err(), "{bad}");
+            assert!(url(bad, &TlsArgs::default()).is_err(), "{bad}");
         }
     }
 

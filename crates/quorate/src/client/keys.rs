@@ -1,14 +1,14 @@
 //! The range of keys that a command line means, as etcd's requests say it.
 
-use crate::cli::Keys;
+use crate::cli::KeyRangeArgs;
 
 /// An empty key with --prefix or --from-key means every key, whose first is the byte 0.
-pub(super) fn start(keys: &Keys) -> Vec<u8> {
+pub(super) fn start(keys: &KeyRangeArgs) -> Vec<u8> {
     if (keys.prefix || keys.from_key) && keys.key.is_empty() { vec![0] } else { keys.key.clone().into() }
 }
 
 /// Where the range ends: nowhere for one key, the byte 0 for no end.
-pub(super) fn range_end(keys: &Keys) -> Vec<u8> {
+pub(super) fn range_end(keys: &KeyRangeArgs) -> Vec<u8> {
     match &keys.range_end {
         Some(end) => end.clone().into(),
         None if keys.from_key || (keys.prefix && keys.key.is_empty()) => vec![0],
@@ -43,7 +43,7 @@ mod tests {
         assert_eq!(after_prefix(b"a/"), b"a0");
         assert_eq!(after_prefix(b"a\xff\xff"), b"b");
         assert_eq!(after_prefix(b"\xff"), b"\0");
-        let keys = |key: &str, end: Option<&str>, prefix, from_key| Keys {
+        let keys = |key: &str, end: Option<&str>, prefix, from_key| KeyRangeArgs {
             key: key.to_owned(),
             range_end: end.map(str::to_owned),
             prefix,

@@ -1,10 +1,10 @@
 //! `quorate lease`.
 
-use super::actions::{Printed, form, urls};
+use super::actions::{CommandOutput, form, urls};
 use super::login::Channel;
-use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, Kind, ask};
+use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, RetrySafety, ask};
 use super::show;
-use crate::cli::{self, Lease, LeaseId, OutputForm};
+use crate::cli::{self, LeaseCommand, LeaseId, OutputForm};
 use etcd::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
@@ -17,66 +17,66 @@ use tonic::{Code, Status};
 /// etcd's answer to a lease that is not there, where it answers a number and no error.
 const NOT_FOUND: &str = "etcdserver: requested lease not found";
 
-pub(super) async fn perform(action: Lease) -> Result<Printed, ClientError> {
+pub(super) async fn perform(action: LeaseCommand) -> Result<CommandOutput, ClientError> {
     match action {
-        Lease::Grant { ttl, client } => grant(ttl, &client).await,
-        Lease::Revoke { lease: LeaseId { id }, client } => revoke(id, &client).await,
-        Lease::KeepAlive { lease: LeaseId { id }, once: true, client } => {
+        LeaseCommand::Grant { ttl, client } => grant(ttl, &client).await,
+        LeaseCommand::Revoke { lease: LeaseId { id }, client } => revoke(id, &client).await,
+        LeaseCommand::KeepAlive { lease: LeaseId { id }, once: true, client } => {
             let answer = renew(id, &client, client.timeout).await?;
             if answer.ttl <= 0 {
                 return Err(ClientError::Refused { status: Status::not_found(NOT_FOUND) });
             }
-            Ok(Printed::new(renewed(&answer, &client, true)))
+            Ok(CommandOutput::new(renewed(&answer, &client, true)))
         }
-        Lease::KeepAlive { lease: LeaseId { id }, once: false, client } => keep_alive(id, &client).await,
-        Lease::Ttl { lease: LeaseId { id }, keys, client } => time_to_live(id, keys, &client).await,
-        Lease::List(client) => list(&client).await,
+        LeaseCommand::KeepAlive { lease: LeaseId { id }, once: false, client } => keep_alive(id, &client).await,
+        LeaseCommand::Ttl { lease: LeaseId { id }, keys, client } => time_to_live(id, keys, &client).await,
+        LeaseCommand::List(client) => list(&client).await,
     }
 }
 
-async fn grant(ttl: i64, options: &cli::Client) -> Result<Printed, ClientError> {
-    let answer = ask(urls(options)?, Kind::Write, options.timeout, async |channel| {
+async fn grant(ttl: i64, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+    let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
         LeaseClient::new(channel).lease_grant(LeaseGrantRequest { ttl, id: 0 }).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(options, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple => format!("lease {:016x} granted with TTL({}s)\n", answer.id, answer.ttl),
         OutputForm::Table => show::lease_table(&[("lease", format!("{:016x}", answer.id)), ("ttl", answer.ttl.to_string())]),
         OutputForm::Json => show::grant_json(&answer),
     }))
 }
 
-async fn revoke(id: i64, options: &cli::Client) -> Result<Printed, ClientError> {
-    let answer = ask(urls(options)?, Kind::Write, options.timeout, async |channel| {
+async fn revoke(id: i64, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+    let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
         LeaseClient::new(channel).lease_revoke(LeaseRevokeRequest { id }).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(options, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple | OutputForm::Table => format!("lease {id:016x} revoked\n"),
         OutputForm::Json => show::revoke_json(&answer),
     }))
 }
 
-async fn time_to_live(id: i64, keys: bool, options: &cli::Client) -> Result<Printed, ClientError> {
-    let answer = ask(urls(options)?, Kind::Read, options.timeout, async |channel| {
+async fn time_to_live(id: i64, keys: bool, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+    let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys }).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(options, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple => show::ttl_simple(&answer, keys),
         OutputForm::Table => show::ttl_table(&answer),
         OutputForm::Json => show::ttl_json(&answer),
     }))
 }
 
-async fn list(options: &cli::Client) -> Result<Printed, ClientError> {
-    let answer = ask(urls(options)?, Kind::Read, options.timeout, async |channel| {
+async fn list(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+    let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.lease_leases(LeaseLeasesRequest {}).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(options, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple => show::leases_simple(&answer),
         OutputForm::Table => show::leases_table(&answer),
         OutputForm::Json => show::leases_json(&answer),
@@ -84,7 +84,7 @@ async fn list(options: &cli::Client) -> Result<Printed, ClientError> {
 }
 
 /// Renews every third of the lease's time, as etcd's own client does, at whichever member answers.
-async fn keep_alive(id: i64, options: &cli::Client) -> Result<Printed, ClientError> {
+async fn keep_alive(id: i64, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
     // The lease is over for certain when it was not renewed for its whole time.
     let mut lives_until = Instant::now() + options.timeout;
     let mut first = true;
@@ -104,7 +104,7 @@ async fn keep_alive(id: i64, options: &cli::Client) -> Result<Printed, ClientErr
                 OutputForm::Simple | OutputForm::Table => format!("lease {id:016x} expired or revoked.\n"),
                 OutputForm::Json => String::new(),
             };
-            return Ok(Printed::new(text));
+            return Ok(CommandOutput::new(text));
         };
         show::print(&renewed(&answer, options, first))?;
         lives_until = heard + ttl;
@@ -113,8 +113,8 @@ async fn keep_alive(id: i64, options: &cli::Client) -> Result<Printed, ClientErr
     }
 }
 
-async fn renew(id: i64, options: &cli::Client, limit: Duration) -> Result<LeaseKeepAliveResponse, ClientError> {
-    ask(urls(options)?, Kind::Read, limit, async |channel| renew_at(channel, id).await).await
+async fn renew(id: i64, options: &cli::ClientArgs, limit: Duration) -> Result<LeaseKeepAliveResponse, ClientError> {
+    ask(urls(options)?, RetrySafety::Read, limit, async |channel| renew_at(channel, id).await).await
 }
 
 async fn renew_at(channel: Channel, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
@@ -123,7 +123,7 @@ async fn renew_at(channel: Channel, id: i64) -> Result<LeaseKeepAliveResponse, S
     answers.message().await?.ok_or_else(|| Status::new(Code::Unavailable, "the member ended the stream without an answer"))
 }
 
-fn renewed(answer: &LeaseKeepAliveResponse, options: &cli::Client, first: bool) -> String {
+fn renewed(answer: &LeaseKeepAliveResponse, options: &cli::ClientArgs, first: bool) -> String {
     match form(options, OutputForm::Simple) {
         OutputForm::Simple => format!("lease {:016x} keepalived with TTL({})\n", answer.id, answer.ttl),
         OutputForm::Table => {

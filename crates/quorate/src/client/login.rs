@@ -57,7 +57,7 @@ impl Deref for Endpoints {
 
 impl Endpoints {
     /// Asks for the password, if there is a name without one.
-    pub(super) fn new(members: Vec<Member>, login: &cli::Login) -> Result<Endpoints, ClientError> {
+    pub(super) fn new(members: Vec<Member>, login: &cli::LoginArgs) -> Result<Endpoints, ClientError> {
         let given = |secret: &Option<cli::Secret>| secret.as_ref().map(|secret| secret.0.clone()).filter(|text| !text.is_empty());
         let login = match (given(&login.user), given(&login.password)) {
             (None, _) => None,

@@ -1,6 +1,6 @@
 //! A member as the client reaches it: a URL, and how TLS is spoken there.
 
-use crate::cli::Tls;
+use crate::cli::TlsArgs;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl Member {
     }
 
     /// Those at these URLs. Files are read once, and only if somebody speaks TLS.
-    pub(crate) fn all(urls: Vec<String>, options: &Tls) -> Result<Vec<Member>, String> {
+    pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<Member>, String> {
         let secure = |url: &String| url.starts_with("https://");
         let tls = urls.iter().any(secure).then(|| connector(options)).transpose()?;
         Ok(urls.into_iter().map(|url| Member { tls: tls.clone().filter(|_| secure(&url)), url }).collect())
@@ -53,16 +53,16 @@ impl Member {
     }
 }
 
-fn connector(options: &Tls) -> Result<Connector, String> {
+fn connector(options: &TlsArgs) -> Result<Connector, String> {
     connector_for(options, &["h2"])
 }
 
 /// How members are asked over plain HTTP.
-pub(crate) fn http_connector(options: &Tls) -> Result<Connector, String> {
+pub(crate) fn http_connector(options: &TlsArgs) -> Result<Connector, String> {
     connector_for(options, &["http/1.1"])
 }
 
-fn connector_for(options: &Tls, application_protocols: &'static [&'static str]) -> Result<Connector, String> {
+fn connector_for(options: &TlsArgs, application_protocols: &'static [&'static str]) -> Result<Connector, String> {
     let path = |file: &Option<String>| file.as_ref().filter(|file| !file.is_empty()).map(PathBuf::from);
     let own = match (path(&options.cert), path(&options.key)) {
         (Some(certificate), Some(key)) => Some(KeyPair { certificate, key }),
@@ -80,7 +80,7 @@ fn connector_for(options: &Tls, application_protocols: &'static [&'static str]) 
     Connector::new(settings, None).map_err(|error| error.to_string())
 }
 
-impl Tls {
+impl TlsArgs {
     /// Whether an endpoint without a scheme speaks TLS, as etcdctl takes it.
     pub(super) fn is_wanted(&self) -> bool {
         let given = |file: &Option<String>| file.as_ref().is_some_and(|file| !file.is_empty());

@@ -1,8 +1,8 @@
 //! `quorate member`.
 
-use super::actions::{Printed, form, urls};
+use super::actions::{CommandOutput, form, urls};
 use super::login::Channel;
-use super::reach::{ClientError, Kind, ask};
+use super::reach::{ClientError, RetrySafety, ask};
 use super::show;
 use crate::cli::{self, OutputForm};
 use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
@@ -17,18 +17,18 @@ use tonic::Status;
 /// What a cluster answers that waits for a member already.
 const TOO_MANY: &str = "etcdserver: too many learner members in cluster";
 
-pub(super) async fn perform(action: cli::Member) -> Result<Printed, ClientError> {
+pub(super) async fn perform(action: cli::MemberCommand) -> Result<CommandOutput, ClientError> {
     match action {
-        cli::Member::List(options) => list(&options).await,
-        cli::Member::Add { name, peer_urls, learner, client } => add(&name, peer_urls, learner, &client).await,
-        cli::Member::Remove { member, client } => {
+        cli::MemberCommand::List(options) => list(&options).await,
+        cli::MemberCommand::Add { name, peer_urls, learner, client } => add(&name, peer_urls, learner, &client).await,
+        cli::MemberCommand::Remove { member, client } => {
             let id = find(&member, &client).await?;
             let answer =
                 change(&client, async |channel| ClusterClient::new(channel).member_remove(MemberRemoveRequest { id }).await);
             let answer = answer.await?.into_inner();
             told(&client, format!("Member {id:x} removed from cluster"), answer.header, answer.members)
         }
-        cli::Member::Update { member, peer_urls, client } => {
+        cli::MemberCommand::Update { member, peer_urls, client } => {
             let id = find(&member, &client).await?;
             let answer = change(&client, async |channel| {
                 let request = MemberUpdateRequest { id, peer_ur_ls: peer_urls.clone() };
@@ -37,7 +37,7 @@ pub(super) async fn perform(action: cli::Member) -> Result<Printed, ClientError>
             let answer = answer.await?.into_inner();
             told(&client, format!("Member {id:x} updated in cluster"), answer.header, answer.members)
         }
-        cli::Member::Promote { member, client } => {
+        cli::MemberCommand::Promote { member, client } => {
             let id = find(&member, &client).await?;
             let answer =
                 change(&client, async |channel| ClusterClient::new(channel).member_promote(MemberPromoteRequest { id }).await);
@@ -53,11 +53,11 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Asks for a change, again for as long as the cluster may become healthy by itself.
-async fn change<T>(options: &cli::Client, request: impl AsyncFn(Channel) -> Result<T, Status>) -> Result<T, ClientError> {
+async fn change<T>(options: &cli::ClientArgs, request: impl AsyncFn(Channel) -> Result<T, Status>) -> Result<T, ClientError> {
     let begun = Instant::now();
     loop {
         // Nothing was done: this is no answer that leaves it open.
-        let answer = ask(urls(options)?, Kind::Write, options.timeout, async |channel| match request(channel).await {
+        let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| match request(channel).await {
             Err(status) if status.message() == UNHEALTHY => Ok(None),
             answer => answer.map(Some),
         });
@@ -70,14 +70,14 @@ async fn change<T>(options: &cli::Client, request: impl AsyncFn(Channel) -> Resu
 }
 
 /// Adds a member with this peer URL to the cluster at `endpoints`. Blocks.
-pub(crate) fn add_member(endpoints: Vec<String>, tls: cli::Tls, peer_url: String) -> Result<(), String> {
+pub(crate) fn add_member(endpoints: Vec<String>, tls: cli::TlsArgs, peer_url: String) -> Result<(), String> {
     let options = quietly(endpoints, tls);
     let request = MemberAddRequest { peer_ur_ls: vec![peer_url], is_learner: false };
     block_on(change(&options, async |channel| ClusterClient::new(channel).member_add(request.clone()).await))
 }
 
 /// Removes the member of this name from the cluster at `endpoints`. Blocks.
-pub(crate) fn remove_member(endpoints: Vec<String>, tls: cli::Tls, name: String) -> Result<(), String> {
+pub(crate) fn remove_member(endpoints: Vec<String>, tls: cli::TlsArgs, name: String) -> Result<(), String> {
     let options = quietly(endpoints, tls);
     block_on(async {
         let id = find(&name, &options).await?;
@@ -91,20 +91,20 @@ pub(super) fn block_on<T>(asking: impl Future<Output = Result<T, ClientError>>) 
     runtime.block_on(asking).map(drop).map_err(|trouble| trouble.to_string())
 }
 
-pub(super) fn quietly(endpoints: Vec<String>, tls: cli::Tls) -> cli::Client {
-    cli::Client { endpoints, output: None, timeout: PATIENCE, tls, login: cli::Login::default() }
+pub(super) fn quietly(endpoints: Vec<String>, tls: cli::TlsArgs) -> cli::ClientArgs {
+    cli::ClientArgs { endpoints, output: None, timeout: PATIENCE, tls, login: cli::LoginArgs::default() }
 }
 
-async fn list(options: &cli::Client) -> Result<Printed, ClientError> {
+async fn list(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
     let answer = listed(options).await?;
-    Ok(Printed::new(match form(options, OutputForm::Table) {
+    Ok(CommandOutput::new(match form(options, OutputForm::Table) {
         OutputForm::Simple => show::members_simple(&answer),
         OutputForm::Table => show::members_table(&answer),
         OutputForm::Json => show::members_json(&answer),
     }))
 }
 
-async fn add(name: &str, peer_urls: Vec<String>, learner: bool, options: &cli::Client) -> Result<Printed, ClientError> {
+async fn add(name: &str, peer_urls: Vec<String>, learner: bool, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
     if let Some(url) = peer_urls.iter().find(|url| !url.starts_with("http://") && !url.starts_with("https://")) {
         return Err(ClientError::Usage(format!("{url:?} is no peer URL; expected http://host:port or https://host:port")));
     }
@@ -137,7 +137,7 @@ async fn add(name: &str, peer_urls: Vec<String>, learner: bool, options: &cli::C
     };
     let text =
         format!("Member {:x} added to cluster {cluster:x}. {becomes}. To start it, on its machine:\n\n{command}\n", added.id);
-    Ok(Printed::new(text))
+    Ok(CommandOutput::new(text))
 }
 
 /// How a member is started for the first time. Clients are to find it next to the peer port, as is usual.
@@ -180,15 +180,15 @@ fn address(url: &str) -> Option<(String, u16)> {
     }
 }
 
-async fn listed(options: &cli::Client) -> Result<MemberListResponse, ClientError> {
-    let answer = ask(urls(options)?, Kind::Read, options.timeout, async |channel| {
+async fn listed(options: &cli::ClientArgs) -> Result<MemberListResponse, ClientError> {
+    let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         ClusterClient::new(channel).member_list(MemberListRequest { linearizable: true }).await
     });
     Ok(answer.await?.into_inner())
 }
 
 /// The id of a member that was given by id or by name.
-async fn find(member: &str, options: &cli::Client) -> Result<u64, ClientError> {
+async fn find(member: &str, options: &cli::ClientArgs) -> Result<u64, ClientError> {
     let members = listed(options).await?.members;
     let id = u64::from_str_radix(member, 16).ok();
     let named: Vec<&Member> = members.iter().filter(|known| known.name == member).collect();
@@ -211,13 +211,13 @@ async fn find(member: &str, options: &cli::Client) -> Result<u64, ClientError> {
 }
 
 fn told(
-    options: &cli::Client,
+    options: &cli::ClientArgs,
     what: String,
     header: Option<ResponseHeader>,
     members: Vec<Member>,
-) -> Result<Printed, ClientError> {
+) -> Result<CommandOutput, ClientError> {
     let cluster = header.as_ref().map_or(0, |header| header.cluster_id);
-    Ok(Printed::new(match form(options, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
         OutputForm::Json => show::members_json(&MemberListResponse { header, members }),
         OutputForm::Simple | OutputForm::Table => format!("{what} {cluster:x}\n"),
     }))

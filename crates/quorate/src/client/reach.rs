@@ -26,7 +26,7 @@ pub(super) const ANSWER_BYTES_MAX: usize = usize::MAX;
 
 /// Whether asking twice does harm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
+pub(super) enum RetrySafety {
     /// It does not.
     Read,
     /// It could be done twice.
@@ -137,7 +137,7 @@ async fn status(
 }
 
 /// Asks one member after the other, and all of them again while an election is on, until one has an answer.
-pub(super) async fn ask<T, F>(members: Endpoints, kind: Kind, limit: Duration, question: F) -> Result<T, ClientError>
+pub(super) async fn ask<T, F>(members: Endpoints, kind: RetrySafety, limit: Duration, question: F) -> Result<T, ClientError>
 where
     F: AsyncFn(login::Channel) -> Result<T, Status>,
 {
@@ -149,12 +149,12 @@ where
             let url = &member.url;
             match ask_one(&members, member, kind, deadline, &question).await {
                 Ok(answer) => return Ok(answer),
-                Err(Attempt::Final(trouble)) => return Err(trouble),
-                Err(Attempt::Electing(why)) => {
+                Err(AttemptError::Final(trouble)) => return Err(trouble),
+                Err(AttemptError::Electing(why)) => {
                     electing = true;
                     attempts.push((url.clone(), why));
                 }
-                Err(Attempt::Failed(why)) => attempts.push((url.clone(), member.why(why))),
+                Err(AttemptError::Failed(why)) => attempts.push((url.clone(), member.why(why))),
             }
         }
         if !electing || Instant::now() + BREATH >= deadline {
@@ -165,7 +165,7 @@ where
 }
 
 /// How one member's attempt ended, if not with an answer.
-enum Attempt {
+enum AttemptError {
     /// There is no use in asking anybody else.
     Final(ClientError),
     /// It is there, but an election may be on.
@@ -174,43 +174,49 @@ enum Attempt {
     Failed(String),
 }
 
-async fn ask_one<T, F>(members: &Endpoints, member: &Member, kind: Kind, deadline: Instant, question: &F) -> Result<T, Attempt>
+async fn ask_one<T, F>(
+    members: &Endpoints,
+    member: &Member,
+    kind: RetrySafety,
+    deadline: Instant,
+    question: &F,
+) -> Result<T, AttemptError>
 where
     F: AsyncFn(login::Channel) -> Result<T, Status>,
 {
     let left = || deadline.saturating_duration_since(Instant::now());
     // A member that hangs, or has no leader, is found out before it is trusted with the request.
-    let channel = reach(member, PATIENCE.min(left())).await.map_err(Attempt::Failed)?;
+    let channel = reach(member, PATIENCE.min(left())).await.map_err(AttemptError::Failed)?;
     let channel = match members.log_in(channel, LOGIN_PATIENCE.min(left())).await {
         Ok(channel) => channel,
-        Err(status) if final_refusal(&status) => return Err(Attempt::Final(ClientError::Refused { status })),
+        Err(status) if final_refusal(&status) => return Err(AttemptError::Final(ClientError::Refused { status })),
         // Without a leader nobody is logged in. What was said on this side of the connection, or has no code, does not pass with an election.
         Err(status) if status.code() == Code::Unknown || std::error::Error::source(&status).is_some() => {
-            return Err(Attempt::Failed(said(&status)));
+            return Err(AttemptError::Failed(said(&status)));
         }
-        Err(status) => return Err(Attempt::Electing(said(&status))),
+        Err(status) => return Err(AttemptError::Electing(said(&status))),
     };
     let status = status_at(&channel, PATIENCE.min(left())).await.map_err(|why| match why.as_str() {
-        NOBODY => Attempt::Final(ClientError::Ended("this cluster answers only users: log in with --user NAME".to_owned())),
-        _ => Attempt::Failed(why),
+        NOBODY => AttemptError::Final(ClientError::Ended("this cluster answers only users: log in with --user NAME".to_owned())),
+        _ => AttemptError::Failed(why),
     })?;
     if status.leader == 0 {
         return Err(leaderless());
     }
-    let uncertain = |why: String| Err(Attempt::Final(ClientError::Uncertain { endpoint: member.url.clone(), why }));
+    let uncertain = |why: String| Err(AttemptError::Final(ClientError::Uncertain { endpoint: member.url.clone(), why }));
     match tokio::time::timeout(left(), question(channel)).await {
         Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(status)) if !may_pass(&status) => Err(Attempt::Final(ClientError::Refused { status })),
-        Ok(Err(status)) if kind == Kind::Write && !surely_not_done(&status) => uncertain(said(&status)),
+        Ok(Err(status)) if !may_pass(&status) => Err(AttemptError::Final(ClientError::Refused { status })),
+        Ok(Err(status)) if kind == RetrySafety::Write && !surely_not_done(&status) => uncertain(said(&status)),
         Ok(Err(status)) if status.message() == NO_LEADER => Err(leaderless()),
-        Ok(Err(status)) => Err(Attempt::Failed(said(&status))),
-        Err(_) if kind == Kind::Write => uncertain("no answer in time".to_owned()),
-        Err(_) => Err(Attempt::Failed("no answer in time".to_owned())),
+        Ok(Err(status)) => Err(AttemptError::Failed(said(&status))),
+        Err(_) if kind == RetrySafety::Write => uncertain("no answer in time".to_owned()),
+        Err(_) => Err(AttemptError::Failed("no answer in time".to_owned())),
     }
 }
 
-fn leaderless() -> Attempt {
-    Attempt::Electing("it knows of no leader".to_owned())
+fn leaderless() -> AttemptError {
+    AttemptError::Electing("it knows of no leader".to_owned())
 }
 
 /// Whether another member, or the same one later, could say something else.
@@ -277,7 +283,7 @@ mod tests {
     async fn a_dead_cluster_is_said_to_be_dead() {
         // Port 1 of loopback: nobody listens there.
         let members = vec![Member::plain("http://127.0.0.1:1")];
-        let answer = ask(members.into(), Kind::Read, Duration::from_secs(2), async |_| Ok(())).await;
+        let answer = ask(members.into(), RetrySafety::Read, Duration::from_secs(2), async |_| Ok(())).await;
         let said = answer.expect_err("nobody is there").to_string();
         assert!(said.contains("http://127.0.0.1:1: nobody listens there") && said.contains("quorate dev"), "{said}");
     }

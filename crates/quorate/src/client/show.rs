@@ -33,7 +33,7 @@ pub(super) fn print(text: &str) -> Result<(), ClientError> {
 }
 
 /// Keys and values, a line each.
-pub(super) fn range_simple(answer: &RangeResponse, options: &cli::Get) -> String {
+pub(super) fn range_simple(answer: &RangeResponse, options: &cli::GetArgs) -> String {
     if options.count_only {
         return format!("{}\n", answer.count);
     }

@@ -1,6 +1,6 @@
 //! `quorate snapshot save`: all that a member has, into a file.
 
-use super::actions::{Printed, urls};
+use super::actions::{CommandOutput, urls};
 use super::login::Channel;
 use super::reach::{ClientError, lasting_channel, said, status_at};
 use crate::cli;
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 const CHECKSUM_BYTES: usize = 32;
 
 /// Asks the first member that answers. Saving may take as long as it needs.
-pub(super) async fn save(options: &cli::SaveSnapshot) -> Result<Printed, ClientError> {
+pub(super) async fn save(options: &cli::SaveSnapshot) -> Result<CommandOutput, ClientError> {
     let patience = options.client.timeout;
     let mut attempts = Vec::new();
     let members = urls(&options.client)?;
@@ -29,7 +29,7 @@ pub(super) async fn save(options: &cli::SaveSnapshot) -> Result<Printed, ClientE
         match reached.await {
             Ok(channel) => {
                 save_from(channel, &options.file).await?;
-                return Ok(Printed::new(format!("Snapshot saved at {}\n", options.file.display())));
+                return Ok(CommandOutput::new(format!("Snapshot saved at {}\n", options.file.display())));
             }
             Err(why) => attempts.push((member.url.clone(), member.why(why))),
         }
@@ -38,7 +38,7 @@ pub(super) async fn save(options: &cli::SaveSnapshot) -> Result<Printed, ClientE
 }
 
 async fn save_from(channel: Channel, path: &Path) -> Result<(), ClientError> {
-    let mut file = Unfinished::create(path).map_err(|error| cannot_write(path, &error))?;
+    let mut file = PartialFile::create(path).map_err(|error| cannot_write(path, &error))?;
     let ended = |status| ClientError::Ended(format!("the snapshot ended before it was whole: {}", said(&status)));
     let mut pieces = MaintenanceClient::new(channel).snapshot(SnapshotRequest {}).await.map_err(ended)?.into_inner();
     let mut checksum = Context::new(&SHA256);
@@ -59,18 +59,18 @@ fn cannot_write(path: &Path, error: &io::Error) -> ClientError {
 }
 
 /// A file on its way to its name; it goes if it does not get there.
-struct Unfinished {
+struct PartialFile {
     file: File,
     /// Where it is; `None` once it has its name.
     path: Option<PathBuf>,
 }
 
-impl Unfinished {
-    fn create(path: &Path) -> io::Result<Unfinished> {
+impl PartialFile {
+    fn create(path: &Path) -> io::Result<PartialFile> {
         let mut name = path.as_os_str().to_owned();
         name.push(".part");
         let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&name)?;
-        Ok(Unfinished { file, path: Some(name.into()) })
+        Ok(PartialFile { file, path: Some(name.into()) })
     }
 
     fn finish(mut self, path: &Path) -> io::Result<()> {
@@ -82,7 +82,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         if let Some(path) = &self.path {
             let _ = fs::remove_file(path);

@@ -9,8 +9,8 @@
 //!   get k                    what is done otherwise
 //! ```
 
-use super::actions::{Printed, delete_request, form, put_request, range_request, urls};
-use super::reach::{ANSWER_BYTES_MAX, ClientError, Kind, ask};
+use super::actions::{CommandOutput, delete_request, form, put_request, range_request, urls};
+use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask};
 use super::show;
 use crate::cli::{self, Cli, Command, OutputForm};
 use clap::Parser;
@@ -20,16 +20,16 @@ use etcd::pb::etcdserverpb::request_op::Request;
 use etcd::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use std::io::Read;
 
-pub(super) async fn txn(options: &cli::Txn) -> Result<Printed, ClientError> {
+pub(super) async fn txn(options: &cli::TxnArgs) -> Result<CommandOutput, ClientError> {
     let mut typed = String::new();
     let read = std::io::stdin().read_to_string(&mut typed);
     read.map_err(|error| ClientError::Usage(format!("cannot read the transaction from standard input: {error}")))?;
     let request = parse(&typed).map_err(ClientError::Usage)?;
-    let answer = ask(urls(&options.client)?, Kind::Write, options.client.timeout, async |channel| {
+    let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).txn(request.clone()).await
     });
     let answer = answer.await?.into_inner();
-    Ok(Printed::new(match form(&options.client, OutputForm::Simple) {
+    Ok(CommandOutput::new(match form(&options.client, OutputForm::Simple) {
         OutputForm::Simple => show::txn_simple(&answer),
         OutputForm::Table => show::txn_table(&answer),
         OutputForm::Json => show::txn_json(&answer),
@@ -89,7 +89,9 @@ fn operation(line: &str) -> Result<RequestOp, String> {
     let words = words(line).ok_or_else(|| format!("{line:?} has a quotation mark without its other"))?;
     let parsed = Cli::try_parse_from(std::iter::once("quorate".to_owned()).chain(words));
     let request = match parsed.map(|cli| cli.command) {
-        Ok(Command::Put(cli::Put { value: None, ignore_value: false, .. })) => return Err(format!("{line:?} lacks the value")),
+        Ok(Command::Put(cli::PutArgs { value: None, ignore_value: false, .. })) => {
+            return Err(format!("{line:?} lacks the value"));
+        }
         Ok(Command::Put(options)) => {
             let value = options.value.clone().unwrap_or_default().into_bytes();
             Request::RequestPut(put_request(options, value))

@@ -8,7 +8,7 @@
 //! A revision's events come in one message (fragments are not asked for), so a position between two revisions is all that has to be
 //! remembered: nothing is lost and nothing comes twice.
 
-use super::actions::{Printed, form, urls};
+use super::actions::{CommandOutput, form, urls};
 use super::keys::{range_end, start};
 use super::login::Endpoints;
 use super::member::Member;
@@ -27,7 +27,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Request, Status};
 
 /// Watches until it is stopped, has printed what was asked for, or is told that it cannot go on.
-pub(super) async fn watch(options: &cli::Watch) -> Result<Printed, ClientError> {
+pub(super) async fn watch(options: &cli::WatchArgs) -> Result<CommandOutput, ClientError> {
     let members = urls(&options.client)?;
     let deadline = Instant::now() + options.client.timeout;
     let mut watch = Watch { options, next: options.rev, begun: false, printed: 0 };
@@ -39,7 +39,7 @@ pub(super) async fn watch(options: &cli::Watch) -> Result<Printed, ClientError> 
         let url = &member.url;
         turn += 1;
         let why = match watch.run_at(&members, member).await {
-            Ok(WatchEnd::Enough) => return Ok(Printed::new(String::new())),
+            Ok(WatchEnd::Enough) => return Ok(CommandOutput::new(String::new())),
             Ok(WatchEnd::Interrupted(why)) => {
                 eprintln!("quorate: {url}: {why}; going on from revision {}", watch.next);
                 attempts.clear();
@@ -76,7 +76,7 @@ enum WatchEnd {
 }
 
 struct Watch<'a> {
-    options: &'a cli::Watch,
+    options: &'a cli::WatchArgs,
     /// The first revision that has not been printed; 0: whatever comes next.
     next: i64,
     /// Whether a member has taken it.

@@ -1,7 +1,7 @@
 //! What is known of the members, and what of that is news.
 
-use super::flavor::Flavor;
-use super::report::{Decision, LinkReport, Report};
+use super::flavor::ClusterKind;
+use super::report::{Decision, LinkReport, MemberReport};
 use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 
@@ -18,10 +18,10 @@ const CHANGE: &str = "voters are now ";
 /// The cluster as it looks from here.
 #[derive(Debug)]
 pub(super) struct ClusterView {
-    pub(super) flavor: Flavor,
+    pub(super) flavor: ClusterKind,
     pub(super) members: Vec<Member>,
     /// What happened last, oldest first.
-    pub(super) story: VecDeque<Sentence>,
+    pub(super) story: VecDeque<EventText>,
 }
 
 /// A member as it looks from here.
@@ -38,7 +38,7 @@ pub(super) struct Member {
     /// The process that was started here last; an answer of it may still come when it is known to be dead.
     last_pid: u32,
     /// The last that it said.
-    pub(super) report: Option<Report>,
+    pub(super) report: Option<MemberReport>,
     /// The decision that was told last.
     told: Option<Decision>,
     /// It came, or came back, and reads in the log what the others did before: until it has this entry, it tells of changes of long ago.
@@ -70,7 +70,7 @@ pub(super) enum State {
 
 /// Something that happened, in plain words.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Sentence {
+pub(super) struct EventText {
     /// Milliseconds since 1970, by the clock of whoever it happened to; all are on this machine.
     pub(super) wall_ms: u64,
     pub(super) text: String,
@@ -78,7 +78,7 @@ pub(super) struct Sentence {
 
 /// News for whoever watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum News {
+pub(super) enum BoardUpdate {
     /// A member's role, term or leader is another than before.
     Role {
         /// Which member.
@@ -90,11 +90,11 @@ pub(super) enum News {
         member: usize,
     },
     /// A member decided something.
-    Decided(Sentence),
+    Decided(EventText),
 }
 
 impl ClusterView {
-    pub(super) fn new(flavor: Flavor, members: impl IntoIterator<Item = (String, String, String)>) -> ClusterView {
+    pub(super) fn new(flavor: ClusterKind, members: impl IntoIterator<Item = (String, String, String)>) -> ClusterView {
         let mut board = ClusterView { flavor, members: Vec::new(), story: VecDeque::new() };
         members.into_iter().for_each(|(name, client, peer)| board.join(&name, client, peer));
         board
@@ -119,7 +119,7 @@ impl ClusterView {
 
     /// Something happened here, now.
     pub(super) fn say(&mut self, text: String) {
-        self.tell(Sentence { wall_ms: wall_ms(), text });
+        self.tell(EventText { wall_ms: wall_ms(), text });
     }
 
     /// A process was started.
@@ -133,7 +133,7 @@ impl ClusterView {
         member.report = None;
         if again {
             let text = format!("{} is started again", member.name);
-            self.tell(Sentence { wall_ms: wall_ms(), text });
+            self.tell(EventText { wall_ms: wall_ms(), text });
         }
     }
 
@@ -143,11 +143,11 @@ impl ClusterView {
         let text = format!("{} is down: {why}", member.name);
         member.state = State::Down { why, restart };
         member.report = None;
-        self.tell(Sentence { wall_ms: wall_ms(), text });
+        self.tell(EventText { wall_ms: wall_ms(), text });
     }
 
     /// A member said something, or nothing in time.
-    pub(super) fn heard(&mut self, index: usize, report: Option<Report>) -> Vec<News> {
+    pub(super) fn heard(&mut self, index: usize, report: Option<MemberReport>) -> Vec<BoardUpdate> {
         let mut news = Vec::new();
         if self.members[index].removed && self.members[index].pid().is_none() {
             // Its last answer came late, or somebody else has its port now.
@@ -160,7 +160,7 @@ impl ClusterView {
                 State::Running { answers: answers @ true, ours: true, .. } => {
                     *answers = false;
                     // One that was removed is about to stop.
-                    news.extend((!member.removed).then_some(News::Silent { member: index }));
+                    news.extend((!member.removed).then_some(BoardUpdate::Silent { member: index }));
                 }
                 // Of a process that was started by hand, nothing but its answers is known.
                 State::Running { ours: false, .. } => self.ended(index, "started by hand, and answers no more".to_owned(), None),
@@ -197,18 +197,18 @@ impl ClusterView {
             self.name_in_story(index);
         }
         for decision in decisions {
-            let sentence = Sentence { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text) };
+            let sentence = EventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text) };
             self.tell(sentence.clone());
-            news.push(News::Decided(sentence));
+            news.push(BoardUpdate::Decided(sentence));
         }
         if changed || was_silent {
-            news.push(News::Role { member: index });
+            news.push(BoardUpdate::Role { member: index });
         }
         news
     }
 
     /// What was heard at a member's address, if it is that member's: another cluster's may have taken the port of one that is down.
-    fn own_report(&mut self, index: usize, report: Option<Report>) -> Option<Report> {
+    fn own_report(&mut self, index: usize, report: Option<MemberReport>) -> Option<MemberReport> {
         let member = &mut self.members[index];
         let Some(report) = report else {
             member.stranger = false;
@@ -233,7 +233,7 @@ impl ClusterView {
     /// What was told of a member before it had said its id.
     fn name_in_story(&mut self, index: usize) {
         let (flavor, member) = (self.flavor, &self.members[index]);
-        if flavor == Flavor::Etcd {
+        if flavor == ClusterKind::Etcd {
             self.story.iter_mut().for_each(|sentence| sentence.text = sentence.text.replace(&member.id, &member.name));
         }
     }
@@ -253,7 +253,7 @@ impl ClusterView {
     pub(super) fn is_settled(&self) -> bool {
         let Some(leader) = self.leader().and_then(|leader| leader.report.as_ref()) else { return false };
         self.members.iter().all(|member| {
-            let follows = |report: &Report| report.leader.as_ref() == Some(&leader.id) && report.term == leader.term;
+            let follows = |report: &MemberReport| report.leader.as_ref() == Some(&leader.id) && report.term == leader.term;
             member.answers() && member.report.as_ref().is_some_and(follows)
         })
     }
@@ -273,9 +273,9 @@ impl ClusterView {
     }
 
     /// Puts a sentence where it belongs: members are heard one after the other, whatever came first.
-    fn tell(&mut self, sentence: Sentence) {
+    fn tell(&mut self, sentence: EventText) {
         // Whoever finds no majority says so again and again.
-        let is_told = |earlier: &Sentence| {
+        let is_told = |earlier: &EventText| {
             sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS && gist(&earlier.text).eq(gist(&sentence.text))
         };
         if self.story.iter().rev().take(REPEATED_WITHIN).any(is_told) {
@@ -291,7 +291,7 @@ impl ClusterView {
     /// "m2 stood for election in term 3: its link to m1 was refused".
     fn sentence(&self, member: usize, text: &str) -> String {
         // A ZooKeeper server's id is a small number, which may mean anything in a sentence.
-        if self.flavor == Flavor::Zookeeper {
+        if self.flavor == ClusterKind::Zookeeper {
             return format!("{} (server {}): {text}", self.members[member].name, self.members[member].id);
         }
         let mut sentence = format!("{} {text}", self.members[member].name);
@@ -361,7 +361,7 @@ mod tests {
 
     fn board() -> ClusterView {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let mut board = ClusterView::new(Flavor::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
+        let mut board = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
         for (i, id) in IDS.iter().enumerate() {
             board.started(i, 100 + i as u32);
             board.heard(i, Some(report(id, if i == 0 { "leader" } else { "follower" }, 2, IDS[0], &[])));
@@ -369,9 +369,16 @@ mod tests {
         board
     }
 
-    fn report(id: &str, role: &str, term: u64, leader: &str, decisions: &[&str]) -> Report {
+    fn report(id: &str, role: &str, term: u64, leader: &str, decisions: &[&str]) -> MemberReport {
         let decisions = decisions.iter().map(|text| Decision { wall_ms: 1, text: (*text).to_owned() }).collect();
-        Report { id: id.to_owned(), role: role.to_owned(), term, leader: Some(leader.to_owned()), decisions, ..Report::default() }
+        MemberReport {
+            id: id.to_owned(),
+            role: role.to_owned(),
+            term,
+            leader: Some(leader.to_owned()),
+            decisions,
+            ..MemberReport::default()
+        }
     }
 
     #[test]
@@ -398,7 +405,7 @@ mod tests {
         let decision = format!("stood for election in term 3: its link to {} was refused", IDS[0]);
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         let text = "m2 stood for election in term 3: its link to m1 was refused".to_owned();
-        assert_eq!(news, [News::Decided(Sentence { wall_ms: 1, text: text.clone() }), News::Role { member: 1 }]);
+        assert_eq!(news, [BoardUpdate::Decided(EventText { wall_ms: 1, text: text.clone() }), BoardUpdate::Role { member: 1 }]);
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         assert_eq!(news, []);
         // It was decided long before m1 was seen to be down.
@@ -426,12 +433,12 @@ mod tests {
     #[test]
     fn a_member_that_stops_answering_is_told_once() {
         let mut board = board();
-        assert_eq!(board.heard(2, None), [News::Silent { member: 2 }]);
+        assert_eq!(board.heard(2, None), [BoardUpdate::Silent { member: 2 }]);
         assert_eq!(board.heard(2, None), []);
         assert_eq!((board.members[2].role(), board.is_settled()), ("silent", false));
         // Programs that were told so hear that it is over, though nothing else changed.
         let same = || Some(report(IDS[2], "follower", 2, IDS[0], &[]));
-        assert_eq!(board.heard(2, same()), [News::Role { member: 2 }]);
+        assert_eq!(board.heard(2, same()), [BoardUpdate::Role { member: 2 }]);
         assert_eq!(board.heard(2, same()), []);
         assert!(board.is_settled());
     }
@@ -440,7 +447,8 @@ mod tests {
     fn whoever_takes_a_dead_members_port_is_not_taken_for_it() {
         let mut board = board();
         board.ended(1, "killed by signal 9".to_owned(), None);
-        let stranger = || Some(Report { pid: 4711, name: "default".to_owned(), ..report("cafe", "leader", 9, "cafe", &[]) });
+        let stranger =
+            || Some(MemberReport { pid: 4711, name: "default".to_owned(), ..report("cafe", "leader", 9, "cafe", &[]) });
         for _ in 0..2 {
             assert_eq!(board.heard(1, stranger()), []);
         }
@@ -457,8 +465,8 @@ mod tests {
     fn a_server_of_another_ensemble_is_known_by_its_port_for_clients() {
         let client = |port: u16| format!("127.0.0.1:{port}");
         let servers = (1..=3).map(|i| (format!("m{i}"), client(i), client(i + 10)));
-        let mut board = ClusterView::new(Flavor::Zookeeper, servers);
-        let server = |pid, port| Some(Report { pid, client: client(port), ..report("2", "follower", 1, "3", &[]) });
+        let mut board = ClusterView::new(ClusterKind::Zookeeper, servers);
+        let server = |pid, port| Some(MemberReport { pid, client: client(port), ..report("2", "follower", 1, "3", &[]) });
         board.started(1, 100);
         board.heard(1, server(100, 2));
         board.ended(1, "killed by signal 9".to_owned(), None);
@@ -476,7 +484,7 @@ mod tests {
         board.ended(2, "ended with code 0".to_owned(), None);
         let told = board.story.len();
         for pid in [102, 4711] {
-            assert_eq!(board.heard(2, Some(Report { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })), []);
+            assert_eq!(board.heard(2, Some(MemberReport { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })), []);
         }
         assert_eq!((board.members[2].role(), board.story.len()), ("down", told));
     }
@@ -484,11 +492,12 @@ mod tests {
     #[test]
     fn a_new_member_does_not_tell_again_what_it_reads_of_the_past() {
         let mut board = board();
-        board.heard(0, Some(Report { commit: 9, ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"]) }));
+        board.heard(0, Some(MemberReport { commit: 9, ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"]) }));
         board.join("m4", "http://127.0.0.1:4".to_owned(), "http://127.0.0.1:14".to_owned());
         board.started(3, 104);
-        let says = |applied, decisions: &[&str]| Some(Report { applied, ..report("4444", "follower", 2, IDS[0], decisions) });
-        assert_eq!(board.heard(3, says(3, &["voters are now 1"])), [News::Role { member: 3 }]);
+        let says =
+            |applied, decisions: &[&str]| Some(MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) });
+        assert_eq!(board.heard(3, says(3, &["voters are now 1"])), [BoardUpdate::Role { member: 3 }]);
         assert_eq!(board.heard(3, says(9, &["voters are now 1", "voters are now 2"])), []);
         assert_eq!(board.heard(3, says(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(), 1);
         let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();
@@ -501,9 +510,9 @@ mod tests {
     fn a_member_that_was_started_by_hand_is_seen() {
         let mut board = board();
         board.ended(1, "exit code 1".to_owned(), None);
-        board.heard(1, Some(Report { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
+        board.heard(1, Some(MemberReport { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
         assert_eq!(board.members[1].role(), "down", "a dead process's last answer came late");
-        board.heard(1, Some(Report { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
+        board.heard(1, Some(MemberReport { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
         assert_eq!((board.members[1].pid(), board.members[1].own_pid()), (Some(4711), None));
         board.heard(1, None);
         assert_eq!(board.members[1].role(), "down");

@@ -10,7 +10,7 @@ use std::fs;
 /// Of which kind a cluster is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Flavor {
+pub(super) enum ClusterKind {
     /// Its members are `quorate etcd`.
     #[default]
     Etcd,
@@ -18,16 +18,16 @@ pub(super) enum Flavor {
     Zookeeper,
 }
 
-impl Flavor {
-    pub(super) fn of(options: &cli::Dev) -> Flavor {
-        if options.zookeeper { Flavor::Zookeeper } else { Flavor::Etcd }
+impl ClusterKind {
+    pub(super) fn of(options: &cli::DevArgs) -> ClusterKind {
+        if options.zookeeper { ClusterKind::Zookeeper } else { ClusterKind::Etcd }
     }
 
     /// The original's client port.
     pub(super) fn base_port(self) -> u16 {
         match self {
-            Flavor::Etcd => 2379,
-            Flavor::Zookeeper => 2181,
+            ClusterKind::Etcd => 2379,
+            ClusterKind::Zookeeper => 2181,
         }
     }
 
@@ -35,8 +35,8 @@ impl Flavor {
     /// elections, and 2182, for operators (Java's 8080 is often taken), if the clients' is 2181.
     pub(super) fn peer_port_offsets(self) -> &'static [u16] {
         match self {
-            Flavor::Etcd => &[1],
-            Flavor::Zookeeper => &[707, 1707, 1],
+            ClusterKind::Etcd => &[1],
+            ClusterKind::Zookeeper => &[707, 1707, 1],
         }
     }
 
@@ -46,41 +46,41 @@ impl Flavor {
 
     pub(super) fn folder(self) -> &'static str {
         match self {
-            Flavor::Etcd => "quorate-dev",
-            Flavor::Zookeeper => "quorate-dev-zookeeper",
+            ClusterKind::Etcd => "quorate-dev",
+            ClusterKind::Zookeeper => "quorate-dev-zookeeper",
         }
     }
 
     /// Of a member's configuration file.
     pub(super) fn extension(self) -> &'static str {
         match self {
-            Flavor::Etcd => "yml",
-            Flavor::Zookeeper => "cfg",
+            ClusterKind::Etcd => "yml",
+            ClusterKind::Zookeeper => "cfg",
         }
     }
 
     /// Where a member tells how it is.
     pub(super) fn status_port_offset(self) -> u16 {
         match self {
-            Flavor::Etcd => 0,
-            Flavor::Zookeeper => 1,
+            ClusterKind::Etcd => 0,
+            ClusterKind::Zookeeper => 1,
         }
     }
 
     /// How clients and peers write an address.
     pub(super) fn address(self, port: u16, tls: bool) -> String {
         match self {
-            Flavor::Etcd if tls => format!("https://127.0.0.1:{port}"),
-            Flavor::Etcd => format!("http://127.0.0.1:{port}"),
-            Flavor::Zookeeper => format!("127.0.0.1:{port}"),
+            ClusterKind::Etcd if tls => format!("https://127.0.0.1:{port}"),
+            ClusterKind::Etcd => format!("http://127.0.0.1:{port}"),
+            ClusterKind::Zookeeper => format!("127.0.0.1:{port}"),
         }
     }
 
     /// What the protocol calls an era with one leader.
     pub(super) fn era(self) -> &'static str {
         match self {
-            Flavor::Etcd => "term",
-            Flavor::Zookeeper => "epoch",
+            ClusterKind::Etcd => "term",
+            ClusterKind::Zookeeper => "epoch",
         }
     }
 
@@ -88,22 +88,22 @@ impl Flavor {
     pub(super) fn arguments(self, member: &MemberPlan) -> Vec<OsString> {
         let config = member.config.as_os_str().to_owned();
         match self {
-            Flavor::Etcd => vec!["etcd".into(), "--config-file".into(), config],
-            Flavor::Zookeeper => vec!["zookeeper".into(), config],
+            ClusterKind::Etcd => vec!["etcd".into(), "--config-file".into(), config],
+            ClusterKind::Zookeeper => vec!["zookeeper".into(), config],
         }
     }
 
     /// What to try first: a write and a read.
     pub(super) fn examples(self) -> [&'static str; 2] {
         match self {
-            Flavor::Etcd => ["put greeting hello", "get greeting"],
-            Flavor::Zookeeper => ["zk create /greeting hello", "zk get /greeting"],
+            ClusterKind::Etcd => ["put greeting hello", "get greeting"],
+            ClusterKind::Zookeeper => ["zk create /greeting hello", "zk get /greeting"],
         }
     }
 
     /// Puts into a member's folder what must be there before it starts. ZooKeeper: its number.
     pub(super) fn prepare(self, member: &MemberPlan) -> Result<(), String> {
-        if self == Flavor::Zookeeper {
+        if self == ClusterKind::Zookeeper {
             fs::create_dir_all(&member.data).map_err(|error| format!("cannot create {}: {error}", member.data.display()))?;
             write(&member.data.join("myid"), &member.number.to_string())?;
         }
@@ -113,8 +113,8 @@ impl Flavor {
     /// A member's configuration file: what anybody would write to start it.
     pub(super) fn configuration(self, member: &MemberPlan, members: &[MemberPlan]) -> String {
         match self {
-            Flavor::Etcd => etcd(member, members),
-            Flavor::Zookeeper => zookeeper(member, members),
+            ClusterKind::Etcd => etcd(member, members),
+            ClusterKind::Zookeeper => zookeeper(member, members),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The cluster in lines: for people who read a pipe, or for programs.
 
-use super::board::{ClusterView, News, Sentence, State, wall_ms};
+use super::board::{BoardUpdate, ClusterView, EventText, State, wall_ms};
 use super::supervisor::{Supervisor, SupervisorCommand};
 use super::{lines_of, suggestions};
 use crate::certificates::Certificates;
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_millis(300);
 
 /// How something is said in lines.
-pub(super) trait Voice {
+pub(super) trait LineFormat {
     /// The cluster has a leader.
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String>;
     /// Something happened; none, one or several lines.
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<Sentence>;
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<EventText>;
     /// How long lines wait, to be put in order.
     fn patience(&self) -> Duration;
 }
@@ -26,13 +26,13 @@ pub(super) trait Voice {
 /// Prints until `stop` ends.
 pub(super) async fn show(
     supervisor: &mut Supervisor,
-    voice: &mut impl Voice,
+    voice: &mut impl LineFormat,
     stop: &mut Pin<&mut impl Future<Output = ()>>,
 ) -> Result<(), String> {
     if !print(voice.ready(supervisor)) {
         return Ok(());
     }
-    let mut waiting: Vec<Sentence> = Vec::new();
+    let mut waiting: Vec<EventText> = Vec::new();
     let mut since = Instant::now();
     loop {
         let wait = if waiting.is_empty() { Duration::from_secs(3600) } else { voice.patience().saturating_sub(since.elapsed()) };
@@ -62,9 +62,9 @@ fn print(lines: Vec<String>) -> bool {
 }
 
 /// For people.
-pub(super) struct Plain;
+pub(super) struct PlainLines;
 
-impl Voice for Plain {
+impl LineFormat for PlainLines {
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String> {
         let board = &supervisor.board;
         let leader = board.leader();
@@ -96,7 +96,7 @@ impl Voice for Plain {
         lines
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<Sentence> {
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<EventText> {
         let board = &supervisor.board;
         match told {
             SupervisorCommand::News(news) => news.iter().filter_map(|news| sentence(board, news)).collect(),
@@ -113,17 +113,17 @@ impl Voice for Plain {
     }
 }
 
-fn now(text: String) -> Sentence {
-    Sentence { wall_ms: wall_ms(), text }
+fn now(text: String) -> EventText {
+    EventText { wall_ms: wall_ms(), text }
 }
 
-fn sentence(board: &ClusterView, news: &News) -> Option<Sentence> {
+fn sentence(board: &ClusterView, news: &BoardUpdate) -> Option<EventText> {
     match news {
-        News::Decided(sentence) => Some(sentence.clone()),
-        News::Silent { member } => {
+        BoardUpdate::Decided(sentence) => Some(sentence.clone()),
+        BoardUpdate::Silent { member } => {
             Some(now(format!("{} does not answer, though its process is there", board.members[*member].name)))
         }
-        News::Role { member } => {
+        BoardUpdate::Role { member } => {
             let member = &board.members[*member];
             let report = member.report.as_ref()?;
             match report.role.as_str() {
@@ -151,14 +151,14 @@ fn down(supervisor: &Supervisor, index: usize) -> String {
 }
 
 /// For programs: an object a line.
-pub(super) struct Json;
+pub(super) struct JsonLines;
 
 /// The first line.
 #[derive(Serialize)]
-struct Ready<'a> {
+struct ReadyLine<'a> {
     ready: bool,
     leader: Option<&'a str>,
-    members: Vec<Introduced<'a>>,
+    members: Vec<MemberJson<'a>>,
     /// Where a browser shows the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     page: Option<&'a str>,
@@ -168,7 +168,7 @@ struct Ready<'a> {
 }
 
 #[derive(Serialize)]
-struct Introduced<'a> {
+struct MemberJson<'a> {
     name: &'a str,
     pid: Option<u32>,
     client: &'a str,
@@ -178,16 +178,16 @@ struct Introduced<'a> {
 
 /// Every other line: a member's role, term or leader is another than before.
 #[derive(Serialize)]
-struct Changed<'a> {
+struct ChangeLine<'a> {
     member: &'a str,
     role: &'a str,
     term: Option<u64>,
     pid: Option<u32>,
 }
 
-impl Voice for Json {
+impl LineFormat for JsonLines {
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String> {
-        let members = supervisor.board.members.iter().zip(supervisor.planned()).map(|(member, planned)| Introduced {
+        let members = supervisor.board.members.iter().zip(supervisor.planned()).map(|(member, planned)| MemberJson {
             name: &member.name,
             pid: member.pid(),
             client: &member.client,
@@ -196,21 +196,21 @@ impl Voice for Json {
         });
         let leader = supervisor.board.leader().map(|leader| leader.name.as_str());
         let tls = supervisor.planned().first().and_then(|member| member.tls.as_ref()).map(Certificates::files);
-        vec![line(&Ready { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
+        vec![line(&ReadyLine { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<Sentence> {
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<EventText> {
         let changed = |index: usize| {
             let member = &supervisor.board.members[index];
             let term = member.report.as_ref().map(|report| report.term);
-            now(line(&Changed { member: &member.name, role: member.role(), term, pid: member.pid() }))
+            now(line(&ChangeLine { member: &member.name, role: member.role(), term, pid: member.pid() }))
         };
         match told {
             SupervisorCommand::News(news) => news
                 .iter()
                 .filter_map(|news| match news {
-                    News::Role { member } | News::Silent { member } => Some(changed(*member)),
-                    News::Decided(_) => None,
+                    BoardUpdate::Role { member } | BoardUpdate::Silent { member } => Some(changed(*member)),
+                    BoardUpdate::Decided(_) => None,
                 })
                 .collect(),
             SupervisorCommand::Down(member) | SupervisorCommand::Restarted(member) => vec![changed(*member)],

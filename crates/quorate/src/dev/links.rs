@@ -100,13 +100,13 @@ fn ends(board: &ClusterView, names: &[String; 2]) -> Result<[usize; 2], String> 
 
 #[cfg(test)]
 mod tests {
-    use super::super::flavor::Flavor;
+    use super::super::flavor::ClusterKind;
     use super::*;
 
     #[test]
     fn only_two_members_that_were_started_here_have_a_link_to_cut() {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let mut board = ClusterView::new(Flavor::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
+        let mut board = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
         let names = |one: &str, other: &str| [one.to_owned(), other.to_owned()];
         board.started(0, 101);
         assert_eq!(ends(&board, &names("m3", "m1")), Ok([2, 0]), "one that is down may be cut off before it starts again");

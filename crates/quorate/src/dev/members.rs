@@ -1,11 +1,11 @@
 //! Members come and go at a key: a adds one, r removes the last.
 
 use super::board::State;
-use super::flavor::Flavor;
+use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{ProcessEvent, Supervisor};
 use super::writer::Target;
-use crate::cli::Tls;
+use crate::cli::TlsArgs;
 use crate::client::{add_member, remove_member};
 
 /// A change of the members that the cluster was asked for, and what came of it.
@@ -34,10 +34,10 @@ impl Supervisor {
     }
 
     fn may_change(&mut self) -> bool {
-        if self.board.flavor == Flavor::Zookeeper {
+        if self.board.flavor == ClusterKind::Zookeeper {
             self.board.say("the servers of an ensemble change with their configuration files, not at a key".to_owned());
         }
-        self.board.flavor == Flavor::Etcd && !self.changing
+        self.board.flavor == ClusterKind::Etcd && !self.changing
     }
 
     fn begin_change(&mut self, change: impl FnOnce() -> Change + Send + 'static) {
@@ -94,9 +94,9 @@ impl Supervisor {
         Target { flavor: self.board.flavor, endpoints: self.endpoints(), tls: self.tls() }
     }
 
-    fn tls(&self) -> Tls {
+    fn tls(&self) -> TlsArgs {
         let certificates = self.planned().first().and_then(|member| member.tls.as_ref());
-        certificates.map_or_else(Tls::default, |certificates| certificates.files().into())
+        certificates.map_or_else(TlsArgs::default, |certificates| certificates.files().into())
     }
 
     /// Where the cluster is asked. Another cluster's member may have taken the port of one that is down.

@@ -12,13 +12,13 @@
 mod feed;
 mod guard;
 
-use super::orders::Order;
+use super::commands::PageCommand;
 use super::supervisor::ProcessEvent;
 use crate::web::{self, Body, answer, said, whole};
 use bytes::Bytes;
 use etcd_server::page;
 pub(super) use feed::Feed;
-use guard::Guard;
+use guard::PageAccess;
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// What every connection needs.
 struct Page {
-    guard: Guard,
+    guard: PageAccess,
     /// How the cluster is, as JSON.
     view: watch::Receiver<Arc<str>>,
     orders: mpsc::UnboundedSender<ProcessEvent>,
@@ -47,7 +47,7 @@ pub(super) async fn open(view: watch::Receiver<Arc<str>>, orders: mpsc::Unbounde
     let unserved = |error: std::io::Error| format!("there is no page for a browser: {error}");
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(unserved)?;
     let port = listener.local_addr().map_err(unserved)?.port();
-    let guard = Guard::new(port)?;
+    let guard = PageAccess::new(port)?;
     let address = guard.address();
     tokio::spawn(web::accept(listener, Arc::new(Page { guard, view, orders })));
     Ok(address)
@@ -78,7 +78,8 @@ impl Page {
         self.guard.check_order(request.headers()).map_err(|why| (StatusCode::FORBIDDEN, why.to_owned()))?;
         let bad = |why: String| (StatusCode::BAD_REQUEST, why);
         let body = Limited::new(request.into_body(), ORDER_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
-        let order: Order = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(format!("that is no order: {error}")))?;
+        let order: PageCommand =
+            serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(format!("that is no order: {error}")))?;
         self.orders.send(ProcessEvent::Ordered(order)).map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
     }
 

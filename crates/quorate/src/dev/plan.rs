@@ -9,10 +9,10 @@
 //!     tls/                with --tls: their certificates
 //! ```
 
-use super::flavor::Flavor;
+use super::flavor::ClusterKind;
 use crate::certificates::Certificates;
 use crate::cli;
-use crate::member::{Contents, contents};
+use crate::member::{FolderContents, contents};
 use crate::processes::{becomes_free, holder};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -25,7 +25,7 @@ const STRIDE: u16 = 100;
 /// One member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct MemberPlan {
-    pub(super) flavor: Flavor,
+    pub(super) flavor: ClusterKind,
     pub(super) name: String,
     /// From 1.
     pub(super) number: u16,
@@ -56,8 +56,8 @@ impl MemberPlan {
     pub(super) fn reached_at(&self) -> Vec<SocketAddr> {
         let ports = self.ports();
         let ports = match self.flavor {
-            Flavor::Etcd => &ports[1..2],
-            Flavor::Zookeeper => &ports[1..3],
+            ClusterKind::Etcd => &ports[1..2],
+            ClusterKind::Zookeeper => &ports[1..3],
         };
         ports.iter().map(|&port| SocketAddr::from((Ipv4Addr::LOCALHOST, port))).collect()
     }
@@ -79,9 +79,9 @@ impl MemberPlan {
 
 /// A cluster's shape, kept beside its data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Shape {
+struct ClusterLayout {
     #[serde(default)]
-    flavor: Flavor,
+    flavor: ClusterKind,
     members: u16,
     #[serde(default)]
     observers: u16,
@@ -95,18 +95,26 @@ struct Shape {
     removed: Vec<u16>,
 }
 
-impl Shape {
-    fn of(options: &cli::Dev) -> Shape {
-        let flavor = Flavor::of(options);
+impl ClusterLayout {
+    fn of(options: &cli::DevArgs) -> ClusterLayout {
+        let flavor = ClusterKind::of(options);
         let base_port = options.base_port.unwrap_or(flavor.base_port());
         let (added, removed) = (Vec::new(), Vec::new());
-        Shape { flavor, members: options.members, observers: options.observers, base_port, tls: options.tls, added, removed }
+        ClusterLayout {
+            flavor,
+            members: options.members,
+            observers: options.observers,
+            base_port,
+            tls: options.tls,
+            added,
+            removed,
+        }
     }
 
     /// The same options, with the members that came and went since.
-    fn with_changes_of(self, found: Option<Shape>) -> Shape {
+    fn with_changes_of(self, found: Option<ClusterLayout>) -> ClusterLayout {
         match found {
-            Some(Shape { added, removed, .. }) => Shape { added, removed, ..self },
+            Some(ClusterLayout { added, removed, .. }) => ClusterLayout { added, removed, ..self },
             None => self,
         }
     }
@@ -115,23 +123,24 @@ impl Shape {
     fn options(&self) -> String {
         let observers = if self.observers > 0 { format!(" --observers {}", self.observers) } else { String::new() };
         let flavor = match self.flavor {
-            Flavor::Zookeeper => "--zookeeper ",
-            Flavor::Etcd if self.tls => "--tls ",
-            Flavor::Etcd => "",
+            ClusterKind::Zookeeper => "--zookeeper ",
+            ClusterKind::Etcd if self.tls => "--tls ",
+            ClusterKind::Etcd => "",
         };
         format!("{flavor}--members {}{observers} --base-port {}", self.members, self.base_port)
     }
 }
 
 /// Where the cluster keeps its data.
-pub(super) fn folder(options: &cli::Dev) -> PathBuf {
-    options.dir.clone().unwrap_or_else(|| PathBuf::from(Flavor::of(options).folder()))
+pub(super) fn folder(options: &cli::DevArgs) -> PathBuf {
+    options.dir.clone().unwrap_or_else(|| PathBuf::from(ClusterKind::of(options).folder()))
 }
 
 /// The members that were asked for. A sentence says what is wrong with the request.
-pub(super) fn plan(options: &cli::Dev) -> Result<Vec<MemberPlan>, String> {
+pub(super) fn plan(options: &cli::DevArgs) -> Result<Vec<MemberPlan>, String> {
     let found = if options.fresh { None } else { found_shape(&folder(options)) };
-    let Shape { flavor, members, observers, base_port, tls, added, removed } = Shape::of(options).with_changes_of(found);
+    let ClusterLayout { flavor, members, observers, base_port, tls, added, removed } =
+        ClusterLayout::of(options).with_changes_of(found);
     let span = u32::from(members + observers - 1) * u32::from(STRIDE) + u32::from(flavor.highest_offset());
     if base_port == 0 || u32::from(base_port) + span > u32::from(u16::MAX) {
         return Err(format!(
@@ -192,7 +201,7 @@ pub(super) fn note_removed(member: &MemberPlan) -> Result<(), String> {
     note(member, |shape| shape.removed.push(member.number))
 }
 
-fn note(member: &MemberPlan, change: impl FnOnce(&mut Shape)) -> Result<(), String> {
+fn note(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<(), String> {
     let dir = member.data.parent().unwrap_or(Path::new("."));
     let Some(mut shape) = found_shape(dir) else { return Ok(()) };
     change(&mut shape);
@@ -200,25 +209,25 @@ fn note(member: &MemberPlan, change: impl FnOnce(&mut Shape)) -> Result<(), Stri
 }
 
 /// Makes the folder ready, or says in one sentence why the cluster cannot be started on it.
-pub(super) fn prepare(options: &cli::Dev, members: &[MemberPlan]) -> Result<(), String> {
+pub(super) fn prepare(options: &cli::DevArgs, members: &[MemberPlan]) -> Result<(), String> {
     for port in members.iter().flat_map(MemberPlan::ports) {
         if !becomes_free(port) {
             return Err(format!("port {port} is taken by {}; stop it, or choose other ports with --base-port", holder(port)));
         }
     }
     let dir = &folder(options);
-    let shape = Shape::of(options).with_changes_of(if options.fresh { None } else { found_shape(dir) });
+    let shape = ClusterLayout::of(options).with_changes_of(if options.fresh { None } else { found_shape(dir) });
     for data in member_folders(dir) {
         match contents(&data) {
-            Contents::Others(name) if options.fresh => {
+            FolderContents::Others(name) if options.fresh => {
                 return Err(refuse(&data, &format!("something that Quorate did not write ({name})")));
             }
-            Contents::Nothing | Contents::Others(_) | Contents::Ours => {}
+            FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => {}
             // Quorate keeps ZooKeeper's own files: whoever wrote them, they are fine for such a cluster.
-            Contents::Foreign(_) if shape.flavor == Flavor::Zookeeper && data.join("version-2").is_dir() => {}
-            Contents::Foreign(_) if read_shape(dir)?.is_some_and(|found| found.flavor != shape.flavor) => {}
-            Contents::Foreign(what) => return Err(refuse(&data, &what)),
-            Contents::Unreadable(why) => return Err(format!("{} cannot be read: {why}", data.display())),
+            FolderContents::Foreign(_) if shape.flavor == ClusterKind::Zookeeper && data.join("version-2").is_dir() => {}
+            FolderContents::Foreign(_) if read_shape(dir)?.is_some_and(|found| found.flavor != shape.flavor) => {}
+            FolderContents::Foreign(what) => return Err(refuse(&data, &what)),
+            FolderContents::Unreadable(why) => return Err(format!("{} cannot be read: {why}", data.display())),
         }
     }
     let found = read_shape(dir)?;
@@ -252,26 +261,26 @@ pub(super) fn prepare(options: &cli::Dev, members: &[MemberPlan]) -> Result<(), 
 }
 
 /// The shape of the cluster in `dir`, if it can be read.
-fn found_shape(dir: &Path) -> Option<Shape> {
+fn found_shape(dir: &Path) -> Option<ClusterLayout> {
     serde_json::from_str(&fs::read_to_string(dir.join("cluster.json")).ok()?).ok()
 }
 
 /// The shape of the cluster in `dir`, `None` if there is none yet. Whatever else is in there is refused by name.
-fn read_shape(dir: &Path) -> Result<Option<Shape>, String> {
+fn read_shape(dir: &Path) -> Result<Option<ClusterLayout>, String> {
     if let Ok(text) = fs::read_to_string(dir.join("cluster.json")) {
         return serde_json::from_str(&text)
             .map(Some)
             .map_err(|error| format!("{} is damaged ({error}); choose another --dir", dir.join("cluster.json").display()));
     }
     match contents(dir) {
-        Contents::Nothing => {
+        FolderContents::Nothing => {
             fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
             Ok(None)
         }
-        Contents::Ours => Err(refuse(dir, "one member's data, not a cluster of `quorate dev`")),
-        Contents::Others(name) => Err(refuse(dir, &format!("something that Quorate did not write ({name})"))),
-        Contents::Foreign(what) => Err(refuse(dir, &what)),
-        Contents::Unreadable(why) => Err(format!("{} cannot be read: {why}", dir.display())),
+        FolderContents::Ours => Err(refuse(dir, "one member's data, not a cluster of `quorate dev`")),
+        FolderContents::Others(name) => Err(refuse(dir, &format!("something that Quorate did not write ({name})"))),
+        FolderContents::Foreign(what) => Err(refuse(dir, &what)),
+        FolderContents::Unreadable(why) => Err(format!("{} cannot be read: {why}", dir.display())),
     }
 }
 

@@ -14,7 +14,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How a member is.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct MemberReport {
     /// What it is called. etcd only.
     #[serde(default)]
     pub(crate) name: String,
@@ -93,7 +93,7 @@ impl StatusClient {
     }
 
     /// What the member at this client URL says, if it does so soon.
-    pub(crate) async fn ask(&self, client_url: &str, patience: Duration) -> Option<Report> {
+    pub(crate) async fn ask(&self, client_url: &str, patience: Duration) -> Option<MemberReport> {
         serde_json::from_slice(&self.get(client_url, "/quorate/status", patience).await?).ok()
     }
 

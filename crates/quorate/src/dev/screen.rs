@@ -1,7 +1,7 @@
 //! The cluster on a terminal: a live table, the latest decisions beneath, and what to try.
 
 use super::board::{Member, State};
-use super::flavor::Flavor;
+use super::flavor::ClusterKind;
 use super::supervisor::Supervisor;
 use super::terminal::{Line, Terminal, boxed, fit, plain};
 use super::{lines_of, suggestions};
@@ -88,8 +88,8 @@ fn draw(supervisor: &Supervisor, width: usize, height: usize) -> Vec<Line> {
 fn members(supervisor: &Supervisor) -> Vec<Line> {
     let rows = supervisor.board.members.iter().enumerate().map(|(index, member)| row(supervisor.board.flavor, index, member));
     let [era, first, second] = match supervisor.board.flavor {
-        Flavor::Etcd => ["TERM", "COMMIT", "APPLIED"],
-        Flavor::Zookeeper => ["EPOCH", "ROUND", "ZXID"],
+        ClusterKind::Etcd => ["TERM", "COMMIT", "APPLIED"],
+        ClusterKind::Zookeeper => ["EPOCH", "ROUND", "ZXID"],
     };
     let heading = ["MEMBER", "PID", "ROLE", era, first, second, "ENDPOINT"].map(str::to_owned);
     [cells(heading, ContentStyle::new().bold())].into_iter().chain(rows).collect()
@@ -100,7 +100,7 @@ fn cells([cells @ .., last]: [String; 7], style: ContentStyle) -> Line {
     cells.into_iter().zip(COLUMNS).flat_map(cell).chain([style.apply(last)]).collect()
 }
 
-fn row(flavor: Flavor, index: usize, member: &Member) -> Line {
+fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     let number = |value: Option<u64>| value.map_or_else(String::new, |value| value.to_string());
     let report = member.report.as_ref().filter(|_| member.answers());
     let endpoint = match &member.state {
@@ -112,8 +112,8 @@ fn row(flavor: Flavor, index: usize, member: &Member) -> Line {
         State::Down { restart: None, .. } => format!("press {} to start it", index + 1),
     };
     let (first, second) = match flavor {
-        Flavor::Etcd => (number(report.map(|report| report.commit)), number(report.map(|report| report.applied))),
-        Flavor::Zookeeper => report.map_or_else(Default::default, |report| (report.round.to_string(), report.zxid.clone())),
+        ClusterKind::Etcd => (number(report.map(|report| report.commit)), number(report.map(|report| report.applied))),
+        ClusterKind::Zookeeper => report.map_or_else(Default::default, |report| (report.round.to_string(), report.zxid.clone())),
     };
     let style = match member.role() {
         "leader" => ContentStyle::new().dark_green().bold(),
@@ -151,8 +151,8 @@ fn hints(supervisor: &Supervisor) -> Vec<Line> {
         })
         .collect();
     let keys = match supervisor.board.flavor {
-        Flavor::Etcd => "a: add a member   r: remove one   q or Ctrl-C: end the cluster; its data stays",
-        Flavor::Zookeeper => "q or Ctrl-C ends the cluster; its data stays",
+        ClusterKind::Etcd => "a: add a member   r: remove one   q or Ctrl-C: end the cluster; its data stays",
+        ClusterKind::Zookeeper => "q or Ctrl-C ends the cluster; its data stays",
     };
     lines.extend(supervisor.page.as_ref().map(|page| vec![page.clone().bold(), plain("  the same in a browser").dim()]));
     lines.push(vec![plain(keys).dim()]);

@@ -1,13 +1,13 @@
 //! Starts the members, watches them, and starts again those that died.
 
-use super::board::{ClusterView, News, State};
-use super::flavor::Flavor;
+use super::board::{BoardUpdate, ClusterView, State};
+use super::commands::PageCommand;
+use super::flavor::ClusterKind;
 use super::links::Links;
 use super::members::Change;
-use super::orders::Order;
 use super::page::Feed;
 use super::plan::MemberPlan;
-use super::report::{Report, StatusClient};
+use super::report::{MemberReport, StatusClient};
 use super::writer::{BackgroundWrites, FinishedWrite};
 use crate::certificates::Certificates;
 use crate::processes::{leashed, send, this_program};
@@ -33,13 +33,13 @@ const STOP_WITHIN: Duration = Duration::from_millis(1500);
 /// What happened to a member.
 pub(super) enum ProcessEvent {
     /// It was asked.
-    Asked(usize, Option<Report>),
+    Asked(usize, Option<MemberReport>),
     /// Its process ended.
     Ended(usize, ExitStatus),
     /// The cluster has answered to a change of its members.
     Changed(Change),
     /// Somebody wants something.
-    Ordered(Order),
+    Ordered(PageCommand),
     /// A write of ours has begun, at this time.
     Writes(u64),
     /// It has ended. Whether it is to be told.
@@ -50,7 +50,7 @@ pub(super) enum ProcessEvent {
 #[derive(Debug)]
 pub(super) enum SupervisorCommand {
     /// What members said.
-    News(Vec<News>),
+    News(Vec<BoardUpdate>),
     /// A member's process ended.
     Down(usize),
     /// A member's process was started again.
@@ -82,7 +82,7 @@ impl Supervisor {
     /// Starts every member.
     pub(super) fn start(planned: Vec<MemberPlan>, restart: bool) -> Result<Supervisor, String> {
         let (sender, happened) = mpsc::unbounded_channel();
-        let flavor = planned.first().map_or(Flavor::Etcd, |member| member.flavor);
+        let flavor = planned.first().map_or(ClusterKind::Etcd, |member| member.flavor);
         let board = ClusterView::new(flavor, planned.iter().map(|member| (member.name.clone(), member.client(), member.peer())));
         let asker = StatusClient::new(Certificates::connector(planned.first().and_then(|member| member.tls.as_ref()))?);
         let mut supervisor = Supervisor {

@@ -1,7 +1,7 @@
 //! Writes to the cluster as a client does, to see how long it waits.
 
 use super::board::wall_ms;
-use super::flavor::Flavor;
+use super::flavor::ClusterKind;
 use super::supervisor::ProcessEvent;
 use crate::{cli, client, zk};
 use serde::Serialize;
@@ -20,9 +20,9 @@ const NODE: &str = "/greeting";
 /// Where to write.
 #[derive(Clone)]
 pub(super) struct Target {
-    pub(super) flavor: Flavor,
+    pub(super) flavor: ClusterKind,
     pub(super) endpoints: Vec<String>,
-    pub(super) tls: cli::Tls,
+    pub(super) tls: cli::TlsArgs,
 }
 
 /// A write that has ended.
@@ -74,8 +74,8 @@ fn write(target: &Target, text: &str, told: &UnboundedSender<ProcessEvent>) -> F
     let (at, begun) = (wall_ms(), Instant::now());
     let _ = told.send(ProcessEvent::Writes(at));
     let written = match target.flavor {
-        Flavor::Etcd => client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
-        Flavor::Zookeeper => zk::write_node(target.endpoints.clone(), NODE, text),
+        ClusterKind::Etcd => client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
+        ClusterKind::Zookeeper => zk::write_node(target.endpoints.clone(), NODE, text),
     };
     FinishedWrite { at, took: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX), failed: written.err() }
 }

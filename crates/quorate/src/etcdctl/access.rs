@@ -2,11 +2,11 @@
 
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};
-use super::commands::Verb;
+use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::after_prefix;
 use super::password;
-use super::print::{Form, Printer, fields};
+use super::print::{OutputFormat, Printer, fields};
 use etcd::pb::authpb::permission::Type;
 use etcd::pb::authpb::{Permission, UserAddOptions};
 use etcd::pb::etcdserverpb as pb;
@@ -23,8 +23,8 @@ macro_rules! tell {
         let question = async |channel| AuthClient::new(channel).$method(request.clone()).await;
         let answer = Cluster::new($given)?.ask(RetrySafety::$asking, question).await?;
         match $printer.form {
-            Form::Simple => Ok(format!("{}\n", $sentence).into_bytes()),
-            Form::Fields => Ok(fields::header(answer.header.as_ref()).into_bytes()),
+            OutputFormat::Simple => Ok(format!("{}\n", $sentence).into_bytes()),
+            OutputFormat::Fields => Ok(fields::header(answer.header.as_ref()).into_bytes()),
             _ => $printer.message(concat!("etcdserverpb.", $name), &answer),
         }
     }};
@@ -37,54 +37,54 @@ fn words<'a, const COUNT: usize>(given: &'a ParsedCommand, otherwise: &str) -> R
 
 pub(super) async fn perform(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     match given.verb {
-        Verb::AuthEnable => enable(given).await,
-        Verb::AuthDisable => {
+        CommandKind::AuthEnable => enable(given).await,
+        CommandKind::AuthDisable => {
             words::<0>(given, "auth disable command does not accept any arguments")?;
             let question = async |channel| AuthClient::new(channel).auth_disable(pb::AuthDisableRequest {}).await;
             Cluster::new(given)?.ask(RetrySafety::Write, question).await?;
             Ok(b"Authentication Disabled\n".to_vec())
         }
-        Verb::AuthStatus => {
+        CommandKind::AuthStatus => {
             words::<0>(given, "auth status command does not accept any arguments")?;
             let question = async |channel| AuthClient::new(channel).auth_status(pb::AuthStatusRequest {}).await;
             let answer = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
             let (enabled, revision) = (answer.enabled, answer.auth_revision);
             match printer.form {
-                Form::Simple => Ok(format!("Authentication Status: {enabled}\nAuthRevision: {revision}\n").into_bytes()),
+                OutputFormat::Simple => Ok(format!("Authentication Status: {enabled}\nAuthRevision: {revision}\n").into_bytes()),
                 _ => printer.message("etcdserverpb.AuthStatusResponse", &answer),
             }
         }
-        Verb::UserAdd => add_user(given, printer).await,
-        Verb::Passwd => {
+        CommandKind::UserAdd => add_user(given, printer).await,
+        CommandKind::Passwd => {
             let [name] = words(given, "user passwd command requires user name as its argument")?;
             let password = password::ask_new(name, given.is("interactive"))?;
             let request = pb::AuthUserChangePasswordRequest { name: name.clone(), password, ..Default::default() };
             let sentence = "Password updated";
             tell!(given, printer, Write, user_change_password(request), "AuthUserChangePasswordResponse", sentence)
         }
-        Verb::UserDelete => {
+        CommandKind::UserDelete => {
             let [name] = words(given, "user delete command requires user name as its argument")?;
             let request = pb::AuthUserDeleteRequest { name: name.clone() };
             let sentence = format!("User {name} deleted");
             tell!(given, printer, Write, user_delete(request), "AuthUserDeleteResponse", sentence)
         }
-        Verb::UserGet => user(given, printer).await,
-        Verb::UserList => {
+        CommandKind::UserGet => user(given, printer).await,
+        CommandKind::UserList => {
             words::<0>(given, "user list command requires no arguments")?;
             let question = async |channel| AuthClient::new(channel).user_list(pb::AuthUserListRequest {}).await;
             let answer = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
             match printer.form {
-                Form::Simple => Ok(lines(&answer.users)),
+                OutputFormat::Simple => Ok(lines(&answer.users)),
                 _ => printer.message("etcdserverpb.AuthUserListResponse", &answer),
             }
         }
-        Verb::GrantRole => {
+        CommandKind::GrantRole => {
             let [user, role] = words(given, "user grant command requires user name and role name as its argument")?;
             let request = pb::AuthUserGrantRoleRequest { user: user.clone(), role: role.clone() };
             let sentence = format!("Role {role} is granted to user {user}");
             tell!(given, printer, Write, user_grant_role(request), "AuthUserGrantRoleResponse", sentence)
         }
-        Verb::RevokeRole => {
+        CommandKind::RevokeRole => {
             let [name, role] = words(given, "user revoke-role requires user name and role name as its argument")?;
             let request = pb::AuthUserRevokeRoleRequest { name: name.clone(), role: role.clone() };
             let sentence = format!("Role {role} is revoked from user {name}");
@@ -144,7 +144,7 @@ async fn user(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault
         return Ok(told);
     }
     match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let roles: String = answer.roles.iter().map(|role| format!(" {role}")).collect();
             Ok(format!("User: {name}\nRoles:{roles}\n").into_bytes())
         }
@@ -154,27 +154,27 @@ async fn user(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault
 
 async fn role(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     match given.verb {
-        Verb::RoleAdd => {
+        CommandKind::RoleAdd => {
             let [name] = words(given, "role add command requires role name as its argument")?;
             let (request, sentence) = (pb::AuthRoleAddRequest { name: name.clone() }, format!("Role {name} created"));
             tell!(given, printer, Write, role_add(request), "AuthRoleAddResponse", sentence)
         }
-        Verb::RoleDelete => {
+        CommandKind::RoleDelete => {
             let [role] = words(given, "role delete command requires role name as its argument")?;
             let (request, sentence) = (pb::AuthRoleDeleteRequest { role: role.clone() }, format!("Role {role} deleted"));
             tell!(given, printer, Write, role_delete(request), "AuthRoleDeleteResponse", sentence)
         }
-        Verb::RoleGet => {
+        CommandKind::RoleGet => {
             let [role] = words(given, "role get command requires role name as its argument")?;
             role_of(&Cluster::new(given)?, printer, role).await
         }
-        Verb::RoleList => {
+        CommandKind::RoleList => {
             words::<0>(given, "role list command requires no arguments")?;
             let question = async |channel| AuthClient::new(channel).role_list(pb::AuthRoleListRequest {}).await;
             let answer = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
             match printer.form {
-                Form::Simple => Ok(lines(&answer.roles)),
-                Form::Fields => {
+                OutputFormat::Simple => Ok(lines(&answer.roles)),
+                OutputFormat::Fields => {
                     let roles: String =
                         answer.roles.iter().map(|role| format!(" {}", super::go::quoted(role.as_bytes()))).collect();
                     Ok(format!("{}\"Roles\" :{roles}\n", fields::header(answer.header.as_ref())).into_bytes())
@@ -182,7 +182,7 @@ async fn role(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault
                 _ => printer.message("etcdserverpb.AuthRoleListResponse", &answer),
             }
         }
-        Verb::GrantPermission => {
+        CommandKind::GrantPermission => {
             let [role, permission, keys @ ..] = &given.words[..] else { return Err(Fault::bad_arguments(GRANT)) };
             let perm_type = match permission.to_lowercase().as_str() {
                 _ if keys.is_empty() => return Err(Fault::bad_arguments(GRANT)),
@@ -241,14 +241,14 @@ async fn role_of(cluster: &Cluster, printer: &Printer, role: &str) -> Result<Vec
     let request = pb::AuthRoleGetRequest { role: role.to_owned() };
     let answer = cluster.ask(RetrySafety::Read, async |channel| AuthClient::new(channel).role_get(request.clone()).await).await?;
     match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let list = |other: Type| -> String {
                 let permits = |permission: &&Permission| [Type::Readwrite, other].contains(&permission.perm_type());
                 answer.perm.iter().filter(permits).map(permission).collect()
             };
             Ok(format!("Role {role}\nKV Read:\n{}KV Write:\n{}", list(Type::Read), list(Type::Write)).into_bytes())
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let one = |permission: &Permission| {
                 // With two blanks, as etcdctl has it.
                 format!("\"PermType\" :  {}\n", permission.perm_type().as_str_name())

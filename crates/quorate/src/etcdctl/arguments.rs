@@ -1,6 +1,6 @@
 //! The command line, as etcdctl takes it: flags anywhere, `--flag value` and `--flag=value`, commands by any beginning that is theirs alone.
 
-use super::commands::{COMMANDS, Command, Flag, GLOBAL, Kind, Verb};
+use super::commands::{COMMANDS, Command, CommandKind, Flag, FlagKind, GLOBAL};
 use super::fault::Fault;
 use crate::member::nearest;
 use jiff::SignedDuration;
@@ -18,7 +18,7 @@ pub(super) enum ParsedRequest {
 /// A command with its words and flags.
 #[derive(Debug)]
 pub(super) struct ParsedCommand {
-    pub(super) verb: Verb,
+    pub(super) verb: CommandKind,
     pub(super) words: Vec<String>,
     /// Those that were given, by flag or variable.
     flags: BTreeMap<&'static str, String>,
@@ -112,7 +112,7 @@ pub(super) fn read(arguments: &[String], variable: impl Fn(&str) -> Option<Strin
         return Err(Fault::new("ETCDCTL_API should be 3: the API of version 2 is not served"));
     }
     let verb = match command.verb {
-        Verb::KeepAlive if flags.get("once").is_some_and(|once| truth(once) == Some(true)) => Verb::KeepAliveOnce,
+        CommandKind::KeepAlive if flags.get("once").is_some_and(|once| truth(once) == Some(true)) => CommandKind::KeepAliveOnce,
         verb => verb,
     };
     Ok(ParsedRequest::Command(ParsedCommand { verb, words, flags, command: command.flags }))
@@ -133,7 +133,7 @@ fn meant(path: &[&str], name: &str) -> String {
 fn given_value<'a>(flag: &Flag, value: Option<String>, rest: &mut impl Iterator<Item = &'a String>) -> Result<String, Fault> {
     match value {
         Some(value) => Ok(value),
-        None if flag.kind == Kind::Bool => Ok("true".to_owned()),
+        None if flag.kind == FlagKind::Bool => Ok("true".to_owned()),
         None => rest.next().cloned().ok_or_else(|| Fault::new(format!("flag needs an argument: --{}", flag.name))),
     }
 }
@@ -170,10 +170,10 @@ fn next_words(path: &[&str]) -> BTreeSet<&'static str> {
 /// What a value should have been.
 fn check(flag: &Flag, value: &str) -> Result<(), &'static str> {
     let wanted = match flag.kind {
-        Kind::Text => return Ok(()),
-        Kind::Bool => truth(value).is_none().then_some("true or false"),
-        Kind::Number => value.parse::<i64>().is_err().then_some("a whole number"),
-        Kind::Span => span(value).is_none().then_some("a span of time such as 500ms, 5s or 1m30s"),
+        FlagKind::Text => return Ok(()),
+        FlagKind::Bool => truth(value).is_none().then_some("true or false"),
+        FlagKind::Number => value.parse::<i64>().is_err().then_some("a whole number"),
+        FlagKind::Span => span(value).is_none().then_some("a span of time such as 500ms, 5s or 1m30s"),
     };
     wanted.map_or(Ok(()), Err)
 }
@@ -242,17 +242,17 @@ mod tests {
     #[test]
     fn flags_stand_anywhere_and_in_any_form() {
         let one = given("--limit 3 -w=json get a --prefix b --rev=2 -- --order").expect("it is well formed");
-        assert_eq!((one.verb, &one.words[..]), (Verb::Get, &["a", "b", "--order"].map(str::to_owned)[..]));
+        assert_eq!((one.verb, &one.words[..]), (CommandKind::Get, &["a", "b", "--order"].map(str::to_owned)[..]));
         assert_eq!((one.number("limit"), one.number("rev"), one.text("write-out")), (3, 2, "json"));
         assert!(one.is("prefix") && !one.is("from-key"));
         assert_eq!(one.text("endpoints"), "a:1");
         assert_eq!(given("get a --endpoints b:1 -wfields").expect("it is well formed").text("endpoints"), "b:1");
-        assert_eq!(given("lease keep-alive 1 --once").expect("it is well formed").verb, Verb::KeepAliveOnce);
+        assert_eq!(given("lease keep-alive 1 --once").expect("it is well formed").verb, CommandKind::KeepAliveOnce);
     }
 
     #[test]
     fn a_beginning_is_enough_for_a_command() {
-        assert_eq!(given("end healt").expect("no other begins so").verb, Verb::Health);
+        assert_eq!(given("end healt").expect("no other begins so").verb, CommandKind::Health);
         assert!(given("me").is_err_and(|help| help.contains("member list")));
         assert!(given("endpoint").is_err_and(|help| help.contains("endpoint health") && !help.contains("member list")));
     }

@@ -3,7 +3,7 @@
 use super::arguments::ParsedCommand;
 use super::fault::Fault;
 use super::password;
-use crate::cli::Tls;
+use crate::cli::TlsArgs;
 use crate::client::{Member, reach};
 use etcd::pb::etcdserverpb::AuthenticateRequest;
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
@@ -159,12 +159,12 @@ pub(super) fn endpoints(given: &ParsedCommand) -> Vec<String> {
 }
 
 /// The certificates that the command line names.
-pub(super) fn tls(given: &ParsedCommand) -> Result<Tls, Fault> {
+pub(super) fn tls(given: &ParsedCommand) -> Result<TlsArgs, Fault> {
     if given.has("discovery-srv") {
         return Err(Fault::bad_feature("--discovery-srv is not built; name the members with --endpoints"));
     }
     let file = |name: &str| given.has(name).then(|| given.text(name).to_owned());
-    Ok(Tls {
+    Ok(TlsArgs {
         cacert: file("cacert"),
         cert: file("cert"),
         key: file("key"),
@@ -184,7 +184,7 @@ fn login(given: &ParsedCommand) -> Result<Option<(String, String)>, Fault> {
 }
 
 /// An endpoint without a scheme speaks TLS if anything about TLS is given.
-fn url(endpoint: &str, tls: &Tls) -> Result<String, Fault> {
+fn url(endpoint: &str, tls: &TlsArgs) -> Result<String, Fault> {
     let secure = !tls.insecure_transport || [&tls.cacert, &tls.cert, &tls.key].iter().any(|file| file.is_some());
     let (scheme, address) = endpoint.split_once("://").unwrap_or((if secure { "https" } else { "http" }, endpoint));
     let address = address.trim_end_matches('/');
@@ -201,12 +201,12 @@ mod tests {
 
     #[test]
     fn an_endpoint_speaks_tls_if_it_says_so_or_certificates_are_given() {
-        let with = Tls { cacert: Some("ca".to_owned()), ..Tls::default() };
+        let with = TlsArgs { cacert: Some("ca".to_owned()), ..TlsArgs::default() };
         for (endpoint, tls, wanted) in [
-            ("a:1", &Tls::default(), "http://a:1"),
+            ("a:1", &TlsArgs::default(), "http://a:1"),
             ("a:1", &with, "https://a:1"),
             ("http://a:1/", &with, "http://a:1"),
-            ("https://[::1]:2379", &Tls::default(), "https://[::1]:2379"),
+            ("https://[::1]:2379", &TlsArgs::default(), "https://[::1]:2379"),
         ] {
             assert_eq!(url(endpoint, tls).as_deref(), Ok(wanted));
         }

@@ -2,7 +2,7 @@
 
 /// What a command does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Verb {
+pub(super) enum CommandKind {
     Get,
     Put,
     Del,
@@ -53,7 +53,7 @@ pub(super) enum Verb {
 
 /// What a flag's value looks like.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
+pub(super) enum FlagKind {
     Text,
     Bool,
     Number,
@@ -65,7 +65,7 @@ pub(super) enum Kind {
 pub(super) struct Flag {
     pub(super) name: &'static str,
     pub(super) letter: Option<char>,
-    pub(super) kind: Kind,
+    pub(super) kind: FlagKind,
     pub(super) default: &'static str,
     pub(super) help: &'static str,
 }
@@ -76,23 +76,23 @@ pub(super) struct Command {
     pub(super) arguments: &'static str,
     pub(super) help: &'static str,
     pub(super) flags: &'static [Flag],
-    pub(super) verb: Verb,
+    pub(super) verb: CommandKind,
 }
 
 const fn text(name: &'static str, help: &'static str) -> Flag {
-    Flag { name, letter: None, kind: Kind::Text, default: "", help }
+    Flag { name, letter: None, kind: FlagKind::Text, default: "", help }
 }
 
 const fn switch(name: &'static str, help: &'static str) -> Flag {
-    Flag { name, letter: None, kind: Kind::Bool, default: "false", help }
+    Flag { name, letter: None, kind: FlagKind::Bool, default: "false", help }
 }
 
 const fn number(name: &'static str, help: &'static str) -> Flag {
-    Flag { name, letter: None, kind: Kind::Number, default: "0", help }
+    Flag { name, letter: None, kind: FlagKind::Number, default: "0", help }
 }
 
 const fn span(name: &'static str, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, letter: None, kind: Kind::Span, default, help }
+    Flag { name, letter: None, kind: FlagKind::Span, default, help }
 }
 
 const fn lettered(letter: char, flag: Flag) -> Flag {
@@ -137,68 +137,68 @@ const fn command(
     arguments: &'static str,
     help: &'static str,
     flags: &'static [Flag],
-    verb: Verb,
+    verb: CommandKind,
 ) -> Command {
     Command { words, arguments, help, flags, verb }
 }
 
 pub(super) const COMMANDS: &[Command] = &[
-    command("alarm disarm", "", "End all alarms", &[], Verb::AlarmDisarm),
-    command("alarm list", "", "List all alarms", &[], Verb::AlarmList),
-    command("auth disable", "", "Everybody may do everything", &[], Verb::AuthDisable),
-    command("auth enable", "", "Clients have to log in", &[], Verb::AuthEnable),
-    command("auth status", "", "Whether clients have to log in", &[], Verb::AuthStatus),
+    command("alarm disarm", "", "End all alarms", &[], CommandKind::AlarmDisarm),
+    command("alarm list", "", "List all alarms", &[], CommandKind::AlarmList),
+    command("auth disable", "", "Everybody may do everything", &[], CommandKind::AuthDisable),
+    command("auth enable", "", "Clients have to log in", &[], CommandKind::AuthEnable),
+    command("auth status", "", "Whether clients have to log in", &[], CommandKind::AuthStatus),
     command(
         "check",
         "perf|datascale",
         "Not here: see quorate bench etcd",
         &[],
-        Verb::NotHere("check is not built here; `quorate bench etcd` measures a cluster"),
+        CommandKind::NotHere("check is not built here; `quorate bench etcd` measures a cluster"),
     ),
     command(
         "compaction",
         "REVISION",
         "Forget history up to a revision",
         &[switch("physical", "wait until the room is free, too")],
-        Verb::Compaction,
+        CommandKind::Compaction,
     ),
     command(
         "completion",
         "SHELL",
         "Not here: see quorate completion",
         &[],
-        Verb::NotHere("completion is not built here; `quorate completion SHELL` completes the commands of quorate"),
+        CommandKind::NotHere("completion is not built here; `quorate completion SHELL` completes the commands of quorate"),
     ),
     command(
         "defrag",
         "",
         "Answered, and needless: members give back their room by themselves",
         &[CLUSTER, text("data-dir", "not built: a stopped member has nothing to gain either")],
-        Verb::Defrag,
+        CommandKind::Defrag,
     ),
     command(
         "del",
         "KEY [RANGE_END]",
         "Delete a key, or many",
         &[PREFIX, PREV_KV, FROM_KEY, switch("range", "taken, without effect")],
-        Verb::Del,
+        CommandKind::Del,
     ),
     command(
         "elect",
         "ELECTION [PROPOSAL]",
         "Not here: use etcd's own etcdctl",
         &[lettered('l', switch("listen", "only look on"))],
-        Verb::NotHere("elect is not built here; etcd's own etcdctl and the v3election API work with these members"),
+        CommandKind::NotHere("elect is not built here; etcd's own etcdctl and the v3election API work with these members"),
     ),
     command(
         "endpoint hashkv",
         "",
         "The checksum of each endpoint's history",
         &[CLUSTER, number("rev", "up to this revision; 0: all")],
-        Verb::HashKv,
+        CommandKind::HashKv,
     ),
-    command("endpoint health", "", "Whether each endpoint answers with a quorum behind it", &[CLUSTER], Verb::Health),
-    command("endpoint status", "", "How each endpoint is", &[CLUSTER], Verb::Status),
+    command("endpoint health", "", "Whether each endpoint answers with a quorum behind it", &[CLUSTER], CommandKind::Health),
+    command("endpoint status", "", "How each endpoint is", &[CLUSTER], CommandKind::Status),
     command(
         "get",
         "KEY [RANGE_END]",
@@ -215,45 +215,51 @@ pub(super) const COMMANDS: &[Command] = &[
             number("rev", "as of this revision; 0: now"),
             text("sort-by", "CREATE, KEY, MODIFY, VALUE or VERSION"),
         ],
-        Verb::Get,
+        CommandKind::Get,
     ),
-    command("lease grant", "TTL", "Make a lease that lives so many seconds", &[], Verb::Grant),
-    command("lease keep-alive", "ID", "Renew a lease until it is stopped", &[switch("once", "once only")], Verb::KeepAlive),
-    command("lease list", "", "The ids of all leases", &[], Verb::Leases),
-    command("lease revoke", "ID", "End a lease and delete its keys", &[], Verb::Revoke),
+    command("lease grant", "TTL", "Make a lease that lives so many seconds", &[], CommandKind::Grant),
+    command(
+        "lease keep-alive",
+        "ID",
+        "Renew a lease until it is stopped",
+        &[switch("once", "once only")],
+        CommandKind::KeepAlive,
+    ),
+    command("lease list", "", "The ids of all leases", &[], CommandKind::Leases),
+    command("lease revoke", "ID", "End a lease and delete its keys", &[], CommandKind::Revoke),
     command(
         "lease timetolive",
         "ID",
         "How long a lease still lives",
         &[switch("keys", "and which keys go with it")],
-        Verb::TimeToLive,
+        CommandKind::TimeToLive,
     ),
     command(
         "lock",
         "NAME [COMMAND …]",
         "Not here: use etcd's own etcdctl",
         &[number("ttl", "how long the lock outlives its holder")],
-        Verb::NotHere("lock is not built here; etcd's own etcdctl and the v3lock API work with these members"),
+        CommandKind::NotHere("lock is not built here; etcd's own etcdctl and the v3lock API work with these members"),
     ),
     command(
         "make-mirror",
         "DESTINATION",
         "Not here: use etcd's own etcdctl",
         &[],
-        Verb::NotHere("make-mirror is not built here; etcd's own etcdctl works with these members"),
+        CommandKind::NotHere("make-mirror is not built here; etcd's own etcdctl works with these members"),
     ),
     command(
         "member add",
         "NAME",
         "Add a member",
         &[PEER_URLS, switch("learner", "it does not vote until it is promoted")],
-        Verb::MemberAdd,
+        CommandKind::MemberAdd,
     ),
-    command("member list", "", "List the members", &[], Verb::MemberList),
-    command("member promote", "ID", "Let a learner vote", &[], Verb::MemberPromote),
-    command("member remove", "ID", "Remove a member for good", &[], Verb::MemberRemove),
-    command("member update", "ID", "Tell where a member is now", &[PEER_URLS], Verb::MemberUpdate),
-    command("move-leader", "ID", "Let another member lead; ask the one that leads", &[], Verb::MoveLeader),
+    command("member list", "", "List the members", &[], CommandKind::MemberList),
+    command("member promote", "ID", "Let a learner vote", &[], CommandKind::MemberPromote),
+    command("member remove", "ID", "Remove a member for good", &[], CommandKind::MemberRemove),
+    command("member update", "ID", "Tell where a member is now", &[PEER_URLS], CommandKind::MemberUpdate),
+    command("move-leader", "ID", "Let another member lead; ask the one that leads", &[], CommandKind::MoveLeader),
     command(
         "put",
         "KEY [VALUE]",
@@ -264,50 +270,50 @@ pub(super) const COMMANDS: &[Command] = &[
             switch("ignore-value", "leave the value as it is"),
             switch("ignore-lease", "leave the lease as it is"),
         ],
-        Verb::Put,
+        CommandKind::Put,
     ),
-    command("role add", "ROLE", "Add a role", &[], Verb::RoleAdd),
-    command("role delete", "ROLE", "Delete a role", &[], Verb::RoleDelete),
-    command("role get", "ROLE", "What a role permits", &[], Verb::RoleGet),
+    command("role add", "ROLE", "Add a role", &[], CommandKind::RoleAdd),
+    command("role delete", "ROLE", "Delete a role", &[], CommandKind::RoleDelete),
+    command("role get", "ROLE", "What a role permits", &[], CommandKind::RoleGet),
     command(
         "role grant-permission",
         "ROLE read|write|readwrite KEY [END]",
         "Permit a role a key, or many",
         &[PREFIX, FROM_KEY],
-        Verb::GrantPermission,
+        CommandKind::GrantPermission,
     ),
-    command("role list", "", "List all roles", &[], Verb::RoleList),
+    command("role list", "", "List all roles", &[], CommandKind::RoleList),
     command(
         "role revoke-permission",
         "ROLE KEY [END]",
         "Take a permission from a role",
         &[PREFIX, FROM_KEY],
-        Verb::RevokePermission,
+        CommandKind::RevokePermission,
     ),
-    command("snapshot restore", "FILE", "Make a member of a new cluster of a snapshot", RESTORE, Verb::SnapshotRestore),
-    command("snapshot save", "FILE", "Save all keys into a file", &[], Verb::Save),
-    command("snapshot status", "FILE", "What a snapshot file holds", &[], Verb::SnapshotStatus),
+    command("snapshot restore", "FILE", "Make a member of a new cluster of a snapshot", RESTORE, CommandKind::SnapshotRestore),
+    command("snapshot save", "FILE", "Save all keys into a file", &[], CommandKind::Save),
+    command("snapshot status", "FILE", "What a snapshot file holds", &[], CommandKind::SnapshotStatus),
     command(
         "txn",
         "",
         "Compare, then do one thing or the other; read from standard input",
         &[lettered('i', switch("interactive", "taken, without effect"))],
-        Verb::Txn,
+        CommandKind::Txn,
     ),
     command(
         "user add",
         "NAME[:PASSWORD]",
         "Add a user",
         &[INTERACTIVE, text("new-user-password", "his password"), switch("no-password", "he logs in by his certificate")],
-        Verb::UserAdd,
+        CommandKind::UserAdd,
     ),
-    command("user delete", "NAME", "Delete a user", &[], Verb::UserDelete),
-    command("user get", "NAME", "The roles of a user", &[switch("detail", "and what they permit")], Verb::UserGet),
-    command("user grant-role", "NAME ROLE", "Give a user a role", &[], Verb::GrantRole),
-    command("user list", "", "List all users", &[], Verb::UserList),
-    command("user passwd", "NAME", "Give a user another password", &[INTERACTIVE], Verb::Passwd),
-    command("user revoke-role", "NAME ROLE", "Take a role from a user", &[], Verb::RevokeRole),
-    command("version", "", "Which version this is", &[], Verb::Version),
+    command("user delete", "NAME", "Delete a user", &[], CommandKind::UserDelete),
+    command("user get", "NAME", "The roles of a user", &[switch("detail", "and what they permit")], CommandKind::UserGet),
+    command("user grant-role", "NAME ROLE", "Give a user a role", &[], CommandKind::GrantRole),
+    command("user list", "", "List all users", &[], CommandKind::UserList),
+    command("user passwd", "NAME", "Give a user another password", &[INTERACTIVE], CommandKind::Passwd),
+    command("user revoke-role", "NAME ROLE", "Take a role from a user", &[], CommandKind::RevokeRole),
+    command("version", "", "Which version this is", &[], CommandKind::Version),
     command(
         "watch",
         "KEY [RANGE_END]",
@@ -319,7 +325,7 @@ pub(super) const COMMANDS: &[Command] = &[
             PREV_KV,
             switch("progress-notify", "be told now and then how far the member is"),
         ],
-        Verb::Watch,
+        CommandKind::Watch,
     ),
 ];
 

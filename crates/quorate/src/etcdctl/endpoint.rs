@@ -3,8 +3,8 @@
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};
 use super::fault::Fault;
-use super::print::{Form, Printer, fields, object, out, table, text};
-use super::{go, upkeep};
+use super::print::{OutputFormat, Printer, fields, object, out, table, text};
+use super::{go, maintenance};
 use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -25,7 +25,7 @@ pub(super) async fn health(given: &ParsedCommand, printer: &Printer) -> Result<E
     let list = healths(Cluster::each(given).await?).await;
     let (well, ill): (Vec<&Health>, Vec<&Health>) = list.iter().partition(|health| health.error.is_empty());
     let told = match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             for health in &ill {
                 complain(&format!("{} is unhealthy: failed to commit proposal: {}", health.endpoint, health.error));
             }
@@ -34,15 +34,15 @@ pub(super) async fn health(given: &ParsedCommand, printer: &Printer) -> Result<E
             };
             well.iter().map(line).collect()
         }
-        Form::Table => {
+        OutputFormat::Table => {
             let row = |health: &Health| {
                 vec![health.endpoint.clone(), health.error.is_empty().to_string(), health.took.clone(), health.error.clone()]
             };
             table(&["endpoint", "health", "took", "error"], &list.iter().map(row).collect::<Vec<_>>())
         }
-        Form::Json => format!("[{}]\n", list.iter().map(Health::json).collect::<Vec<_>>().join(",")),
-        Form::Fields => list.iter().map(Health::fields).collect(),
-        Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Json => format!("[{}]\n", list.iter().map(Health::json).collect::<Vec<_>>().join(",")),
+        OutputFormat::Fields => list.iter().map(Health::fields).collect(),
+        OutputFormat::Protobuf => return Err(printer.unsupported()),
     };
     out(told.as_bytes())?;
     if ill.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Fault::new("unhealthy cluster")) }
@@ -92,7 +92,7 @@ async fn health_of(endpoint: String, cluster: &Cluster) -> Health {
     let error = match read {
         // Who is refused was judged by a quorum, too.
         Err(fault) if !fault.to_string().contains("permission denied") => fault.to_string(),
-        _ => match upkeep::alarms(cluster, AlarmAction::Get, AlarmMember::default()).await {
+        _ => match maintenance::alarms(cluster, AlarmAction::Get, AlarmMember::default()).await {
             Ok(answer) if answer.alarms.is_empty() => String::new(),
             Ok(answer) => {
                 let names: String = answer.alarms.iter().map(|alarm| format!("{} ", alarm.alarm().as_str_name())).collect();
@@ -119,16 +119,16 @@ pub(super) async fn status(given: &ParsedCommand, printer: &Printer) -> Result<E
     }
     let rows = || list.iter().map(status_row).collect::<Vec<_>>();
     out(match printer.form {
-        Form::Simple => rows().iter().map(|row| row.join(", ") + "\n").collect::<String>(),
-        Form::Table => table(&STATUS, &rows()),
-        Form::Json => {
+        OutputFormat::Simple => rows().iter().map(|row| row.join(", ") + "\n").collect::<String>(),
+        OutputFormat::Table => table(&STATUS, &rows()),
+        OutputFormat::Json => {
             let one = |(endpoint, status): &(String, StatusResponse)| {
                 format!("{{\"Endpoint\":{},\"Status\":{}}}", text(endpoint), object("etcdserverpb.StatusResponse", status))
             };
             format!("[{}]\n", list.iter().map(one).collect::<Vec<_>>().join(","))
         }
-        Form::Fields => list.iter().map(status_fields).collect(),
-        Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Fields => list.iter().map(status_fields).collect(),
+        OutputFormat::Protobuf => return Err(printer.unsupported()),
     }
     .as_bytes())?;
     Ok(code)
@@ -195,22 +195,22 @@ pub(super) async fn hash(given: &ParsedCommand, printer: &Printer) -> Result<Exi
     }
     let rows = || list.iter().map(|(endpoint, answer)| vec![endpoint.clone(), answer.hash.to_string()]).collect::<Vec<_>>();
     out(match printer.form {
-        Form::Simple => rows().iter().map(|row| row.join(", ") + "\n").collect::<String>(),
-        Form::Table => table(&["endpoint", "hash"], &rows()),
-        Form::Json => {
+        OutputFormat::Simple => rows().iter().map(|row| row.join(", ") + "\n").collect::<String>(),
+        OutputFormat::Table => table(&["endpoint", "hash"], &rows()),
+        OutputFormat::Json => {
             let one = |(endpoint, answer): &(String, HashKvResponse)| {
                 format!("{{\"Endpoint\":{},\"HashKV\":{}}}", text(endpoint), object("etcdserverpb.HashKVResponse", answer))
             };
             format!("[{}]\n", list.iter().map(one).collect::<Vec<_>>().join(","))
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let one = |(endpoint, answer): &(String, HashKvResponse)| {
                 let (endpoint, hash) = (fields::text("Endpoint", endpoint), fields::plain("Hash", answer.hash));
                 [fields::header(answer.header.as_ref()), endpoint, hash, "\n".to_owned()].concat()
             };
             list.iter().map(one).collect()
         }
-        Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Protobuf => return Err(printer.unsupported()),
     }
     .as_bytes())?;
     last.map_or(Ok(ExitCode::SUCCESS), Err)

@@ -3,7 +3,7 @@
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};
 use super::fault::Fault;
-use super::print::{Form, Printer, fields};
+use super::print::{OutputFormat, Printer, fields};
 use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
@@ -19,19 +19,19 @@ pub(super) async fn get(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
         KvClient::new(channel).max_decoding_message_size(usize::MAX).range(request.clone()).await
     });
     let answer = answer.await?;
-    if given.is("count-only") && printer.form != Form::Fields {
+    if given.is("count-only") && printer.form != OutputFormat::Fields {
         return Err(Fault::bad_arguments("--count-only is only for `--write-out=fields`"));
     }
-    if given.is("print-value-only") && printer.form != Form::Simple {
+    if given.is("print-value-only") && printer.form != OutputFormat::Simple {
         return Err(Fault::bad_arguments("print-value-only is only for `--write-out=simple`"));
     }
     match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let mut text = Vec::new();
             answer.kvs.iter().for_each(|kv| printer.pair(kv, given.is("print-value-only"), &mut text));
             Ok(text)
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let pairs: String = answer.kvs.iter().map(|kv| fields::pair("", kv)).collect();
             let (more, count) = (fields::plain("More", answer.more), fields::plain("Count", answer.count));
             Ok([fields::header(answer.header.as_ref()), pairs, more, count].concat().into_bytes())
@@ -152,12 +152,12 @@ pub(super) async fn put(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
     });
     let answer = answer.await?;
     match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let mut text = b"OK\n".to_vec();
             answer.prev_kv.iter().for_each(|kv| printer.pair(kv, false, &mut text));
             Ok(text)
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let before: String = answer.prev_kv.iter().map(|kv| fields::pair("Prev", kv)).collect();
             Ok((fields::header(answer.header.as_ref()) + &before).into_bytes())
         }
@@ -183,12 +183,12 @@ pub(super) async fn del(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
     });
     let answer = answer.await?;
     match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let mut text = format!("{}\n", answer.deleted).into_bytes();
             answer.prev_kvs.iter().for_each(|kv| printer.pair(kv, false, &mut text));
             Ok(text)
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let before: String = answer.prev_kvs.iter().map(|kv| fields::pair("Prev", kv)).collect();
             Ok([fields::header(answer.header.as_ref()), fields::plain("Deleted", answer.deleted), before].concat().into_bytes())
         }

@@ -2,10 +2,10 @@
 
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};
-use super::commands::Verb;
+use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::lease_id;
-use super::print::{Form, Printer, fields, inlined, text};
+use super::print::{OutputFormat, Printer, fields, inlined, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use etcd::pb::etcdserverpb::lease_client::LeaseClient;
@@ -21,10 +21,10 @@ const NOT_FOUND: &str = "etcdserver: requested lease not found";
 
 pub(super) async fn perform(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     match given.verb {
-        Verb::Grant => grant(given, printer).await,
-        Verb::Revoke => revoke(given, printer).await,
-        Verb::TimeToLive => time_to_live(given, printer).await.map_err(Fault::bad_connection),
-        Verb::Leases => list(given, printer).await.map_err(Fault::bad_connection),
+        CommandKind::Grant => grant(given, printer).await,
+        CommandKind::Revoke => revoke(given, printer).await,
+        CommandKind::TimeToLive => time_to_live(given, printer).await.map_err(Fault::bad_connection),
+        CommandKind::Leases => list(given, printer).await.map_err(Fault::bad_connection),
         _ => renew(given, printer).await.map_err(Fault::bad_connection),
     }
 }
@@ -49,15 +49,15 @@ async fn grant(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Faul
     let answer = cluster.ask(RetrySafety::Write, async |channel| LeaseClient::new(channel).lease_grant(request).await);
     let answer = answer.await.map_err(|fault| fault.within(|why| format!("failed to grant lease ({why})")))?;
     Ok(match printer.form {
-        Form::Simple => format!("lease {:016x} granted with TTL({}s)\n", answer.id, answer.ttl).into_bytes(),
-        Form::Json => {
+        OutputFormat::Simple => format!("lease {:016x} granted with TTL({}s)\n", answer.id, answer.ttl).into_bytes(),
+        OutputFormat::Json => {
             json(answer.header, &format!("\"ID\":{},\"TTL\":{},\"Error\":{}", answer.id, answer.ttl, text(&answer.error)))
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let (id, ttl) = (fields::plain("ID", answer.id), fields::plain("TTL", answer.ttl));
             [fields::header(answer.header.as_ref()), id, ttl].concat().into_bytes()
         }
-        Form::Table | Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Table | OutputFormat::Protobuf => return Err(printer.unsupported()),
     })
 }
 
@@ -68,8 +68,8 @@ async fn revoke(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fau
     let answer = cluster.ask(RetrySafety::Write, async |channel| LeaseClient::new(channel).lease_revoke(request).await);
     let answer = answer.await.map_err(|fault| fault.within(|why| format!("failed to revoke lease ({why})")))?;
     match printer.form {
-        Form::Simple => Ok(format!("lease {id:016x} revoked\n").into_bytes()),
-        Form::Fields => Ok(fields::header(answer.header.as_ref()).into_bytes()),
+        OutputFormat::Simple => Ok(format!("lease {id:016x} revoked\n").into_bytes()),
+        OutputFormat::Fields => Ok(fields::header(answer.header.as_ref()).into_bytes()),
         _ => printer.message("etcdserverpb.LeaseRevokeResponse", &answer),
     }
 }
@@ -83,8 +83,8 @@ async fn time_to_live(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8
     let answer = cluster.ask(RetrySafety::Read, question).await?;
     let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = &answer;
     Ok(match printer.form {
-        Form::Simple if *granted_ttl == 0 && *ttl == -1 => format!("lease {id:016x} already expired\n").into_bytes(),
-        Form::Simple => {
+        OutputFormat::Simple if *granted_ttl == 0 && *ttl == -1 => format!("lease {id:016x} already expired\n").into_bytes(),
+        OutputFormat::Simple => {
             let mut told = format!("lease {id:016x} granted with TTL({granted_ttl}s), remaining({ttl}s)").into_bytes();
             if request.keys {
                 told.extend_from_slice(b", attached keys([");
@@ -94,17 +94,17 @@ async fn time_to_live(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8
             told.push(b'\n');
             told
         }
-        Form::Json => {
+        OutputFormat::Json => {
             let list: Vec<String> = keys.iter().map(|key| format!("\"{}\"", STANDARD.encode(key))).collect();
             let list = if list.is_empty() { "null".to_owned() } else { format!("[{}]", list.join(",")) };
             json(*header, &format!("\"id\":{id},\"ttl\":{ttl},\"granted-ttl\":{granted_ttl},\"keys\":{list}"))
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let numbers = [("ID", id), ("TTL", ttl), ("GrantedTTL", granted_ttl)].map(|(name, value)| fields::plain(name, value));
             let keys: String = keys.iter().map(|key| fields::text("Key", key)).collect();
             (fields::header(header.as_ref()) + &numbers.concat() + &keys).into_bytes()
         }
-        Form::Table | Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Table | OutputFormat::Protobuf => return Err(printer.unsupported()),
     })
 }
 
@@ -113,19 +113,19 @@ async fn list(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault
         async |channel| LeaseClient::new(channel).max_decoding_message_size(usize::MAX).lease_leases(LeaseLeasesRequest {}).await;
     let LeaseLeasesResponse { header, leases } = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
     Ok(match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let ids: String = leases.iter().map(|lease| format!("{:016x}\n", lease.id)).collect();
             format!("found {} leases\n{ids}", leases.len()).into_bytes()
         }
-        Form::Json => {
+        OutputFormat::Json => {
             let list: Vec<String> = leases.iter().map(|lease| format!("{{\"id\":{}}}", lease.id)).collect();
             json(header, &format!("\"leases\":[{}]", list.join(",")))
         }
-        Form::Fields => {
+        OutputFormat::Fields => {
             let ids: String = leases.iter().map(|lease| fields::plain("ID", lease.id)).collect();
             (fields::header(header.as_ref()) + &ids).into_bytes()
         }
-        Form::Table | Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Table | OutputFormat::Protobuf => return Err(printer.unsupported()),
     })
 }
 
@@ -143,12 +143,12 @@ async fn renew(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Faul
         return Err(Fault::new(NOT_FOUND));
     }
     Ok(match printer.form {
-        Form::Simple => format!("lease {:016x} keepalived with TTL({})\n", answer.id, answer.ttl).into_bytes(),
-        Form::Json => json(answer.header, &format!("\"ID\":{},\"TTL\":{}", answer.id, answer.ttl)),
-        Form::Fields => {
+        OutputFormat::Simple => format!("lease {:016x} keepalived with TTL({})\n", answer.id, answer.ttl).into_bytes(),
+        OutputFormat::Json => json(answer.header, &format!("\"ID\":{},\"TTL\":{}", answer.id, answer.ttl)),
+        OutputFormat::Fields => {
             let (id, ttl) = (fields::plain("ID", answer.id), fields::plain("TTL", answer.ttl));
             [fields::header(answer.header.as_ref()), id, ttl].concat().into_bytes()
         }
-        Form::Table | Form::Protobuf => return Err(printer.unsupported()),
+        OutputFormat::Table | OutputFormat::Protobuf => return Err(printer.unsupported()),
     })
 }

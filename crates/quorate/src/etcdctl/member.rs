@@ -2,9 +2,9 @@
 
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};
-use super::commands::Verb;
+use super::commands::CommandKind;
 use super::fault::Fault;
-use super::print::{Form, Printer, fields, table, text};
+use super::print::{OutputFormat, Printer, fields, table, text};
 use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
 use etcd::pb::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest,
@@ -20,12 +20,14 @@ pub(super) async fn list(given: &ParsedCommand, printer: &Printer) -> Result<Vec
     let answer = listed(&Cluster::new(given)?).await?;
     let rows: Vec<Vec<String>> = answer.members.iter().map(row).collect();
     match printer.form {
-        Form::Simple => Ok(rows.iter().map(|row| row.join(", ") + "\n").collect::<String>().into_bytes()),
-        Form::Table => Ok(table(&["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"], &rows).into_bytes()),
-        Form::Fields => {
+        OutputFormat::Simple => Ok(rows.iter().map(|row| row.join(", ") + "\n").collect::<String>().into_bytes()),
+        OutputFormat::Table => {
+            Ok(table(&["ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner"], &rows).into_bytes())
+        }
+        OutputFormat::Fields => {
             Ok((fields::header(answer.header.as_ref()) + &answer.members.iter().map(in_fields).collect::<String>()).into_bytes())
         }
-        Form::Json if printer.hex => Ok(in_hex(&answer).into_bytes()),
+        OutputFormat::Json if printer.hex => Ok(in_hex(&answer).into_bytes()),
         _ => printer.message("etcdserverpb.MemberListResponse", &answer),
     }
 }
@@ -88,7 +90,7 @@ pub(super) async fn add(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
     let answer = cluster.ask(RetrySafety::Write, async |channel| ClusterClient::new(channel).member_add(request.clone()).await);
     let answer = answer.await?;
     match printer.form {
-        Form::Simple => Ok(added(name, given.text("peer-urls"), &answer).into_bytes()),
+        OutputFormat::Simple => Ok(added(name, given.text("peer-urls"), &answer).into_bytes()),
         _ => printer.message("etcdserverpb.MemberAddResponse", &answer),
     }
 }
@@ -124,15 +126,15 @@ pub(super) fn member_id(text: &str) -> Result<u64, Fault> {
 pub(super) async fn change(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     let [id] = &given.words[..] else { return Err(Fault::bad_arguments("member ID is not provided")) };
     let id = member_id(id)?;
-    let peer_ur_ls = if given.verb == Verb::MemberUpdate { peer_urls(given)? } else { Vec::new() };
+    let peer_ur_ls = if given.verb == CommandKind::MemberUpdate { peer_urls(given)? } else { Vec::new() };
     let cluster = Cluster::new(given)?;
     let (header, what, json) = match given.verb {
-        Verb::MemberRemove => {
+        CommandKind::MemberRemove => {
             let question = async |channel| ClusterClient::new(channel).member_remove(MemberRemoveRequest { id }).await;
             let answer = cluster.ask(RetrySafety::Write, question).await?;
             (answer.header, "removed from", printer.message("etcdserverpb.MemberRemoveResponse", &answer))
         }
-        Verb::MemberUpdate => {
+        CommandKind::MemberUpdate => {
             let request = MemberUpdateRequest { id, peer_ur_ls };
             let question = async |channel| ClusterClient::new(channel).member_update(request.clone()).await;
             let answer = cluster.ask(RetrySafety::Write, question).await?;
@@ -145,7 +147,7 @@ pub(super) async fn change(given: &ParsedCommand, printer: &Printer) -> Result<V
         }
     };
     match printer.form {
-        Form::Simple => {
+        OutputFormat::Simple => {
             let cluster = header.map_or(0, |header| header.cluster_id);
             Ok(format!("Member {id:16x} {what} cluster {cluster:16x}\n").into_bytes())
         }

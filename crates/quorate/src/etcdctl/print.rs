@@ -14,7 +14,7 @@ use prost::Message;
 use std::io::{self, Write};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Form {
+pub(super) enum OutputFormat {
     Simple,
     Table,
     Json,
@@ -24,7 +24,7 @@ pub(super) enum Form {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Printer {
-    pub(super) form: Form,
+    pub(super) form: OutputFormat,
     /// Keys and values as hexadecimal numbers.
     pub(super) hex: bool,
 }
@@ -32,11 +32,11 @@ pub(super) struct Printer {
 impl Printer {
     pub(super) fn new(given: &ParsedCommand) -> Result<Printer, Fault> {
         let form = match given.text("write-out") {
-            "simple" => Form::Simple,
-            "table" => Form::Table,
-            "json" => Form::Json,
-            "fields" => Form::Fields,
-            "protobuf" => Form::Protobuf,
+            "simple" => OutputFormat::Simple,
+            "table" => OutputFormat::Table,
+            "json" => OutputFormat::Json,
+            "fields" => OutputFormat::Fields,
+            "protobuf" => OutputFormat::Protobuf,
             other => {
                 let sentence = format!("unsupported output format {other:?}; expected simple, table, json, fields or protobuf");
                 return Err(Fault::bad_feature(sentence));
@@ -48,9 +48,9 @@ impl Printer {
     /// An answer in the forms that are made of the message alone. `name` is the message's.
     pub(super) fn message<M: Message>(&self, name: &str, message: &M) -> Result<Vec<u8>, Fault> {
         match self.form {
-            Form::Json => Ok(format!("{}\n", object(name, message)).into_bytes()),
-            Form::Protobuf => Ok(message.encode_to_vec()),
-            Form::Simple | Form::Table | Form::Fields => Err(self.unsupported()),
+            OutputFormat::Json => Ok(format!("{}\n", object(name, message)).into_bytes()),
+            OutputFormat::Protobuf => Ok(message.encode_to_vec()),
+            OutputFormat::Simple | OutputFormat::Table | OutputFormat::Fields => Err(self.unsupported()),
         }
     }
 

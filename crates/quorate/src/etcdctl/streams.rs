@@ -2,7 +2,7 @@
 
 use super::arguments::ParsedCommand;
 use super::cluster::{endpoints, tls};
-use super::commands::Verb;
+use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::lease_id;
 use crate::cli::{self, OutputForm, Secret};
@@ -17,12 +17,12 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     let client = settings(given)?;
     let action = match given.verb {
-        Verb::Watch => Action::Watch(watch(given, client)?),
-        Verb::Txn if given.words.is_empty() => Action::Txn(cli::Txn { client }),
-        Verb::Txn => return Err(Fault::bad_arguments("txn command does not accept argument")),
-        Verb::KeepAlive => {
+        CommandKind::Watch => Action::Watch(watch(given, client)?),
+        CommandKind::Txn if given.words.is_empty() => Action::Txn(cli::TxnArgs { client }),
+        CommandKind::Txn => return Err(Fault::bad_arguments("txn command does not accept argument")),
+        CommandKind::KeepAlive => {
             let id = lease_id(only(given, "lease keep-alive command needs lease ID as argument")?)?;
-            Action::Lease(cli::Lease::KeepAlive { lease: cli::LeaseId { id }, once: false, client })
+            Action::Lease(cli::LeaseCommand::KeepAlive { lease: cli::LeaseId { id }, once: false, client })
         }
         _ => {
             let file = PathBuf::from(only(given, "snapshot save expects one argument")?);
@@ -39,14 +39,14 @@ fn only<'a>(given: &'a ParsedCommand, otherwise: &str) -> Result<&'a str, Fault>
     }
 }
 
-fn settings(given: &ParsedCommand) -> Result<cli::Client, Fault> {
+fn settings(given: &ParsedCommand) -> Result<cli::ClientArgs, Fault> {
     let secret = |name: &str| given.has(name).then(|| Secret(given.text(name).to_owned()));
-    Ok(cli::Client {
+    Ok(cli::ClientArgs {
         endpoints: endpoints(given),
         output: Some(form(given)?),
         timeout: if given.has("command-timeout") { given.span("command-timeout") } else { PATIENCE },
         tls: tls(given)?,
-        login: cli::Login { user: secret("user"), password: secret("password") },
+        login: cli::LoginArgs { user: secret("user"), password: secret("password") },
     })
 }
 
@@ -60,7 +60,7 @@ fn form(given: &ParsedCommand) -> Result<OutputForm, Fault> {
     }
 }
 
-fn watch(given: &ParsedCommand, client: cli::Client) -> Result<cli::Watch, Fault> {
+fn watch(given: &ParsedCommand, client: cli::ClientArgs) -> Result<cli::WatchArgs, Fault> {
     if given.is("interactive") {
         return Err(Fault::bad_feature("watch -i is not built; start a watch for each key or prefix"));
     }
@@ -80,8 +80,8 @@ fn watch(given: &ParsedCommand, client: cli::Client) -> Result<cli::Watch, Fault
             return Err(Fault::bad_arguments(sentence));
         }
     };
-    Ok(cli::Watch {
-        keys: cli::Keys { key, range_end, prefix: given.is("prefix"), from_key: false },
+    Ok(cli::WatchArgs {
+        keys: cli::KeyRangeArgs { key, range_end, prefix: given.is("prefix"), from_key: false },
         rev: given.number("rev"),
         prev_kv: given.is("prev-kv"),
         progress_notify: given.is("progress-notify"),
@@ -95,7 +95,7 @@ fn watch(given: &ParsedCommand, client: cli::Client) -> Result<cli::Watch, Fault
 /// `snapshot status` and `snapshot restore`, which ask no member.
 pub(super) fn snapshot(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     let file = PathBuf::from(only(given, "snapshot status and restore require exactly one argument, the file")?);
-    if given.verb == Verb::SnapshotStatus {
+    if given.verb == CommandKind::SnapshotStatus {
         let output = match given.text("write-out") {
             "table" => OutputForm::Table,
             _ => form(given)?,
@@ -104,7 +104,7 @@ pub(super) fn snapshot(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     }
     let path = |name: &str| given.has(name).then(|| PathBuf::from(given.text(name)));
     let text = |name: &str| given.text(name).to_owned();
-    Ok(crate::restore::run(&cli::Restore {
+    Ok(crate::restore::run(&cli::RestoreArgs {
         copies: vec![file],
         without_logs: false,
         skip_hash_check: given.is("skip-hash-check"),

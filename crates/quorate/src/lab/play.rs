@@ -1,8 +1,8 @@
 //! Plays stories and scripts, within bounds that no script gets around.
 
-use super::film::{Fault, Film, Protocol, Step, Take};
+use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
 use super::stories::Story;
-use script::{Bounds, Command, Stage};
+use script::{Command, Player, ScriptLimits};
 use serde::Deserialize;
 use std::time::{Duration, Instant};
 
@@ -23,30 +23,31 @@ pub(super) struct Script {
 }
 
 /// Plays a script: one take, and a step for each command.
-pub(super) fn script(script: &Script) -> Film {
-    let steps = script.commands.iter().map(|command| Step { commands: vec![command.clone()], ..Step::default() });
+pub(super) fn script(script: &Script) -> Recording {
+    let steps = script.commands.iter().map(|command| StoryStep { commands: vec![command.clone()], ..StoryStep::default() });
     let too_long = script.commands.iter().position(|command| command.len() > COMMAND_BYTES_MAX).unwrap_or(usize::MAX);
     let kept = too_long.min(COMMANDS_MAX);
     let refused = (kept < script.commands.len()).then(|| match kept {
         COMMANDS_MAX => format!("a script has {COMMANDS_MAX} commands at most"),
         _ => format!("a command has {COMMAND_BYTES_MAX} bytes at most"),
     });
-    let mut film = play(script.protocol, vec![Take { steps: steps.take(kept).collect(), ..Take::default() }], PATIENCE);
-    film.fault = film.fault.or(refused.map(|text| Fault { take: 0, step: kept, broken: false, text }));
+    let mut film =
+        play(script.protocol, vec![RecordedRun { steps: steps.take(kept).collect(), ..RecordedRun::default() }], PATIENCE);
+    film.fault = film.fault.or(refused.map(|text| PlaybackError { take: 0, step: kept, broken: false, text }));
     film
 }
 
 /// Plays a story.
-pub(super) fn story(story: &Story) -> Film {
+pub(super) fn story(story: &Story) -> Recording {
     play(story.protocol, takes(story), STORY_PATIENCE)
 }
 
 /// How often a story is told, and how each time is called.
-pub(super) fn takes(story: &Story) -> Vec<Take> {
-    let mut takes: Vec<Take> = Vec::new();
+pub(super) fn takes(story: &Story) -> Vec<RecordedRun> {
+    let mut takes: Vec<RecordedRun> = Vec::new();
     for step in story.steps() {
         if takes.is_empty() || step.commands.iter().any(|command| is_cluster(command)) {
-            takes.push(Take::default());
+            takes.push(RecordedRun::default());
         }
         takes.last_mut().expect("one was pushed").steps.push(step);
     }
@@ -57,14 +58,14 @@ pub(super) fn takes(story: &Story) -> Vec<Take> {
 }
 
 /// Plays takes that have everything but their moments.
-fn play(protocol: Protocol, takes: Vec<Take>, patience: Duration) -> Film {
+fn play(protocol: Protocol, takes: Vec<RecordedRun>, patience: Duration) -> Recording {
     let until = Instant::now() + patience;
-    let bounds = Bounds { span: Duration::from_secs(3600), steps: 200_000, bytes: 24 << 20, until };
+    let bounds = ScriptLimits { span: Duration::from_secs(3600), steps: 200_000, bytes: 24 << 20, until };
     let mut stage = match protocol {
         Protocol::Raft => script::on_raft(bounds),
         Protocol::Zab => script::on_zab(bounds),
     };
-    let mut film = Film { protocol, era: protocol.era().into(), takes: Vec::new(), fault: None };
+    let mut film = Recording { protocol, era: protocol.era().into(), takes: Vec::new(), fault: None };
     for (take, mut planned) in takes.into_iter().enumerate() {
         let steps = std::mem::take(&mut planned.steps);
         film.takes.push(planned);
@@ -75,7 +76,7 @@ fn play(protocol: Protocol, takes: Vec<Take>, patience: Duration) -> Film {
                 film.takes[take].steps.push(planned);
             }
             if let Some(fault) = ended {
-                film.fault = Some(Fault { take, step, broken: fault.broken, text: fault.text });
+                film.fault = Some(PlaybackError { take, step, broken: fault.broken, text: fault.text });
                 return film;
             }
         }
@@ -84,7 +85,7 @@ fn play(protocol: Protocol, takes: Vec<Take>, patience: Duration) -> Film {
 }
 
 /// Runs a step's commands, as far as they can be.
-fn run(stage: &mut dyn Stage, step: &mut Step) -> Option<script::Fault> {
+fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::Fault> {
     for line in &step.commands {
         let command = match Command::read(line) {
             Ok(command) => command,
@@ -108,11 +109,11 @@ fn is_cluster(line: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn played(protocol: Protocol, commands: &[&str]) -> Film {
+    fn played(protocol: Protocol, commands: &[&str]) -> Recording {
         script(&Script { protocol, commands: commands.iter().map(|command| (*command).to_owned()).collect() })
     }
 
-    fn fault(film: &Film) -> (usize, bool, &str) {
+    fn fault(film: &Recording) -> (usize, bool, &str) {
         let fault = film.fault.as_ref().expect("a fault");
         (fault.step, fault.broken, fault.text.as_str())
     }

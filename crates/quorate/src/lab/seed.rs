@@ -1,8 +1,8 @@
 //! A seed of the simulator in the same player, opened where a rule was broken.
 
-use super::film::{Fault, Film, Protocol, Step, Take};
-use super::keep::{self, Kept, Language, Title};
-use script::{Scene, ShownRole};
+use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
+use super::save::{self, Language, SavedRecording, Title};
+use script::{RecordedStep, ShownRole};
 use sim::{Outcome, SimOptions, Violation};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,19 +11,23 @@ use std::path::Path;
 pub(crate) fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String> {
     let (outcome, scenes) = sim::film(options);
     let kept = kept(options, &outcome, scenes);
-    std::fs::write(file, keep::page(&kept)).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    std::fs::write(file, save::page(&kept)).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     Ok(outcome)
 }
 
-fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<Scene>) -> Kept {
+fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> SavedRecording {
     let protocol = match options.protocol {
         sim::Protocol::Raft | sim::Protocol::Etcd => Protocol::Raft,
         sim::Protocol::Zab | sim::Protocol::ZooKeeper => Protocol::Zab,
     };
     let steps = steps(protocol, with_those_present(scenes), end(outcome));
     let last = steps.len().saturating_sub(1);
-    let fault =
-        outcome.violation.as_ref().map(|violation| Fault { take: 0, step: last, broken: true, text: violation.to_string() });
+    let fault = outcome.violation.as_ref().map(|violation| PlaybackError {
+        take: 0,
+        step: last,
+        broken: true,
+        text: violation.to_string(),
+    });
     let seed = outcome.seed;
     let title = match &outcome.violation {
         Some(violation) => Title {
@@ -33,12 +37,13 @@ fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<Scene>) -> Kept {
         None => Title { en: format!("Seed {seed}: the end of the run"), zh: format!("种子 {seed}：运行的最后时刻") },
     };
     let step = fault.is_none().then_some(last);
-    let film = Film { protocol, era: protocol.era().into(), takes: vec![Take { steps, ..Take::default() }], fault };
-    Kept { film, title, take: 0, step, moment: None, lang: Language::En }
+    let film =
+        Recording { protocol, era: protocol.era().into(), takes: vec![RecordedRun { steps, ..RecordedRun::default() }], fault };
+    SavedRecording { film, title, take: 0, step, moment: None, lang: Language::En }
 }
 
 /// A run may have had many members. Who is down all the time and has no vote is not shown.
-fn with_those_present(mut scenes: Vec<Scene>) -> Vec<Scene> {
+fn with_those_present(mut scenes: Vec<RecordedStep>) -> Vec<RecordedStep> {
     let members = scenes.iter().flat_map(|scene| &scene.members);
     let present: BTreeSet<u64> =
         members.filter(|member| member.role != ShownRole::Down || member.voter).map(|member| member.id).collect();
@@ -62,8 +67,8 @@ fn end(outcome: &Outcome) -> (String, String) {
 }
 
 /// A step begins with each fault, with each new leader, and with the end.
-fn steps(protocol: Protocol, scenes: Vec<Scene>, end: (String, String)) -> Vec<Step> {
-    let mut steps: Vec<Step> = Vec::new();
+fn steps(protocol: Protocol, scenes: Vec<RecordedStep>, end: (String, String)) -> Vec<StoryStep> {
+    let mut steps: Vec<StoryStep> = Vec::new();
     let mut leaders = Vec::new();
     let count = scenes.len();
     for (at, scene) in scenes.into_iter().enumerate() {
@@ -85,7 +90,7 @@ fn steps(protocol: Protocol, scenes: Vec<Scene>, end: (String, String)) -> Vec<S
             steps.is_empty().then(|| ("The last moments of this run.".to_owned(), "这次运行的最后时刻。".to_owned()))
         };
         if let Some((en, zh)) = said {
-            steps.push(Step { en, zh, ..Step::default() });
+            steps.push(StoryStep { en, zh, ..StoryStep::default() });
         }
         leaders = leads;
         steps.last_mut().expect("the first scene begins one").moments.push(scene);
@@ -98,7 +103,7 @@ mod tests {
     use super::*;
     use sim::Mechanism;
 
-    fn filmed(options: &SimOptions) -> Kept {
+    fn filmed(options: &SimOptions) -> SavedRecording {
         let (outcome, scenes) = sim::film(options);
         let kept = kept(options, &outcome, scenes);
         let steps = &kept.film.takes[0].steps;

@@ -11,7 +11,7 @@
 //!
 //! A script with several `cluster` commands tells its story as often. The second line then names these cases: `en / en | zh / zh`.
 
-use super::film::{Protocol, Step};
+use super::recording::{Protocol, StoryStep};
 use serde::Serialize;
 
 /// A golden script with words for everybody.
@@ -70,7 +70,7 @@ const STORIES: &[Story] = &[
 
 /// A story in the list.
 #[derive(Debug, Serialize)]
-pub(super) struct Listed {
+pub(super) struct StoryListItem {
     id: &'static str,
     title: Title,
     protocol: Protocol,
@@ -84,11 +84,11 @@ struct Title {
     zh: &'static str,
 }
 
-pub(super) fn list() -> Vec<Listed> {
+pub(super) fn list() -> Vec<StoryListItem> {
     let listed = |story: &Story| {
         let (en, zh) = story.words.lines().next().and_then(|titles| titles.split_once(" | ")).unwrap_or((story.id, story.id));
         let script = story.path.rsplit('/').next().unwrap_or(story.path);
-        Listed { id: story.id, title: Title { en, zh }, protocol: story.protocol, script }
+        StoryListItem { id: story.id, title: Title { en, zh }, protocol: story.protocol, script }
     };
     STORIES.iter().map(listed).collect()
 }
@@ -99,11 +99,11 @@ pub(super) fn find(id: &str) -> Option<&'static Story> {
 
 impl Story {
     /// What is done in each step, and what is said to it.
-    pub(super) fn steps(&self) -> Vec<Step> {
+    pub(super) fn steps(&self) -> Vec<StoryStep> {
         let mut said = self.paragraphs();
         let steps = commands(self.golden).into_iter().map(|commands| {
             let (en, zh) = said.next().unwrap_or_default();
-            Step { commands, en: en.into(), zh: zh.into(), moments: Vec::new() }
+            StoryStep { commands, en: en.into(), zh: zh.into(), moments: Vec::new() }
         });
         steps.collect()
     }

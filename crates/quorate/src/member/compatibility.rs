@@ -1,6 +1,6 @@
 //! The table of flags for docs/reference/.
 
-use super::flags::{EtcdVersions, SECTIONS, State};
+use super::flags::{EtcdVersions, FlagSupport, SECTIONS};
 use std::fmt::Write;
 
 /// One Markdown table a section.
@@ -18,10 +18,10 @@ pub(crate) fn flag_table() -> String {
             };
             let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
             let state = match flag.state {
-                State::Built if flag.era == EtcdVersions::Ours => format!("ours: {}", flag.help.trim_end_matches('.')),
-                State::Built => "built".to_owned(),
-                State::Warned(why) => format!("warns: {why}"),
-                State::Refused(why) => format!("**refused**: {why}"),
+                FlagSupport::Built if flag.era == EtcdVersions::Ours => format!("ours: {}", flag.help.trim_end_matches('.')),
+                FlagSupport::Built => "built".to_owned(),
+                FlagSupport::Warned(why) => format!("warns: {why}"),
+                FlagSupport::Refused(why) => format!("**refused**: {why}"),
             };
             writeln!(text, "| `--{}` | {era} | {default} | {state} |", flag.name).expect("a String takes everything");
         }

@@ -5,14 +5,14 @@ mod tls;
 mod tokens;
 
 use super::fault::ConfigFault;
-use super::flags::{self, Kind};
-use super::folder::{Contents, contents, log_folder};
-use super::given::FlagValues;
+use super::flags::{self, FlagKind};
+use super::folder::{FolderContents, contents, log_folder};
+use super::sources::FlagValues;
 use super::value::Value;
 use etcd::bootstrap::{ClusterError, MemberSpec, parse_initial_cluster};
 use etcd::url::{Address, Url};
 use etcd_server::{ClusterState, Config, Retention};
-use gates::Gates;
+use gates::FeatureGates;
 use std::net::{IpAddr, UdpSocket};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ pub(crate) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<C
         folder => log_folder(&data_dir, Path::new(folder)).map_err(ConfigFault::Rule)?,
     };
     let initial_cluster = initial_cluster(given, &name, &advertise_peer)?;
-    if matches!(contents(&data_dir), Contents::Nothing | Contents::Others(_)) {
+    if matches!(contents(&data_dir), FolderContents::Nothing | FolderContents::Others(_)) {
         check_founders(&name, &advertise_peer, &initial_cluster)?;
     }
     let catchup = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
@@ -75,7 +75,7 @@ pub(crate) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<C
         interval => interval.max(WATCH_PROGRESS_MIN),
     };
     let tls = tls::read(given, warnings)?;
-    let gates = Gates::read(&given.words("feature-gates"), warnings)?;
+    let gates = FeatureGates::read(&given.words("feature-gates"), warnings)?;
     let tokens = tokens::read(given, warnings)?;
     let clamp = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let defaults = Config::new(&name, data_dir);
@@ -132,7 +132,7 @@ pub(crate) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<C
 fn retention(given: &FlagValues) -> Result<Option<Retention>, ConfigFault> {
     let text = given.text("auto-compaction-retention");
     let revisions = given.text("auto-compaction-mode") == "revision";
-    let retention = match (text.parse::<u64>(), Value::parse(Kind::Span, text)) {
+    let retention = match (text.parse::<u64>(), Value::parse(FlagKind::Span, text)) {
         (Ok(number), _) if revisions => Retention::Revisions(number),
         (Ok(hours), _) => Retention::Period(Duration::from_secs(hours.saturating_mul(3600))),
         (_, _) if text.is_empty() => return Ok(None),

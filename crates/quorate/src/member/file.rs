@@ -1,7 +1,7 @@
 //! The YAML file: etcd's keys, which are the flags' names but for the sections of TLS and sockets.
 
 use super::fault::{ConfigFault, Source};
-use super::flags::{self, Flag, Kind};
+use super::flags::{self, Flag, FlagKind};
 use super::nearest::nearest;
 use super::value::{ExpectedValue, Value};
 use crate::text;
@@ -74,7 +74,7 @@ impl Reader<'_> {
             key: key.clone(),
         })?;
         let text = match node {
-            Yaml::Sequence(items) if matches!(flag.kind, Kind::Words) => {
+            Yaml::Sequence(items) if matches!(flag.kind, FlagKind::Words) => {
                 Some(items.iter().filter_map(scalar).collect::<Vec<_>>().join(","))
             }
             node => scalar(node),
@@ -91,15 +91,15 @@ impl Reader<'_> {
                 return Err(bad(ExpectedValue("text in UTF-8, which this file is not".to_owned())));
             }
             // What etcd's library takes for truth (YAML 1.1).
-            (Some(text), Kind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(Value::Bool(true)),
-            (Some(text), Kind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(Value::Bool(false)),
+            (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(Value::Bool(true)),
+            (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(Value::Bool(false)),
             // etcd takes nanoseconds here and nothing else; what flags take is as clear.
-            (Some(text), Kind::Span) => match text.parse() {
+            (Some(text), FlagKind::Span) => match text.parse() {
                 Ok(nanoseconds) => Ok(Value::Span(nanoseconds)),
                 Err(_) => Value::parse(flag.kind, text),
             },
             // An empty value leaves etcd's default.
-            (Some(text), Kind::Urls | Kind::Words | Kind::OneOf(_)) if text.is_empty() => return Ok(()),
+            (Some(text), FlagKind::Urls | FlagKind::Words | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
             (Some(text), kind) => Value::parse(kind, text),
         };
         self.values.insert(flag.name, (value.map_err(bad)?, Source::File));

@@ -7,8 +7,8 @@
 
 mod basics;
 mod cluster;
-mod gone;
 mod observe;
+mod obsolete;
 mod security;
 mod tuning;
 
@@ -20,11 +20,11 @@ pub(crate) struct Flag {
     /// As on etcd's command line, without dashes.
     pub(crate) name: &'static str,
     /// What its values look like.
-    pub(crate) kind: Kind,
+    pub(crate) kind: FlagKind,
     /// etcd's default, as text.
     pub(crate) default: &'static str,
     /// What becomes of it here.
-    pub(crate) state: State,
+    pub(crate) state: FlagSupport,
     /// Its key in the YAML file; a dot leads into a section. `None`: it cannot stand there.
     pub(crate) key: Option<&'static str>,
     /// Which etcd knows it.
@@ -35,7 +35,7 @@ pub(crate) struct Flag {
 
 /// What a flag's values look like.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum FlagKind {
     /// Any text.
     Text,
     /// True or false; alone it means true.
@@ -56,7 +56,7 @@ pub(crate) enum Kind {
 
 /// What becomes of a flag here.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum State {
+pub(crate) enum FlagSupport {
     /// It does what etcd's does.
     Built,
     /// Not built; why ignoring it does no harm.
@@ -90,12 +90,12 @@ impl Flag {
     }
 
     const fn warned(mut self, why: &'static str) -> Flag {
-        self.state = State::Warned(why);
+        self.state = FlagSupport::Warned(why);
         self
     }
 
     const fn refused(mut self, why: &'static str) -> Flag {
-        self.state = State::Refused(why);
+        self.state = FlagSupport::Refused(why);
         self
     }
 
@@ -125,8 +125,8 @@ impl Flag {
     }
 }
 
-const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, state: State::Built, key: Some(name), era: EtcdVersions::Both, help }
+const fn flag(name: &'static str, kind: FlagKind, default: &'static str, help: &'static str) -> Flag {
+    Flag { name, kind, default, state: FlagSupport::Built, key: Some(name), era: EtcdVersions::Both, help }
 }
 
 /// The table's sections, each with its heading.
@@ -136,7 +136,7 @@ pub(crate) const SECTIONS: [(&str, &[Flag]); 6] = [
     ("Security", security::FLAGS),
     ("Logging, metrics, profiling and tracing", observe::FLAGS),
     ("Tuning", tuning::FLAGS),
-    ("Left over from etcd's older days", gone::FLAGS),
+    ("Left over from etcd's older days", obsolete::FLAGS),
 ];
 
 /// Every flag.
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn every_reason_is_a_sentence() {
         for flag in all() {
-            if let State::Warned(why) | State::Refused(why) = flag.state {
+            if let FlagSupport::Warned(why) | FlagSupport::Refused(why) = flag.state {
                 assert!(why.len() > 20 && !why.ends_with('.'), "--{}: {why:?}", flag.name);
             }
         }
@@ -187,7 +187,7 @@ mod tests {
     fn flags_that_guard_access_are_never_ignored() {
         for name in ["cert-file", "client-cert-auth", "client-crl-file", "peer-trusted-ca-file", "host-whitelist", "auth-token"] {
             let flag = find(name).expect("etcd has it");
-            assert!(!matches!(flag.state, State::Warned(_)), "--{name}");
+            assert!(!matches!(flag.state, FlagSupport::Warned(_)), "--{name}");
         }
     }
 }

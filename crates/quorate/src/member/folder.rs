@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 /// What a data folder holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Contents {
+pub(crate) enum FolderContents {
     /// Nothing, or it is not there.
     Nothing,
     /// A Quorate member's data, or the beginnings of one.
@@ -34,14 +34,14 @@ const OTHERS: [(&str, &str); 6] = [
 const OURS: [&str; 8] = ["quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
 
 /// Looks into a folder.
-pub(crate) fn contents(folder: &Path) -> Contents {
+pub(crate) fn contents(folder: &Path) -> FolderContents {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Contents::Nothing,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return FolderContents::Nothing,
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
-            return Contents::Foreign("a file, not a folder".to_owned());
+            return FolderContents::Foreign("a file, not a folder".to_owned());
         }
-        Err(error) => return Contents::Unreadable(error.to_string()),
+        Err(error) => return FolderContents::Unreadable(error.to_string()),
     };
     // Go etcd has a folder called `member`. A file of that name keeps it away from a member's data.
     let is_guard = |entry: &fs::DirEntry| entry.file_name() == "member" && entry.file_type().is_ok_and(|kind| kind.is_file());
@@ -49,15 +49,15 @@ pub(crate) fn contents(folder: &Path) -> Contents {
     let mut names: Vec<String> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
     if let Some((name, whose)) = OTHERS.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
-        return Contents::Foreign(format!("{whose} data ({name})"));
+        return FolderContents::Foreign(format!("{whose} data ({name})"));
     }
     if names.iter().any(|name| OURS.contains(&name.as_str())) {
-        return Contents::Ours;
+        return FolderContents::Ours;
     }
     // A fresh file system has one of these.
     match names.into_iter().find(|name| name != "lost+found") {
-        Some(name) => Contents::Others(name),
-        None => Contents::Nothing,
+        Some(name) => FolderContents::Others(name),
+        None => FolderContents::Nothing,
     }
 }
 
@@ -108,12 +108,12 @@ pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
         )));
     }
     match contents(folder) {
-        Contents::Nothing | Contents::Others(_) | Contents::Ours => Ok(()),
-        Contents::Foreign(what) => Err(ConfigFault::Rule(format!(
+        FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => Ok(()),
+        FolderContents::Foreign(what) => Err(ConfigFault::Rule(format!(
             "the data folder {} holds {what}; give an empty one, or a Quorate member's own, as --data-dir",
             folder.display()
         ))),
-        Contents::Unreadable(why) => {
+        FolderContents::Unreadable(why) => {
             Err(ConfigFault::Rule(format!("the data folder {} cannot be read: {why}", folder.display())))
         }
     }
@@ -144,14 +144,14 @@ mod tests {
     fn tells_whose_data_it_is() {
         let root = tempfile::tempdir().expect("the temporary folder can be written");
         for (sub, names, expected) in [
-            ("absent", &[][..], Contents::Nothing),
-            ("fresh", &["lost+found"], Contents::Nothing),
-            ("ours", &["quorate", "log", "data"], Contents::Ours),
-            ("begun", &["data"], Contents::Ours),
-            ("etcd", &["member"], Contents::Foreign("a Go etcd's data (member)".to_owned())),
-            ("log", &["log", "quorate-log"], Contents::Foreign("a log folder's data (quorate-log)".to_owned())),
-            ("zookeeper", &["version-2"], Contents::Foreign("a ZooKeeper's data (version-2)".to_owned())),
-            ("else", &["thesis.tex"], Contents::Others("thesis.tex".to_owned())),
+            ("absent", &[][..], FolderContents::Nothing),
+            ("fresh", &["lost+found"], FolderContents::Nothing),
+            ("ours", &["quorate", "log", "data"], FolderContents::Ours),
+            ("begun", &["data"], FolderContents::Ours),
+            ("etcd", &["member"], FolderContents::Foreign("a Go etcd's data (member)".to_owned())),
+            ("log", &["log", "quorate-log"], FolderContents::Foreign("a log folder's data (quorate-log)".to_owned())),
+            ("zookeeper", &["version-2"], FolderContents::Foreign("a ZooKeeper's data (version-2)".to_owned())),
+            ("else", &["thesis.tex"], FolderContents::Others("thesis.tex".to_owned())),
         ] {
             let folder = root.path().join(sub);
             for name in names {

@@ -1,6 +1,6 @@
 //! `quorate etcd --help`, from the table.
 
-use super::flags::{Flag, Kind, SECTIONS, State};
+use super::flags::{Flag, FlagKind, FlagSupport, SECTIONS};
 use std::fmt::Write;
 
 const USAGE: &str = "\
@@ -27,9 +27,9 @@ pub(super) fn text() -> String {
         for flag in flags {
             write!(text, "  --{}{}\n    {}\n", flag.name, default(flag), flag.help).expect("a String takes everything");
             match flag.state {
-                State::Built => {}
-                State::Warned(why) => writeln!(text, "    Not built: {why}.").expect("a String takes everything"),
-                State::Refused(why) => writeln!(text, "    Refused, not built: {why}.").expect("a String takes everything"),
+                FlagSupport::Built => {}
+                FlagSupport::Warned(why) => writeln!(text, "    Not built: {why}.").expect("a String takes everything"),
+                FlagSupport::Refused(why) => writeln!(text, "    Refused, not built: {why}.").expect("a String takes everything"),
             }
         }
     }
@@ -38,7 +38,7 @@ pub(super) fn text() -> String {
 
 fn default(flag: &Flag) -> String {
     match flag.kind {
-        Kind::Bool | Kind::Number(_) | Kind::Signed | Kind::Span => format!(" {}", flag.default),
+        FlagKind::Bool | FlagKind::Number(_) | FlagKind::Signed | FlagKind::Span => format!(" {}", flag.default),
         _ => format!(" '{}'", flag.default),
     }
 }

@@ -1,24 +1,24 @@
 //! Values of flags: parsed as Go's flag package and etcd's own types parse them.
 
-use super::flags::Kind;
+use super::flags::FlagKind;
 use etcd::url::Url;
 
 /// A flag's value.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Value {
-    /// [`Kind::Text`] and [`Kind::OneOf`].
+    /// [`FlagKind::Text`] and [`FlagKind::OneOf`].
     Text(String),
-    /// [`Kind::Bool`].
+    /// [`FlagKind::Bool`].
     Bool(bool),
-    /// [`Kind::Number`].
+    /// [`FlagKind::Number`].
     Number(u64),
-    /// [`Kind::Signed`].
+    /// [`FlagKind::Signed`].
     Signed(i64),
-    /// [`Kind::Span`], in nanoseconds.
+    /// [`FlagKind::Span`], in nanoseconds.
     Span(i64),
-    /// [`Kind::Urls`], in order and each once.
+    /// [`FlagKind::Urls`], in order and each once.
     Urls(Vec<Url>),
-    /// [`Kind::Words`].
+    /// [`FlagKind::Words`].
     Words(Vec<String>),
 }
 
@@ -28,26 +28,26 @@ pub(crate) struct ExpectedValue(pub(crate) String);
 
 impl Value {
     /// Reads `text` as a value of `kind`.
-    pub(crate) fn parse(kind: Kind, text: &str) -> Result<Value, ExpectedValue> {
+    pub(crate) fn parse(kind: FlagKind, text: &str) -> Result<Value, ExpectedValue> {
         match kind {
-            Kind::Text => Ok(Value::Text(text.to_owned())),
-            Kind::Bool => bool(text).map(Value::Bool).ok_or_else(|| wanted("true or false")),
-            Kind::Number(max) => match whole(text) {
+            FlagKind::Text => Ok(Value::Text(text.to_owned())),
+            FlagKind::Bool => bool(text).map(Value::Bool).ok_or_else(|| wanted("true or false")),
+            FlagKind::Number(max) => match whole(text) {
                 Some(number) if number <= max => Ok(Value::Number(number)),
                 _ if max == u64::MAX => Err(wanted("a whole number")),
                 _ => Err(ExpectedValue(format!("a whole number from 0 to {max}"))),
             },
-            Kind::Signed => {
+            FlagKind::Signed => {
                 let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
                 let number = whole(digits).and_then(|number| i64::try_from(number).ok());
                 number.map(|n| Value::Signed(if negative { -n } else { n })).ok_or_else(|| wanted("a whole number"))
             }
-            Kind::Span => span(text).map(Value::Span).ok_or_else(|| wanted("a span of time such as 100ms, 5s or 1h30m")),
-            Kind::Urls => urls(text).map(Value::Urls),
-            Kind::Words if text.is_empty() => Ok(Value::Words(Vec::new())),
-            Kind::Words => Ok(Value::Words(text.split(',').map(|word| word.trim().to_owned()).collect())),
+            FlagKind::Span => span(text).map(Value::Span).ok_or_else(|| wanted("a span of time such as 100ms, 5s or 1h30m")),
+            FlagKind::Urls => urls(text).map(Value::Urls),
+            FlagKind::Words if text.is_empty() => Ok(Value::Words(Vec::new())),
+            FlagKind::Words => Ok(Value::Words(text.split(',').map(|word| word.trim().to_owned()).collect())),
             // Go takes log levels in capitals, too.
-            Kind::OneOf(words) => match words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
+            FlagKind::OneOf(words) => match words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
                 Some(word) => Ok(Value::Text((*word).to_owned())),
                 None => Err(ExpectedValue(words.join(" or "))),
             },
@@ -139,8 +139,8 @@ mod tests {
         {
             assert_eq!(whole(text), number, "{text}");
         }
-        assert!(Value::parse(Kind::Number(31), "32").is_err());
-        assert_eq!(Value::parse(Kind::Signed, "-7"), Ok(Value::Signed(-7)));
+        assert!(Value::parse(FlagKind::Number(31), "32").is_err());
+        assert_eq!(Value::parse(FlagKind::Signed, "-7"), Ok(Value::Signed(-7)));
     }
 
     #[test]

@@ -2,30 +2,30 @@
 //! lists.
 
 use super::table::{code, table};
-use zookeeper::words::Word;
+use zookeeper::words::FourLetterWord;
 
 /// What a word answers; `None`: it is nothing that a reader could type.
-fn meaning(word: Word) -> Option<&'static str> {
+fn meaning(word: FourLetterWord) -> Option<&'static str> {
     Some(match word {
-        Word::Conf => "configuration",
-        Word::Cons => "connections and sessions of this server's clients",
-        Word::Crst => "resets the statistics of all connections",
-        Word::Dirs => "bytes of the snapshots and of the log",
-        Word::Dump => "sessions, ephemeral nodes and connections",
-        Word::Envi => "version, host and operating system; nothing about a JVM",
-        Word::GetTraceMask => "the trace mask; nothing is traced",
-        Word::Hash => "digests of the tree after recent transactions",
-        Word::Isro => "`ro` in read-only mode, else `rw`; `null` if the server does not serve",
-        Word::Mntr => "[metrics](zookeeper-metrics.md), one a line",
-        Word::Ruok => "`imok` once the data is read, also if it does not serve",
-        Word::SetTraceMask => "sets the trace mask; nothing is traced",
-        Word::Srst => "resets the statistics of the server",
-        Word::Srvr => "version, latency, last zxid, mode and number of nodes",
-        Word::Stat => "`srvr` and a list of clients",
-        Word::Wchc => "watches, by session",
-        Word::Wchp => "watches, by path",
-        Word::Wchs => "number of watches, paths and clients that watch",
-        Word::TelnetClose => return None,
+        FourLetterWord::Conf => "configuration",
+        FourLetterWord::Cons => "connections and sessions of this server's clients",
+        FourLetterWord::Crst => "resets the statistics of all connections",
+        FourLetterWord::Dirs => "bytes of the snapshots and of the log",
+        FourLetterWord::Dump => "sessions, ephemeral nodes and connections",
+        FourLetterWord::Envi => "version, host and operating system; nothing about a JVM",
+        FourLetterWord::GetTraceMask => "the trace mask; nothing is traced",
+        FourLetterWord::Hash => "digests of the tree after recent transactions",
+        FourLetterWord::Isro => "`ro` in read-only mode, else `rw`; `null` if the server does not serve",
+        FourLetterWord::Mntr => "[metrics](zookeeper-metrics.md), one a line",
+        FourLetterWord::Ruok => "`imok` once the data is read, also if it does not serve",
+        FourLetterWord::SetTraceMask => "sets the trace mask; nothing is traced",
+        FourLetterWord::Srst => "resets the statistics of the server",
+        FourLetterWord::Srvr => "version, latency, last zxid, mode and number of nodes",
+        FourLetterWord::Stat => "`srvr` and a list of clients",
+        FourLetterWord::Wchc => "watches, by session",
+        FourLetterWord::Wchp => "watches, by path",
+        FourLetterWord::Wchs => "number of watches, paths and clients that watch",
+        FourLetterWord::TelnetClose => return None,
     })
 }
 
@@ -62,7 +62,7 @@ const COMMANDS: [(&[&str], &str); 28] = [
 ];
 
 pub(super) fn page() -> String {
-    let words = Word::ALL.into_iter().filter_map(|word| Some([code(word.name()), meaning(word)?.to_owned()]));
+    let words = FourLetterWord::ALL.into_iter().filter_map(|word| Some([code(word.name()), meaning(word)?.to_owned()]));
     let commands = COMMANDS.map(|(names, answers)| {
         let others: Vec<String> = names[1..].iter().map(|name| code(name)).collect();
         [code(names[0]), others.join(", "), answers.to_owned()]

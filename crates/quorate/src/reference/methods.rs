@@ -4,17 +4,17 @@ use super::table::{code, table};
 
 /// What a member answers to a call.
 #[derive(Clone, Copy)]
-enum State {
+enum RpcSupport {
     /// As etcd, with its codes and texts.
     Built,
     /// Unimplemented.
     NotBuilt,
 }
 
-use State::{Built, NotBuilt};
+use RpcSupport::{Built, NotBuilt};
 
 /// Name, state and remark, in the order of the .proto files.
-const METHODS: [(&str, State, &str); 51] = [
+const METHODS: [(&str, RpcSupport, &str); 51] = [
     ("KV.Range", Built, ""),
     ("KV.Put", Built, ""),
     ("KV.DeleteRange", Built, ""),

@@ -27,7 +27,7 @@ enum Cluster {
 
 /// Reads files, members' folders, and folders of these, and asks the members whose URLs are given. Returns what belongs together, with a name for it
 /// if there is more than one cluster.
-pub(super) fn read(places: &[PathBuf], tls: &cli::Tls) -> Result<Vec<(Option<String>, Journals)>, String> {
+pub(super) fn read(places: &[PathBuf], tls: &cli::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
     let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
     let mut sources = Vec::new();
     if !urls.is_empty() {
@@ -169,10 +169,10 @@ mod tests {
     use super::*;
     use clap::{Args, FromArgMatches};
 
-    fn tls() -> cli::Tls {
+    fn tls() -> cli::TlsArgs {
         let words = clap::Command::new("why").disable_help_flag(true);
-        let read = cli::Tls::augment_args(words).get_matches_from(["why"]);
-        cli::Tls::from_arg_matches(&read).expect("defaults")
+        let read = cli::TlsArgs::augment_args(words).get_matches_from(["why"]);
+        cli::TlsArgs::from_arg_matches(&read).expect("defaults")
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::clocks::JUMPED;
 use super::journals::{Entry, parse};
 use crate::cli;
 use crate::client::http_connector;
-use crate::dev::{Report, StatusClient};
+use crate::dev::{MemberReport, StatusClient};
 use jiff::Timestamp;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Asks the members at these URLs, and returns what each says.
-pub(super) fn ask(urls: &[&str], tls: &cli::Tls) -> Result<Vec<(String, Vec<Entry>)>, String> {
+pub(super) fn ask(urls: &[&str], tls: &cli::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
     let asker = StatusClient::new(http_connector(tls)?);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start: {error}"))?;
@@ -35,7 +35,7 @@ pub(super) fn ask(urls: &[&str], tls: &cli::Tls) -> Result<Vec<(String, Vec<Entr
     Ok(told)
 }
 
-fn entries(report: &Report, all: &[(String, Report)]) -> Vec<Entry> {
+fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> {
     // ZooKeeper's servers have numbers for names, and use them.
     let member = if report.name.is_empty() { format!("server {}", report.id) } else { report.name.clone() };
     let named = |text: &str| {

@@ -1,8 +1,8 @@
 //! What `quorate zk` does.
 
 use super::connection::{ClientError, Connection};
-use super::options::{AclAction, Action, Config, Create, Operation, QuotaAction, Reach, Reconfig};
-use super::reconfig::{Wanted, for_clients};
+use super::options::{AclAction, Action, Config, ConnectionArgs, CreateArgs, Operation, QuotaAction, Reconfig};
+use super::reconfig::{ReconfigRequest, for_clients};
 use super::{access, quota, show};
 use bytes::Bytes;
 use std::io::{Read, Write};
@@ -33,9 +33,9 @@ impl Failure {
     }
 }
 
-type Done = Result<(), Failure>;
+type ActionResult = Result<(), Failure>;
 
-pub(super) async fn perform(connection: &mut Connection, reach: &Reach, action: &Action) -> Done {
+pub(super) async fn perform(connection: &mut Connection, reach: &ConnectionArgs, action: &Action) -> ActionResult {
     match action {
         Action::Ls { path, recursive: false } => {
             let (names, _) = connection.children(path, false).await.map_err(at(path))?;
@@ -80,7 +80,7 @@ pub(super) async fn perform(connection: &mut Connection, reach: &Reach, action: 
     }
 }
 
-async fn create(connection: &mut Connection, reach: &Reach, options: &Create) -> Done {
+async fn create(connection: &mut Connection, reach: &ConnectionArgs, options: &CreateArgs) -> ActionResult {
     let path = &options.path;
     if options.parents {
         for (end, _) in path.match_indices('/').skip(1) {
@@ -95,8 +95,8 @@ async fn create(connection: &mut Connection, reach: &Reach, options: &Create) ->
     print(&show::created(&created, reach.json))
 }
 
-fn creation(options: &Create) -> Op {
-    let Create { path, data, sequential, container, ttl, acl: list, .. } = options;
+fn creation(options: &CreateArgs) -> Op {
+    let CreateArgs { path, data, sequential, container, ttl, acl: list, .. } = options;
     let mode = match (*container, *ttl) {
         (true, _) => CreateMode::Container,
         (false, Some(ttl)) => CreateMode::Ttl { ttl, sequential: *sequential },
@@ -119,7 +119,7 @@ pub(super) fn node(path: &str, data: Bytes, mode: CreateMode) -> Op {
     Op::Create { path: path.to_owned(), data: Some(data), acl: vec![Acl { permissions: Permissions::ALL, id: anyone }], mode, op }
 }
 
-async fn acl(connection: &mut Connection, reach: &Reach, action: &AclAction) -> Done {
+async fn acl(connection: &mut Connection, reach: &ConnectionArgs, action: &AclAction) -> ActionResult {
     match action {
         AclAction::Get { path } => {
             let (acl, stat) = connection.acl(path).await.map_err(at(path))?;
@@ -141,7 +141,7 @@ async fn acl(connection: &mut Connection, reach: &Reach, action: &AclAction) -> 
     }
 }
 
-async fn quotas(connection: &mut Connection, reach: &Reach, action: &QuotaAction) -> Done {
+async fn quotas(connection: &mut Connection, reach: &ConnectionArgs, action: &QuotaAction) -> ActionResult {
     match action {
         QuotaAction::List { path } => {
             let mut found = Vec::new();
@@ -173,7 +173,7 @@ async fn quotas(connection: &mut Connection, reach: &Reach, action: &QuotaAction
     }
 }
 
-async fn multi(connection: &mut Connection, reach: &Reach, operations: &[Operation]) -> Done {
+async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: &[Operation]) -> ActionResult {
     let mut read = Vec::new();
     if operations.is_empty() {
         let text = given(None)?;
@@ -220,7 +220,7 @@ fn path_of(op: &Op) -> &str {
     }
 }
 
-async fn config(connection: &mut Connection, reach: &Reach, options: &Config) -> Done {
+async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &Config) -> ActionResult {
     loop {
         let (data, stat) = connection.data(CONFIG, options.watch).await.map_err(at(CONFIG))?;
         let list = String::from_utf8_lossy(data.as_deref().unwrap_or_default()).into_owned();
@@ -233,9 +233,9 @@ async fn config(connection: &mut Connection, reach: &Reach, options: &Config) ->
     }
 }
 
-async fn reconfig(connection: &mut Connection, reach: &Reach, options: &Reconfig) -> Done {
+async fn reconfig(connection: &mut Connection, reach: &ConnectionArgs, options: &Reconfig) -> ActionResult {
     let joined = |words: &[String]| (!words.is_empty()).then(|| words.join(","));
-    let wanted = Wanted {
+    let wanted = ReconfigRequest {
         add: joined(&options.add),
         remove: joined(&options.remove),
         members: joined(&options.members),
@@ -266,7 +266,7 @@ fn given(data: Option<&str>) -> Result<Bytes, Failure> {
 }
 
 /// An error, in effect, if nobody reads any more.
-pub(super) fn print(text: &str) -> Done {
+pub(super) fn print(text: &str) -> ActionResult {
     let mut output = std::io::stdout().lock();
     let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
     written.map_err(|error| Failure::Told(format!("cannot print: {error}")))

@@ -35,7 +35,7 @@ pub(crate) struct Session {
 
 /// What a watch tells.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Happened {
+pub(crate) struct WatchNotification {
     /// The transaction; −1 from servers before 3.9.
     pub(crate) zxid: i64,
     pub(crate) event: WatchEvent,
@@ -49,7 +49,7 @@ pub(crate) struct Connection {
     next_xid: i32,
     timeout: Duration,
     session: Session,
-    events: VecDeque<Happened>,
+    events: VecDeque<WatchNotification>,
     pings: usize,
     seen: i64,
 }
@@ -155,12 +155,12 @@ impl Connection {
     }
 
     /// The events that have come with answers.
-    pub(crate) fn events_at_hand(&mut self) -> impl Iterator<Item = Happened> {
+    pub(crate) fn events_at_hand(&mut self) -> impl Iterator<Item = WatchNotification> {
         self.events.drain(..)
     }
 
     /// The next event of a watch; pings go out as long as it takes. Cancelled while it waits it loses nothing.
-    pub(crate) async fn event(&mut self) -> Result<Happened, ClientError> {
+    pub(crate) async fn event(&mut self) -> Result<WatchNotification, ClientError> {
         loop {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
@@ -268,7 +268,7 @@ impl Connection {
         match client::decode(frame, operation).map_err(|what| ClientError::Connection(what.to_string()))? {
             Incoming::Event { zxid, event, path } => {
                 self.seen = self.seen.max(zxid);
-                self.events.push_back(Happened { zxid, event, path });
+                self.events.push_back(WatchNotification { zxid, event, path });
                 Ok(None)
             }
             Incoming::Reply { xid, zxid, reply } => {

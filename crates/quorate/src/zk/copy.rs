@@ -15,18 +15,18 @@ mod quotas;
 mod tally;
 mod walk;
 
-pub(crate) use options::Copy;
+pub(crate) use options::CopyArgs;
 
 use super::actions::{self, print};
 use super::encryption::Encryption;
-use super::options::Reach;
+use super::options::ConnectionArgs;
 use super::tree::Tree;
 use crate::signals::Signals;
 use bytes::Bytes;
-use options::Side;
+use options::EnsembleArgs;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tally::Tally;
+use tally::CopyCounts;
 use tokio::time::{sleep, timeout};
 use znodes::{Answer, CreateMode, ErrorCode, ReadOp};
 use zookeeper::client::{Call, Reply};
@@ -42,7 +42,7 @@ const CHANGES_MAX: usize = 1_000_000;
 
 /// What comparing is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Purpose {
+enum CompareMode {
     /// To find what the target has already and the source has not.
     Check,
     /// To tell what would be written.
@@ -63,7 +63,7 @@ enum CounterPolicy {
 struct Copier {
     source: Tree,
     target: Tree,
-    purpose: Purpose,
+    purpose: CompareMode,
     /// Whether nodes that only the target has are deleted.
     deletes: bool,
     counting: CounterPolicy,
@@ -77,10 +77,10 @@ struct Copier {
     overflowed: bool,
     /// Which of the source's connections has a watch on all nodes, if it can have one.
     watched: Option<usize>,
-    tally: Tally,
+    tally: CopyCounts,
 }
 
-pub(super) async fn run(options: &Copy, reach: &Reach) -> Result<(), String> {
+pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<(), String> {
     if !reach.servers.is_empty() {
         return Err("copy takes its servers from FROM and TO, and not from --servers".to_owned());
     }
@@ -89,14 +89,14 @@ pub(super) async fn run(options: &Copy, reach: &Reach) -> Result<(), String> {
     if overlaps && options.from.shares_server(&options.to) {
         return into_itself();
     }
-    let in_the_clear = Reach { encryption: Encryption::default(), ..reach.clone() };
+    let in_the_clear = ConnectionArgs { encryption: Encryption::default(), ..reach.clone() };
     let of = |side| if options.plain == Some(side) { &in_the_clear } else { reach };
-    let source = Tree::open(&options.from, of(Side::From)).await?;
-    let target = Tree::open(&options.to, of(Side::To)).await?;
+    let source = Tree::open(&options.from, of(EnsembleArgs::From)).await?;
+    let target = Tree::open(&options.to, of(EnsembleArgs::To)).await?;
     let mut copier = Copier {
         source,
         target,
-        purpose: Purpose::Check,
+        purpose: CompareMode::Check,
         deletes: options.delete,
         counting: CounterPolicy::Leave,
         lacks_ttl: false,
@@ -104,7 +104,7 @@ pub(super) async fn run(options: &Copy, reach: &Reach) -> Result<(), String> {
         again: BTreeSet::new(),
         overflowed: false,
         watched: None,
-        tally: Tally::new(reach.json),
+        tally: CopyCounts::new(reach.json),
     };
     copier.find_top(options).await?;
     if overlaps && copier.is_one_ensemble().await? {
@@ -136,7 +136,7 @@ pub(super) async fn run(options: &Copy, reach: &Reach) -> Result<(), String> {
 
 impl Copier {
     /// A top that is not there is a mistake in the command, and not an empty tree.
-    async fn find_top(&mut self, options: &Copy) -> Result<(), String> {
+    async fn find_top(&mut self, options: &CopyArgs) -> Result<(), String> {
         let top = self.source.at("");
         let found = self.source.connection().await?.exists(&top, false).await;
         match found.map_err(|trouble| actions::Failure::Trouble(trouble, top.clone()).sentence())? {
@@ -163,17 +163,17 @@ impl Copier {
         }))
     }
 
-    async fn work(&mut self, options: &Copy) -> Result<(), String> {
+    async fn work(&mut self, options: &CopyArgs) -> Result<(), String> {
         if !options.overwrite {
             self.walk().await?;
             self.tally.conflict()?;
         }
         if options.dry_run {
-            self.purpose = Purpose::Rehearse;
+            self.purpose = CompareMode::Rehearse;
             self.tally.begin_pass();
             return self.walk().await;
         }
-        self.purpose = Purpose::Copy;
+        self.purpose = CompareMode::Copy;
         self.make_way().await?;
         if options.follow {
             self.settle(false).await?;
@@ -183,7 +183,7 @@ impl Copier {
         self.finish(options).await
     }
 
-    async fn finish(&mut self, options: &Copy) -> Result<(), String> {
+    async fn finish(&mut self, options: &CopyArgs) -> Result<(), String> {
         self.settle(!options.no_counters).await?;
         if options.quotas { self.copy_quotas().await } else { Ok(()) }
     }

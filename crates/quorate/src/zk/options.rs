@@ -1,17 +1,17 @@
 //! The command line of `quorate zk`.
 
-mod several;
+mod subcommands;
 
-pub(crate) use several::{AclAction, Config, Operation, QuotaAction, Reconfig, operation};
+pub(crate) use subcommands::{AclAction, Config, Operation, QuotaAction, Reconfig, operation};
 
-use super::copy::Copy;
+use super::copy::CopyArgs;
 use super::encryption::Encryption;
 use clap::{Args, Subcommand};
 use std::time::Duration;
 
 /// How to reach the servers, and how to print.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Reach {
+pub(crate) struct ConnectionArgs {
     /// Servers to ask, apart by commas [default: those of a running `quorate dev --zookeeper`, else 127.0.0.1:2181]
     #[arg(long, value_delimiter = ',', global = true)]
     pub(crate) servers: Vec<String>,
@@ -57,7 +57,7 @@ pub(crate) enum Action {
         path: String,
     },
     /// Create a node and print its path
-    Create(Create),
+    Create(CreateArgs),
     /// Write a node's data
     Set {
         /// The node
@@ -120,13 +120,13 @@ pub(crate) enum Action {
     /// Change the list of servers, which need reconfigEnabled=true
     Reconfig(Reconfig),
     /// Copy a tree to another ensemble, while both serve
-    Copy(Copy),
+    Copy(CopyArgs),
     /// How each server is
     Status,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Create {
+pub(crate) struct CreateArgs {
     /// The node
     #[arg(value_parser = path)]
     pub(crate) path: String,
@@ -142,8 +142,8 @@ pub(crate) struct Create {
     #[arg(short, long, value_name = "MILLISECONDS", conflicts_with = "container")]
     pub(crate) ttl: Option<i64>,
     /// Who may do what with it [default: world:anyone:cdrwa]
-    #[arg(long, value_name = "SCHEME:ID:PERMISSIONS,...", value_parser = several::acl)]
-    pub(crate) acl: Option<several::AccessList>,
+    #[arg(long, value_name = "SCHEME:ID:PERMISSIONS,...", value_parser = subcommands::acl)]
+    pub(crate) acl: Option<subcommands::AccessList>,
     /// Create the nodes above it, too
     #[arg(short, long)]
     pub(crate) parents: bool,

@@ -6,7 +6,7 @@ use zookeeper::config::Ensemble;
 
 /// Servers that join and leave, or all of them, apart by commas.
 #[derive(Default)]
-pub(super) struct Wanted<'a> {
+pub(super) struct ReconfigRequest<'a> {
     pub(super) add: Option<String>,
     pub(super) remove: Option<String>,
     pub(super) members: Option<String>,
@@ -15,7 +15,7 @@ pub(super) struct Wanted<'a> {
     pub(super) version: Option<&'a str>,
 }
 
-impl Wanted<'_> {
+impl ReconfigRequest<'_> {
     pub(super) fn request(self) -> Result<Reconfig, String> {
         let lowercase = |text: Option<String>| text.map(|text| text.to_lowercase());
         let version = |text: &str| {
@@ -81,8 +81,12 @@ mod tests {
 
     #[test]
     fn versions_are_hexadecimal() {
-        let version = |text| Wanted { version: Some(text), ..Wanted::default() }.request().map(|ask| ask.from_version);
-        assert_eq!((version("100000003"), Wanted::default().request().map(|ask| ask.from_version)), (Ok(0x1_0000_0003), Ok(-1)));
+        let version =
+            |text| ReconfigRequest { version: Some(text), ..ReconfigRequest::default() }.request().map(|ask| ask.from_version);
+        assert_eq!(
+            (version("100000003"), ReconfigRequest::default().request().map(|ask| ask.from_version)),
+            (Ok(0x1_0000_0003), Ok(-1))
+        );
         assert!(version("zz").is_err());
     }
 }

@@ -9,7 +9,7 @@
 
 mod client;
 mod command;
-mod converse;
+mod interactive;
 mod perform;
 mod quotas;
 mod show;
@@ -17,7 +17,7 @@ mod watches;
 
 pub(super) use command::words;
 
-use super::place::Place;
+use super::connect_string::ConnectString;
 use client::Client;
 use command::Command;
 use std::io::Write;
@@ -53,8 +53,8 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 }
 
 /// The servers, and the words of a command.
-fn options(arguments: &[String]) -> Result<(Place, &[String]), Failure> {
-    let mut place = Place::parse("localhost").map_err(Failure::new)?;
+fn options(arguments: &[String]) -> Result<(ConnectString, &[String]), Failure> {
+    let mut place = ConnectString::parse("localhost").map_err(Failure::new)?;
     let mut rest = arguments;
     while let [option, others @ ..] = rest
         && let Some(name) = option.strip_prefix('-')
@@ -62,7 +62,7 @@ fn options(arguments: &[String]) -> Result<(Place, &[String]), Failure> {
         let value = others.first().ok_or_else(|| Failure::new(format!("{option} needs a value")));
         rest = others.get(1..).unwrap_or_default();
         match name {
-            "server" => place = Place::parse(value?).map_err(Failure::new)?,
+            "server" => place = ConnectString::parse(value?).map_err(Failure::new)?,
             // The session's own time-out is short, since it ends with this program; how long connections may take is PATIENCE.
             "timeout" => _ = value?,
             "r" | "readonly" | "waitforconnection" => rest = others,
@@ -83,11 +83,11 @@ fn options(arguments: &[String]) -> Result<(Place, &[String]), Failure> {
     Ok((place, rest))
 }
 
-async fn attend(place: Place, words: &[String]) -> Result<ExitCode, Failure> {
+async fn attend(place: ConnectString, words: &[String]) -> Result<ExitCode, Failure> {
     say(&format!("Connecting to {place}\n"))?;
     let mut client = Client::new(place);
     if words.is_empty() {
-        return converse::converse(client).await;
+        return interactive::converse(client).await;
     }
     let command = Command::parse(words)?;
     if command.is_end() {

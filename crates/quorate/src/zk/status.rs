@@ -1,7 +1,7 @@
 //! How servers are, by the four-letter word that every ZooKeeper answers: `srvr`.
 
 use super::encryption::Encryption;
-use super::options::Reach;
+use super::options::ConnectionArgs;
 use crate::client::Table;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// What `srvr` says.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Srvr {
+pub(crate) struct SrvrOutput {
     /// "leader", "follower", "observer", "standalone".
     pub(crate) mode: String,
     version: String,
@@ -22,7 +22,7 @@ pub(crate) struct Srvr {
 }
 
 /// Asks every server by itself: one that is down does not hide how the others are.
-pub(super) async fn status(servers: &[String], reach: &Reach) -> Result<(), String> {
+pub(super) async fn status(servers: &[String], reach: &ConnectionArgs) -> Result<(), String> {
     let patience = reach.timeout.min(Duration::from_secs(2));
     let mut answers = Vec::new();
     for server in servers {
@@ -42,11 +42,11 @@ pub(super) async fn status(servers: &[String], reach: &Reach) -> Result<(), Stri
 }
 
 /// Asks one server, in the clear.
-pub(crate) async fn srvr(server: &str, patience: Duration) -> Result<Srvr, String> {
+pub(crate) async fn srvr(server: &str, patience: Duration) -> Result<SrvrOutput, String> {
     ask(server, &Encryption::default(), patience).await
 }
 
-async fn ask(server: &str, encryption: &Encryption, patience: Duration) -> Result<Srvr, String> {
+async fn ask(server: &str, encryption: &Encryption, patience: Duration) -> Result<SrvrOutput, String> {
     let asked = async {
         let mut stream = encryption.connect(server).await?;
         stream.write_all(b"srvr").await?;
@@ -63,13 +63,13 @@ async fn ask(server: &str, encryption: &Encryption, patience: Duration) -> Resul
 }
 
 /// `None` if it is something else, such as that the server serves nobody at present, or does not know the word.
-fn parse(answer: &str) -> Option<Srvr> {
+fn parse(answer: &str) -> Option<SrvrOutput> {
     let value = |name: &str| {
         let line = answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         line.unwrap_or_default().trim().to_owned()
     };
     let version = value("Zookeeper version");
-    let srvr = Srvr {
+    let srvr = SrvrOutput {
         mode: value("Mode"),
         // "3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on …"
         version: version.split([',', '-']).next().unwrap_or_default().to_owned(),
@@ -82,7 +82,7 @@ fn parse(answer: &str) -> Option<Srvr> {
     (!srvr.mode.is_empty()).then_some(srvr)
 }
 
-type Answers<'a> = [(&'a String, Result<Srvr, String>)];
+type Answers<'a> = [(&'a String, Result<SrvrOutput, String>)];
 
 fn told_table(answers: &Answers<'_>) -> String {
     let mut table =
@@ -107,7 +107,7 @@ fn told_table(answers: &Answers<'_>) -> String {
 
 fn told_json(answers: &Answers<'_>) -> String {
     let number = |text: &str| text.parse::<u64>().map_or(Value::Null, Value::from);
-    let told = |(server, answer): &(&String, Result<Srvr, String>)| match answer {
+    let told = |(server, answer): &(&String, Result<SrvrOutput, String>)| match answer {
         Ok(srvr) => {
             let latency: Vec<Value> =
                 srvr.latency.split('/').map(|part| part.parse::<f64>().map_or(Value::Null, Value::from)).collect();

@@ -1,8 +1,8 @@
 //! The nodes below one node of an ensemble, asked for at whichever server serves.
 
-use super::connection::{ClientError, Connection, Happened, Session};
-use super::options::Reach;
-use super::place::Place;
+use super::connect_string::ConnectString;
+use super::connection::{ClientError, Connection, Session, WatchNotification};
+use super::options::ConnectionArgs;
 use super::{connect_after, show};
 use std::collections::BTreeSet;
 use std::slice;
@@ -40,11 +40,11 @@ impl Refusal {
     }
 }
 
-pub(super) type Said = Result<Reply, Refusal>;
+pub(super) type ServerReply = Result<Reply, Refusal>;
 
 pub(super) struct Tree {
-    place: Place,
-    reach: Reach,
+    place: ConnectString,
+    reach: ConnectionArgs,
     connection: Option<Connection>,
     /// The newest transaction that was seen here. Servers that lag behind it are not asked.
     seen: i64,
@@ -54,8 +54,8 @@ pub(super) struct Tree {
 
 impl Tree {
     /// `reach` says how to ask; its servers do not count.
-    pub(super) async fn open(place: &Place, reach: &Reach) -> Result<Tree, String> {
-        let reach = Reach { servers: place.servers.clone(), ..reach.clone() };
+    pub(super) async fn open(place: &ConnectString, reach: &ConnectionArgs) -> Result<Tree, String> {
+        let reach = ConnectionArgs { servers: place.servers.clone(), ..reach.clone() };
         let mut tree = Tree { place: place.clone(), reach, connection: None, seen: 0, connections: 0 };
         tree.connection().await?;
         tree.reach.timeout = tree.reach.timeout.max(PATIENCE);
@@ -102,7 +102,7 @@ impl Tree {
     }
 
     /// Asks for all at once, and again if a server goes away: so a write may be done twice. An error means that no server serves.
-    pub(super) async fn ask(&mut self, calls: &mut [Call]) -> Result<Vec<Said>, String> {
+    pub(super) async fn ask(&mut self, calls: &mut [Call]) -> Result<Vec<ServerReply>, String> {
         if calls.is_empty() {
             return Ok(Vec::new());
         }
@@ -121,7 +121,7 @@ impl Tree {
     }
 
     /// The inner error says why connections were lost, all of `times`.
-    async fn attempt(&mut self, calls: &mut [Call], times: usize) -> Result<Result<Vec<Said>, String>, String> {
+    async fn attempt(&mut self, calls: &mut [Call], times: usize) -> Result<Result<Vec<ServerReply>, String>, String> {
         let mut last = String::new();
         for _ in 0..times {
             let connection = self.connection().await?;
@@ -161,7 +161,7 @@ impl Tree {
     pub(super) fn take_events(&mut self, into: &mut BTreeSet<String>) {
         let Some(connection) = &mut self.connection else { return };
         let chroot = &self.place.chroot;
-        let below = |event: Happened| Some(event.path.strip_prefix(chroot.as_str())?.trim_end_matches('/').to_owned());
+        let below = |event: WatchNotification| Some(event.path.strip_prefix(chroot.as_str())?.trim_end_matches('/').to_owned());
         into.extend(connection.events_at_hand().filter_map(below));
     }
 

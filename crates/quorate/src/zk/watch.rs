@@ -5,7 +5,7 @@
 
 use super::actions::{Failure, print};
 use super::connection::{ClientError, Connection, Session};
-use super::options::Reach;
+use super::options::ConnectionArgs;
 use super::{SESSION, connect, connect_after, show};
 use std::collections::VecDeque;
 use znodes::{AddMode, Answer, ReadOp, Stat, WatchEvent};
@@ -15,7 +15,7 @@ use zookeeper::opcode;
 /// Nodes that are asked for at once.
 const NODES: usize = 1000;
 
-pub(super) async fn watch(reach: &Reach, path: &str, recursive: bool) -> Result<(), Failure> {
+pub(super) async fn watch(reach: &ConnectionArgs, path: &str, recursive: bool) -> Result<(), Failure> {
     let told = |trouble| Failure::Trouble(trouble, path.to_owned());
     let mut connection = connect(reach).await.map_err(Failure::Told)?;
     let (_, stat) = begin(&mut connection, path, recursive).await.map_err(told)?;
@@ -44,7 +44,7 @@ async fn begin(connection: &mut Connection, path: &str, recursive: bool) -> Resu
     Ok((since, connection.exists(path, false).await?))
 }
 
-fn tell(reach: &Reach, top: &str, is_there: &mut bool, event: WatchEvent, path: &str) -> Result<(), Failure> {
+fn tell(reach: &ConnectionArgs, top: &str, is_there: &mut bool, event: WatchEvent, path: &str) -> Result<(), Failure> {
     if path == top {
         match event {
             WatchEvent::Created => *is_there = true,
@@ -56,7 +56,13 @@ fn tell(reach: &Reach, top: &str, is_there: &mut bool, event: WatchEvent, path: 
 }
 
 /// Watches at another server, and tells what has changed since the transaction `seen`.
-async fn go_on(reach: &Reach, path: &str, recursive: bool, is_there: &mut bool, seen: i64) -> Result<Connection, Failure> {
+async fn go_on(
+    reach: &ConnectionArgs,
+    path: &str,
+    recursive: bool,
+    is_there: &mut bool,
+    seen: i64,
+) -> Result<Connection, Failure> {
     loop {
         // However long it takes: whoever watches wants to know what comes then.
         let mut connection = match connect_after(reach, SESSION, &Session::default(), seen).await {

@@ -1,6 +1,6 @@
 //! The table of keys for docs/reference/.
 
-use super::keys::{JavaSource, SECTIONS, State};
+use super::keys::{JavaSource, KeySupport, SECTIONS};
 use std::fmt::Write;
 
 /// One Markdown table a section.
@@ -11,11 +11,11 @@ pub(crate) fn key_table() -> String {
         for key in keys {
             let default = if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
             let state = match key.state {
-                State::Built => "built".to_owned(),
-                State::Partly(what) => format!("in part: {what}"),
-                State::Ours(what) => format!("ours: {what}"),
-                State::Warned(why) => format!("warns: {why}"),
-                State::Refused(why) => format!("**refused**: {why}"),
+                KeySupport::Built => "built".to_owned(),
+                KeySupport::Partly(what) => format!("in part: {what}"),
+                KeySupport::Ours(what) => format!("ours: {what}"),
+                KeySupport::Warned(why) => format!("warns: {why}"),
+                KeySupport::Refused(why) => format!("**refused**: {why}"),
             };
             let place = match key.place {
                 JavaSource::Both | JavaSource::File => String::new(),

@@ -2,9 +2,9 @@
 
 use super::encryption::{client_tls, peer_tls};
 use super::fault::Fault;
-use super::given::KeyValues;
 use super::keys::{SASL_PROVIDER, X509_PROVIDER};
 use super::logins::{logins, peer_logins};
+use super::sources::KeyValues;
 use super::{folder, members};
 use crate::member::resolved;
 use consensus::NodeId;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use zookeeper::config::{Ensemble, HostPort};
-use zookeeper::words::Word;
+use zookeeper::words::FourLetterWord;
 use zookeeper_server::Config;
 
 const DEFAULT_METRICS: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
@@ -247,7 +247,7 @@ fn files(given: &KeyValues, config: &mut Config, warnings: &mut Vec<String>) {
 fn operators(given: &KeyValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), Fault> {
     config.words = given.text("4lw.commands.whitelist").split(',').map(|word| word.trim().to_owned()).collect();
     config.words.retain(|word| !word.is_empty());
-    for word in config.words.iter().filter(|word| *word != "*" && Word::from_name(word).is_none()) {
+    for word in config.words.iter().filter(|word| *word != "*" && FourLetterWord::from_name(word).is_none()) {
         warnings.push(format!("4lw.commands.whitelist names {word}, and there is no such word"));
     }
     config.admin_path = given.text("admin.commandURL").to_owned();

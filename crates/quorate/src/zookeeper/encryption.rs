@@ -1,22 +1,22 @@
 //! TLS, from the keys `ssl.*` (for clients) and `ssl.quorum.*` (between servers). Java: `X509Util`.
 
 use super::fault::Fault;
-use super::given::KeyValues;
 use super::keys;
+use super::sources::KeyValues;
 use std::path::{Path, PathBuf};
-use tls::{KeyPair, Password, Protocol, Settings, Store, StoreKind};
+use tls::{KeyPair, KeyStoreOptions, Password, Protocol, Settings, StoreKind};
 use zookeeper_server::{ClientTls, PeerTls, PeerTlsUse};
 
 /// Both begin the names of their keys so.
 #[derive(Clone, Copy)]
-struct Side(&'static str);
+struct TlsKeyPrefix(&'static str);
 
-const CLIENTS: Side = Side("ssl.");
-const SERVERS: Side = Side("ssl.quorum.");
+const CLIENTS: TlsKeyPrefix = TlsKeyPrefix("ssl.");
+const SERVERS: TlsKeyPrefix = TlsKeyPrefix("ssl.quorum.");
 
-impl Side {
+impl TlsKeyPrefix {
     fn key(self, name: &str) -> &'static str {
-        let Side(prefix) = self;
+        let TlsKeyPrefix(prefix) = self;
         keys::all().map(|key| key.name).find(|key| key.strip_prefix(prefix) == Some(name)).expect("a key of the table")
     }
 
@@ -61,7 +61,7 @@ pub(super) fn peer_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Result<
 }
 
 /// What both have in common. `wanted` is the key for which they are needed.
-fn settings(given: &KeyValues, side: Side, wanted: &'static str, warnings: &mut Vec<String>) -> Result<Settings, Fault> {
+fn settings(given: &KeyValues, side: TlsKeyPrefix, wanted: &'static str, warnings: &mut Vec<String>) -> Result<Settings, Fault> {
     let needs = |key: &str, what: &str| given.wrong(wanted, &format!("should come with {key}=FILE: {what}"));
     let (own, own_store) = store(given, side, "keyStore")?
         .ok_or_else(|| needs(side.key("keyStore.location"), "the server's certificate and its key"))?;
@@ -99,7 +99,7 @@ fn settings(given: &KeyValues, side: Side, wanted: &'static str, warnings: &mut 
 }
 
 /// A file with certificates, and how to read it.
-fn store(given: &KeyValues, side: Side, which: &str) -> Result<Option<(PathBuf, Store)>, Fault> {
+fn store(given: &KeyValues, side: TlsKeyPrefix, which: &str) -> Result<Option<(PathBuf, KeyStoreOptions)>, Fault> {
     let key = |name: &str| side.key(&format!("{which}.{name}"));
     let location = key("location");
     if !given.is_given(location) {
@@ -118,7 +118,7 @@ fn store(given: &KeyValues, side: Side, which: &str) -> Result<Option<(PathBuf, 
         ("", password) => Password::Text(password.to_owned()),
         (path, _) => Password::File(path.into()),
     };
-    Ok(Some((path, Store { kind, password })))
+    Ok(Some((path, KeyStoreOptions { kind, password })))
 }
 
 fn known(kind: &str) -> Option<StoreKind> {
@@ -135,7 +135,7 @@ fn kind_of(path: &Path) -> Option<StoreKind> {
 }
 
 /// Versions and ciphers. Of those that Java has, the old ones are not built.
-fn protocol(given: &KeyValues, side: Side, warnings: &mut Vec<String>) -> Result<Protocol, Fault> {
+fn protocol(given: &KeyValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<Protocol, Fault> {
     let (one, several) = (side.key("protocol"), side.key("enabledProtocols"));
     let key = if given.is_given(several) { several } else { one };
     let list = |key: &'static str| given.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());

@@ -9,7 +9,7 @@ mod script;
 
 use super::fault::{Fault, KeySource};
 use crate::text;
-use script::Script;
+use script::ShellVariables;
 pub(super) use script::UNKNOWN;
 use std::path::{Path, PathBuf};
 
@@ -40,7 +40,7 @@ pub(super) struct Flags {
 /// Reads what zkServer.sh would hand on for a zoo.cfg in `folder`. `variable` gives variables of the environment.
 pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Flags, Fault> {
     let folder = variable("ZOOCFGDIR").map(PathBuf::from).or_else(|| folder.map(Path::to_owned));
-    let mut script = Script::new(variable);
+    let mut script = ShellVariables::new(variable);
     for path in folder.iter().flat_map(|folder| SCRIPTS.map(|name| folder.join(name))).filter(|path| path.is_file()) {
         let bytes = text::read(&path).map_err(|error| Fault::File { path: path.clone(), why: error.to_string() })?;
         script.read(&path, &String::from_utf8_lossy(&bytes))?;

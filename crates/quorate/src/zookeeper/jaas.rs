@@ -15,19 +15,19 @@ use std::path::Path;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Section {
     pub(super) name: String,
-    pub(super) modules: Vec<Module>,
+    pub(super) modules: Vec<LoginModule>,
 }
 
 /// A way to log in.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Module {
+pub(super) struct LoginModule {
     /// Its class in Java.
     pub(super) class: String,
     pub(super) options: Vec<(String, String)>,
     pub(super) place: KeySource,
 }
 
-impl Module {
+impl LoginModule {
     /// An option's value. Of two the latter counts.
     pub(super) fn option(&self, name: &str) -> Option<&str> {
         self.options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
@@ -75,7 +75,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// What stands between a module's class and its semicolon.
-    fn module(&mut self, class: String) -> Result<Module, Fault> {
+    fn module(&mut self, class: String) -> Result<LoginModule, Fault> {
         const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
         let place = self.place();
         match self.next()? {
@@ -85,7 +85,7 @@ impl Reader<'_> {
         let mut options = Vec::new();
         loop {
             match self.next()? {
-                Some(Token::Sign(';')) => return Ok(Module { class, options, place }),
+                Some(Token::Sign(';')) => return Ok(LoginModule { class, options, place }),
                 Some(Token::Word(key)) => {
                     self.sign('=', &format!("= behind {key}"))?;
                     let Some(Token::Word(value)) = self.next()? else {
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn a_file_as_people_write_it() {
         let text = "/* who may\n log in */\nServer {\n  org.apache.X required // the only one\n  user_bob=\"a \\\"b\\\" ; c\"\r\n  debug=true;\n};\n\nClient { Y optional; Z Required k='v'; };";
-        let module = |class: &str, line, options: &[(&str, &str)]| Module {
+        let module = |class: &str, line, options: &[(&str, &str)]| LoginModule {
             class: class.to_owned(),
             options: options.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect(),
             place: KeySource::Line("jaas.conf".into(), line),

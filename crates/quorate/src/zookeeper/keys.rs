@@ -7,7 +7,7 @@
 
 mod ensemble;
 mod files;
-mod gone;
+mod jvm_only;
 mod limits;
 mod observe;
 mod security;
@@ -15,7 +15,7 @@ mod server;
 mod tls;
 mod tuning;
 
-use super::value::Kind;
+use super::value::ValueKind;
 pub(super) use security::{BUILT_IN_PROVIDERS, SASL_PROVIDER, X509_PROVIDER};
 
 /// One key, or a family of them.
@@ -24,11 +24,11 @@ pub(super) struct ZooCfgKey {
     /// As in the file. A family ends with `.*`.
     pub(super) name: &'static str,
     /// What its values look like.
-    pub(super) kind: Kind,
+    pub(super) kind: ValueKind,
     /// Java's default, as text. Empty: not set.
     pub(super) default: &'static str,
     /// What becomes of it here.
-    pub(super) state: State,
+    pub(super) state: KeySupport,
     /// Where Java looks for it.
     pub(super) place: JavaSource,
 }
@@ -49,7 +49,7 @@ pub(super) enum JavaSource {
 
 /// What becomes of a key here.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum State {
+pub(super) enum KeySupport {
     /// It does what Java's does.
     Built,
     /// It does a part of what Java's does; which, and why the rest does no harm.
@@ -64,12 +64,12 @@ pub(super) enum State {
 
 impl ZooCfgKey {
     const fn partly(mut self, what: &'static str) -> ZooCfgKey {
-        self.state = State::Partly(what);
+        self.state = KeySupport::Partly(what);
         self
     }
 
     const fn ours(mut self, what: &'static str) -> ZooCfgKey {
-        self.state = State::Ours(what);
+        self.state = KeySupport::Ours(what);
         self
     }
 
@@ -79,12 +79,12 @@ impl ZooCfgKey {
     }
 
     const fn warned(mut self, why: &'static str) -> ZooCfgKey {
-        self.state = State::Warned(why);
+        self.state = KeySupport::Warned(why);
         self
     }
 
     const fn refused(mut self, why: &'static str) -> ZooCfgKey {
-        self.state = State::Refused(why);
+        self.state = KeySupport::Refused(why);
         self
     }
 
@@ -92,8 +92,9 @@ impl ZooCfgKey {
     /// the word that it looks for is the opposite of it, and where it looks for yes or no, and for the admin server, that is the default.
     pub(super) fn is_passed_over(&self) -> bool {
         self.place != JavaSource::File
-            && (matches!(self.kind, Kind::Number(..) | Kind::Fraction | Kind::YesNo) || self.name == "admin.enableServer")
-            && matches!(self.state, State::Built | State::Partly(_) | State::Warned(_))
+            && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Fraction | ValueKind::YesNo)
+                || self.name == "admin.enableServer")
+            && matches!(self.state, KeySupport::Built | KeySupport::Partly(_) | KeySupport::Warned(_))
     }
 
     /// The beginning of the names of a family.
@@ -102,8 +103,8 @@ impl ZooCfgKey {
     }
 }
 
-const fn key(name: &'static str, kind: Kind, default: &'static str) -> ZooCfgKey {
-    ZooCfgKey { name, kind, default, state: State::Built, place: JavaSource::Both }
+const fn key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
+    ZooCfgKey { name, kind, default, state: KeySupport::Built, place: JavaSource::Both }
 }
 
 /// The table's sections, each with its heading.
@@ -117,11 +118,11 @@ pub(super) const SECTIONS: [(&str, &[ZooCfgKey]); 10] = [
     ("TLS for clients", tls::FOR_CLIENTS),
     ("TLS between servers", tls::BETWEEN_SERVERS),
     ("Tuning", tuning::KEYS),
-    ("Java's own", gone::KEYS),
+    ("Java's own", jvm_only::KEYS),
 ];
 
 /// A key that Java takes from the file alone.
-const fn file_key(name: &'static str, kind: Kind, default: &'static str) -> ZooCfgKey {
+const fn file_key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
     key(name, kind, default).at(JavaSource::File)
 }
 
@@ -160,7 +161,9 @@ mod tests {
     #[test]
     fn every_reason_is_a_sentence() {
         for key in all() {
-            if let State::Partly(why) | State::Ours(why) | State::Warned(why) | State::Refused(why) = key.state {
+            if let KeySupport::Partly(why) | KeySupport::Ours(why) | KeySupport::Warned(why) | KeySupport::Refused(why) =
+                key.state
+            {
                 assert!(why.len() > 20 && !why.ends_with('.'), "{}: {why:?}", key.name);
             }
         }
@@ -179,7 +182,7 @@ mod tests {
             "authProvider.sasl",
         ] {
             let key = find(name).expect("Java has it");
-            assert!(!matches!(key.state, State::Warned(_)), "{name}");
+            assert!(!matches!(key.state, KeySupport::Warned(_)), "{name}");
         }
     }
 

@@ -1,13 +1,13 @@
 //! Who may log in by SASL, clients and other servers, and who has to.
 
 use super::fault::Fault;
-use super::given::KeyValues;
-use super::jaas::{self, Module};
+use super::jaas::{self, LoginModule};
+use super::kerberos_login;
 use super::keys::SASL_PROVIDER;
-use super::tickets;
+use super::sources::KeyValues;
 use std::collections::BTreeMap;
 use std::path::Path;
-use zookeeper_server::{ClientKerberos, IncomingLogins, Logins, OutgoingLogin, PeerAcceptor, PeerLogins};
+use zookeeper_server::{ClientKerberos, IncomingLogins, LoginSettings, OutgoingLogin, PeerAcceptor, PeerLogins};
 
 const JAAS: &str = "java.security.auth.login.config";
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
@@ -17,23 +17,23 @@ enum SaslMechanism {
     /// DIGEST-MD5, with these options.
     Passwords(Vec<(String, String)>),
     /// Kerberos, as this module says.
-    Kerberos(Module),
+    Kerberos(LoginModule),
 }
 
 /// What the keys and jaas.conf say of clients.
-pub(super) fn logins(given: &KeyValues, warnings: &mut Vec<String>) -> Result<(Logins, Option<ClientKerberos>), Fault> {
+pub(super) fn logins(given: &KeyValues, warnings: &mut Vec<String>) -> Result<(LoginSettings, Option<ClientKerberos>), Fault> {
     let (users, kerberos) = match way_of_clients(given, warnings)? {
         Some(SaslMechanism::Passwords(options)) => (Some(passwords(options)), None),
-        Some(SaslMechanism::Kerberos(module)) => (None, Some(tickets::for_clients(given, &module)?)),
+        Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_login::for_clients(given, &module)?)),
         None => (None, None),
     };
     let text = |key| Some(given.text(key).to_owned()).filter(|text| !text.is_empty());
-    let mut logins = Logins {
+    let mut logins = LoginSettings {
         users,
         super_users: given.super_users(),
         required: required(given)?,
         failed_may_stay: given.is("allowSaslFailedClients"),
-        ..Logins::default()
+        ..LoginSettings::default()
     };
     if let (Some(users), Some(password)) = (&mut logins.users, text("SASLAuthenticationProvider.superPassword"))
         && let Some(own) = users.get_mut("super")
@@ -82,12 +82,12 @@ pub(super) fn peer_logins(given: &KeyValues, warnings: &mut Vec<String>) -> Resu
     };
     let others = match section("quorum.auth.server.saslLoginContext")? {
         SaslMechanism::Passwords(options) => IncomingLogins::Passwords(passwords(options)),
-        SaslMechanism::Kerberos(module) => IncomingLogins::Kerberos(PeerAcceptor::new(tickets::acceptor(&module)?)),
+        SaslMechanism::Kerberos(module) => IncomingLogins::Kerberos(PeerAcceptor::new(kerberos_login::acceptor(&module)?)),
     };
     let own = match section("quorum.auth.learner.saslLoginContext")? {
         _ if !given.is(LOGS_IN) => None,
         SaslMechanism::Passwords(options) => Some(own_password(given, &options)?),
-        SaslMechanism::Kerberos(module) => Some(OutgoingLogin::Kerberos(tickets::own(given, &module, warnings)?)),
+        SaslMechanism::Kerberos(module) => Some(OutgoingLogin::Kerberos(kerberos_login::own(given, &module, warnings)?)),
     };
     Ok(Some(PeerLogins { own, others, required: given.is(REQUIRED) }))
 }
@@ -106,14 +106,15 @@ fn own_password(given: &KeyValues, options: &[(String, String)]) -> Result<Outgo
 fn way(given: &KeyValues, name: &str) -> Result<Option<SaslMechanism>, Fault> {
     let section = jaas::read(Path::new(given.text(JAAS)))?.into_iter().find(|section| section.name == name);
     let Some(section) = section else { return Ok(None) };
-    if let Some(module) = section.modules.iter().find(|module| ![DIGEST_MODULE, tickets::MODULE].contains(&module.class.as_str()))
+    if let Some(module) =
+        section.modules.iter().find(|module| ![DIGEST_MODULE, kerberos_login::MODULE].contains(&module.class.as_str()))
     {
-        let sentence = format!("{} should be {DIGEST_MODULE} or {}", module.class, tickets::MODULE);
+        let sentence = format!("{} should be {DIGEST_MODULE} or {}", module.class, kerberos_login::MODULE);
         return Err(Fault::At { place: module.place.clone(), sentence });
     }
     // Who has a principal uses no passwords (Java: `SecurityUtils.createSaslServer`).
-    Ok(Some(match section.modules.iter().find(|module| module.class == tickets::MODULE) {
-        Some(module) => tickets::check_krb5_conf(given).map(|()| SaslMechanism::Kerberos(module.clone()))?,
+    Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_login::MODULE) {
+        Some(module) => kerberos_login::check_krb5_conf(given).map(|()| SaslMechanism::Kerberos(module.clone()))?,
         None => SaslMechanism::Passwords(section.modules.into_iter().flat_map(|module| module.options).collect()),
     }))
 }

@@ -2,12 +2,12 @@
 //! (Java: `QuorumPeerConfig.parseDynamicConfig`).
 
 use super::fault::{Fault, KeySource};
-use super::given::{KeyValues, load};
 use super::properties::Property;
+use super::sources::{KeyValues, load};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zookeeper::config::Ensemble;
-use zookeeper_server::Reconfig;
+use zookeeper_server::ReconfigSettings;
 
 /// Everybody. Without servers: the server stands alone.
 pub(super) fn ensemble(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
@@ -69,7 +69,7 @@ fn dynamic_file(given: &KeyValues) -> Result<Option<PathBuf>, Fault> {
 }
 
 /// What a server must know to have its list changed while it runs.
-pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<Reconfig>, Fault> {
+pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<ReconfigSettings>, Fault> {
     let next = given.file().map(|file| PathBuf::from(format!("{}.dynamic.next", file.display())));
     let pending = next.as_ref().filter(|next| next.exists()).map(|next| pending(next)).transpose()?;
     let pending = pending.filter(|pending| pending.version > present.version);
@@ -78,7 +78,7 @@ pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<R
             return Err(given.wrong("reconfigEnabled", "needs a zoo.cfg, in which the list of servers is changed"));
         };
         let voters_min = if given.is("standaloneEnabled") { 2 } else { 1 };
-        return Ok(Some(Reconfig { file: file.to_owned(), pending, voters_min }));
+        return Ok(Some(ReconfigSettings { file: file.to_owned(), pending, voters_min }));
     }
     // Which of the two lists counts, only somebody can find out who may change it.
     match (next, pending) {

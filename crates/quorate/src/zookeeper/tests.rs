@@ -3,7 +3,7 @@
 use super::config::config;
 use super::fault::Fault;
 use super::flags::{self, Flags};
-use super::given::KeyValues;
+use super::sources::KeyValues;
 use consensus::NodeId;
 use std::fs;
 use std::path::PathBuf;
@@ -399,7 +399,7 @@ fn who_may_log_in_stands_in_jaas_conf() {
             .users
             .is_some()
     );
-    let kerberos = super::tickets::MODULE;
+    let kerberos = super::kerberos_login::MODULE;
     for (module, options, right) in [
         ("com.example.Login", "", "DigestLoginModule or com.sun.security.auth.module.Krb5LoginModule"),
         (kerberos, "useKeyTab=true", "should come with keyTab="),

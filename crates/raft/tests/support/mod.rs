@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus, Entry, EntryKind, Fetch, How, Input, Instant, Link, NodeId, Output, Persist, Position, Promise,
-    ReadId, Role, Snapshot,
+    Configuration, Consensus, Entry, EntryKind, Fetch, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position,
+    Promise, ReadId, Role, Snapshot,
 };
 use raft::{Body, Config, Decision, Joint, Message, Raft, Recovered};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -152,7 +152,7 @@ pub struct Member {
     pub ready: Vec<ReadId>,
     pub decisions: Vec<Decision>,
     pub roles: Vec<(u64, Role)>,
-    pub told: Vec<(NodeId, consensus::Note)>,
+    pub told: Vec<(NodeId, consensus::SideMessage)>,
     pub dropped: Vec<(consensus::Dropped, consensus::DropReason)>,
     pub snapshots: Vec<(NodeId, Message)>,
     pub installs: Vec<Snapshot>,
@@ -528,7 +528,7 @@ impl Cluster {
         self.down.insert(id(number));
         let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
         for other in others {
-            let input = Input::Disconnected { peer: id(number), link: Link::Peer, how: How::Refused };
+            let input = Input::Disconnected { peer: id(number), link: Link::Peer, how: LinkLoss::Refused };
             self.step(other, input);
         }
     }

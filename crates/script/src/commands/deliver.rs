@@ -9,7 +9,7 @@ use std::error::Error;
 
 /// Delivers what is under way now, but not what follows from it. What is sent to a stopped process waits.
 pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
-    let mut selection = Selection::of(args)?;
+    let mut selection = MessageSelection::of(args)?;
     selection.spared = world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
     for flight in selection.take(world) {
         world.deliver(flight)?;
@@ -19,7 +19,7 @@ pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 
 /// Loses what is under way now.
 pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
-    let selection = Selection::of(args)?;
+    let selection = MessageSelection::of(args)?;
     for flight in selection.take(world) {
         world.lose(flight)?;
     }
@@ -28,7 +28,7 @@ pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 
 /// Doubles what is under way now, as networks do: the copies come last.
 pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
-    let selection = Selection::of(args)?;
+    let selection = MessageSelection::of(args)?;
     let wanted = world.network.flights().filter(|flight| selection.wants::<P>(flight)).take(selection.count);
     for copy in wanted.cloned().collect::<Vec<_>>() {
         world.network.send(copy);
@@ -37,7 +37,7 @@ pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// Some of the messages under way.
-struct Selection<'a> {
+struct MessageSelection<'a> {
     from: Option<NodeId>,
     to: Option<NodeId>,
     name: Option<&'a str>,
@@ -46,9 +46,9 @@ struct Selection<'a> {
     spared: Vec<NodeId>,
 }
 
-impl<'a> Selection<'a> {
-    fn of(args: &mut Args<'a>) -> Result<Selection<'a>, Box<dyn Error>> {
-        Ok(Selection {
+impl<'a> MessageSelection<'a> {
+    fn of(args: &mut Args<'a>) -> Result<MessageSelection<'a>, Box<dyn Error>> {
+        Ok(MessageSelection {
             from: args.key_node("from")?,
             to: args.key_node("to")?,
             name: args.word(),

@@ -3,7 +3,7 @@
 use crate::args::{Args, BadArgument};
 use crate::protocol::{Outcome, Protocol};
 use crate::world::World;
-use consensus::{How, Input, NodeId};
+use consensus::{Input, LinkLoss, NodeId};
 
 /// Tells members that a peer's link is refused.
 pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
@@ -23,7 +23,7 @@ pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
 pub(super) fn refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id: NodeId) -> Outcome {
     world.say(format!("{id} finds its link to {peer} refused"));
     if let Some(link) = world.forget_link(id, peer) {
-        world.step(id, Input::Disconnected { peer, link, how: How::Refused })?;
+        world.step(id, Input::Disconnected { peer, link, how: LinkLoss::Refused })?;
     }
-    world.step(id, Input::Disconnected { peer, link: P::LINK, how: How::Refused })
+    world.step(id, Input::Disconnected { peer, link: P::LINK, how: LinkLoss::Refused })
 }

@@ -6,7 +6,7 @@ mod words;
 
 use crate::args::Args;
 use crate::members::Members;
-use crate::protocol::{Found, Protocol};
+use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use bytes::Bytes;
 use consensus::{Consensus as _, Instant, Output};
@@ -14,7 +14,7 @@ use core::time::Duration;
 use raft::{Body, Joint, Message, Recovered};
 use settings::Settings;
 use std::error::Error;
-use words::Names;
+use words::ContextNames;
 
 /// Raft.
 pub struct Raft;
@@ -29,7 +29,7 @@ impl Protocol for Raft {
     type Decision = raft::Decision;
     type Core = raft::Raft;
     type Settings = Settings;
-    type Names = Names;
+    type Names = ContextNames;
     type Beside = ();
     type Kept = ();
 
@@ -43,7 +43,7 @@ impl Protocol for Raft {
         settings.election_timeout()
     }
 
-    fn start(settings: &Settings, found: Found<'_, ()>) -> raft::Raft {
+    fn start(settings: &Settings, found: RecoveredState<'_, ()>) -> raft::Raft {
         let log = found.disk;
         let mut terms: Vec<(u64, u64)> = Vec::new();
         for entry in &log.entries {
@@ -81,7 +81,7 @@ impl Protocol for Raft {
         words::name(&message.body)
     }
 
-    fn tell(names: &mut Names, message: &Message) -> String {
+    fn tell(names: &mut ContextNames, message: &Message) -> String {
         words::tell(names, message)
     }
 

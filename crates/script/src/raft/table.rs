@@ -4,7 +4,7 @@ use super::Raft;
 use crate::args::Args;
 use crate::protocol::Outcome;
 use crate::world::World;
-use raft::Pace;
+use raft::ReplicationMode;
 
 /// A line for the leader itself, and one for each follower: what it has (matchIndex), what it is sent next (nextIndex), and how.
 pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> Outcome {
@@ -20,10 +20,10 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> Outcome {
     )];
     for (follower, progress) in core.progress() {
         let pace = match progress.pace() {
-            Pace::Probe { waiting: false } => "probe".into(),
-            Pace::Probe { waiting: true } => "probe, one under way".into(),
-            Pace::Replicate => format!("replicate, {} under way", progress.inflight()),
-            Pace::Snapshot { index } => format!("snapshot up to {index} under way"),
+            ReplicationMode::Probe { waiting: false } => "probe".into(),
+            ReplicationMode::Probe { waiting: true } => "probe, one under way".into(),
+            ReplicationMode::Replicate => format!("replicate, {} under way", progress.inflight()),
+            ReplicationMode::Snapshot { index } => format!("snapshot up to {index} under way"),
         };
         lines.push(format!("  follower {follower}: nextIndex {}, matchIndex {}; {pace}", progress.next(), progress.matched()));
     }

@@ -26,7 +26,7 @@ pub(super) fn name(body: &Body) -> &'static str {
 }
 
 /// The message in plain words, its name first.
-pub(super) fn tell(names: &mut Names, message: &Message) -> String {
+pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
     let rest = match &message.body {
         Body::RequestPreVote { last } => format!(", log ends {last}"),
         Body::RequestVote { last, transfer: false } => format!(", log ends {last}"),
@@ -59,11 +59,11 @@ pub(super) fn tell(names: &mut Names, message: &Message) -> String {
 
 /// Contexts by the order in which they were first told of: rounds 1, 2, …
 #[derive(Clone, Default)]
-pub struct Names {
+pub struct ContextNames {
     contexts: Vec<Bytes>,
 }
 
-impl Names {
+impl ContextNames {
     fn round(&mut self, context: &Bytes) -> String {
         if context.is_empty() {
             return String::new();

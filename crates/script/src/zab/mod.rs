@@ -5,13 +5,13 @@ mod settings;
 mod words;
 
 use crate::args::{Args, BadArgument};
-use crate::protocol::{Found, Protocol};
+use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use consensus::{Configuration, Entry, Link, NodeId, Position, Promise};
 use core::time::Duration;
 use settings::Settings;
 use std::error::Error;
-use zab::{Beside, Membership, Message, Packet, Recovered};
+use zab::{Membership, Message, Packet, ReconfigInfo, Recovered};
 
 /// ZooKeeper's Fast Leader Election and Zab.
 pub struct Zab;
@@ -22,7 +22,7 @@ impl Protocol for Zab {
     type Core = zab::Zab;
     type Settings = Settings;
     type Names = ();
-    type Beside = Beside;
+    type Beside = ReconfigInfo;
     type Kept = Vec<Membership>;
 
     const EPOCH: &'static str = "epoch";
@@ -75,7 +75,7 @@ impl Protocol for Zab {
         settings.sync_time()
     }
 
-    fn start(settings: &Settings, found: Found<'_, Vec<Membership>>) -> zab::Zab {
+    fn start(settings: &Settings, found: RecoveredState<'_, Vec<Membership>>) -> zab::Zab {
         let log = found.disk;
         let recovered = Recovered {
             promise: log.promise,
@@ -89,11 +89,11 @@ impl Protocol for Zab {
             .with_observing(settings.observing)
     }
 
-    fn beside(core: &zab::Zab, message: &Message) -> Beside {
+    fn beside(core: &zab::Zab, message: &Message) -> ReconfigInfo {
         core.beside(message)
     }
 
-    fn hear_beside(core: &mut zab::Zab, beside: Beside) {
+    fn hear_beside(core: &mut zab::Zab, beside: ReconfigInfo) {
         core.hear_beside(beside);
     }
 

@@ -1,12 +1,12 @@
 //! What the page is told: plain data, which `browser/view.d.ts` describes for the browser.
 
-use super::Reign;
+use super::LeaderPeriod;
 use crate::clock::wall;
 use serde::{Deserialize, Serialize};
 
 /// A cluster, as it is seen from one place.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct View {
+pub struct ClusterView {
     /// From where.
     pub title: String,
     /// Milliseconds since 1970.
@@ -22,9 +22,9 @@ pub struct View {
     /// Who voted for whom in the last seconds.
     pub votes: Vec<Vote>,
     /// What happened last, oldest first.
-    pub story: Vec<Sentence>,
+    pub story: Vec<EventText>,
     /// Who led in the last minutes.
-    pub reigns: Vec<Reign>,
+    pub reigns: Vec<LeaderPeriod>,
 }
 
 /// A member.
@@ -42,7 +42,7 @@ pub struct Member {
     pub ours: bool,
     /// The term or epoch that it takes part in.
     pub era: Option<u64>,
-    /// See [`View::numbers`]; empty: not known.
+    /// See [`ClusterView::numbers`]; empty: not known.
     pub numbers: [String; 2],
     /// Whom it follows.
     pub follows: Option<String>,
@@ -96,7 +96,7 @@ pub struct Vote {
 
 /// Something that happened, in plain words.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Sentence {
+pub struct EventText {
     /// When, in milliseconds since 1970.
     pub at: u64,
     /// What.

@@ -7,7 +7,7 @@ use crate::on_raft::snapshot_transfer::SnapshotTransfer;
 use crate::on_raft::{Raft, Stack};
 use crate::system_under_test;
 use crate::world::{SimEvent, World, id};
-use consensus::{Birth, Births, How, Instant, Link};
+use consensus::{Birth, Births, Instant, Link, LinkLoss};
 use etcd_member::{LinkRecord, LinkState};
 use raft::Message;
 use replica::Event;
@@ -36,7 +36,7 @@ pub(super) struct LinkEnd {
 }
 
 /// A link as long as it stands: the receiver's incarnation, and the generation.
-pub(super) type StandingLink = (u64, u64);
+pub(super) type LinkGeneration = (u64, u64);
 
 /// Messages travel on two streams that do not wait for each other, as between etcd members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,7 +51,7 @@ pub(super) enum Stream {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Route {
     /// Over the link.
-    Link(StandingLink),
+    Link(LinkGeneration),
     /// In a request of its own, which may arrive after the link is lost, or after the receiver has restarted.
     SeparateRequest,
 }
@@ -141,7 +141,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     /// The link over which `from` sends to `to`.
-    pub(super) fn standing_link(&self, from: usize, to: usize) -> StandingLink {
+    pub(super) fn standing_link(&self, from: usize, to: usize) -> LinkGeneration {
         (self.members[to].incarnation, self.links.end(from, to).link.generation())
     }
 
@@ -169,7 +169,7 @@ impl<S: Stack> World<Raft<S>> {
                 return;
             }
             // The process is really down.
-            (true, false) if link.state() == LinkState::Lost => self.lose_link(at, peer, How::Refused),
+            (true, false) if link.state() == LinkState::Lost => self.lose_link(at, peer, LinkLoss::Refused),
             _ => {}
         }
         self.schedule_dial(at, peer, 100, 400);
@@ -210,7 +210,7 @@ impl<S: Stack> World<Raft<S>> {
             return self.schedule_link_timeout(at, peer);
         }
         // A new connection attempt shows whether the process is down.
-        let how = if self.members[peer].process.is_none() { How::Refused } else { How::Lost };
+        let how = if self.members[peer].process.is_none() { LinkLoss::Refused } else { LinkLoss::Lost };
         self.lose_link(at, peer, how);
         self.schedule_dial(at, peer, 1, 50);
     }
@@ -226,17 +226,17 @@ impl<S: Stack> World<Raft<S>> {
         let Some(peer_incarnation) = self.connected_to(at, peer) else { return };
         let stands = self.network.connects(at, peer) && self.is_running(peer, peer_incarnation);
         if self.is_running(at, incarnation) && !stands {
-            self.lose_link(at, peer, How::Lost);
+            self.lose_link(at, peer, LinkLoss::Lost);
             self.schedule_dial(at, peer, 10, 300);
         }
     }
 
     /// Tells a member that its link to another one is lost.
-    fn lose_link(&mut self, at: usize, peer: usize, how: How) {
+    fn lose_link(&mut self, at: usize, peer: usize, how: LinkLoss) {
         let link = &mut self.links.end_mut(peer, at).link;
         link.lose(how);
         let last_incarnation = link.incarnation();
-        if how == How::Refused {
+        if how == LinkLoss::Refused {
             self.checker.borrow_mut().members[at].protocol.ended_incarnations[peer] = last_incarnation;
         }
         self.trace
@@ -248,7 +248,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(super) fn give_up_link(&mut self, at: usize, peer: usize) {
         let link = self.links.end(peer, at).link;
         if matches!(link.state(), LinkState::Up | LinkState::Lost) {
-            self.lose_link(at, peer, How::Refused);
+            self.lose_link(at, peer, LinkLoss::Refused);
         }
         if link.is_up() {
             self.schedule_dial(at, peer, 10, 300);
@@ -259,7 +259,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(crate) fn reset_link(&mut self, one: usize, other: usize) {
         for (at, peer) in [(one, other), (other, one)] {
             if self.links.end(peer, at).link.is_up() && self.members[at].process.is_some() && !self.members[at].paused {
-                self.lose_link(at, peer, How::Lost);
+                self.lose_link(at, peer, LinkLoss::Lost);
                 self.schedule_dial(at, peer, 1, 100);
             }
         }

@@ -15,7 +15,12 @@ pub(crate) trait MachineStorage: Sized + 'static {
     type Sealed;
 
     /// Opens a member's folder. `None` if it is empty and no member may be created there.
-    fn open(disk: storage::Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<Opened<Self>>, OpenError>;
+    fn open(
+        disk: storage::Disk,
+        options: LogOptions,
+        id: NodeId,
+        may_create: bool,
+    ) -> Result<Option<OpenedFolder<Self>>, OpenError>;
     /// The stored machine; `None` if there is none. Called once for each process.
     fn machine(&mut self) -> Result<Option<Self::Machine>, StorageFailure>;
     /// The newest snapshot that can be sent to a peer.
@@ -45,7 +50,7 @@ pub(crate) trait MachineStorage: Sized + 'static {
 }
 
 /// An opened folder.
-pub(crate) struct Opened<K> {
+pub(crate) struct OpenedFolder<K> {
     pub(crate) recovered: Recovered,
     pub(crate) log: Log,
     pub(crate) machine_storage: K,

@@ -6,13 +6,13 @@
 //!   created                      the member exists
 //! ```
 
-use crate::on_raft::machine_storage::{MachineStorage, Opened, OutgoingSnapshot, SnapshotMeta, StorageFailure};
+use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnapshot, SnapshotMeta, StorageFailure};
 use crate::on_raft::store::CLUSTER;
 use bytes::{Buf, BufMut, Bytes};
 use consensus::{Configuration, NodeId, Position, Promise, Restore, Snapshot};
 use std::io;
 use std::marker::PhantomData;
-use storage::{Action, Disk, DurablePosition, Fault, Identity, Log, LogOptions, OpenError};
+use storage::{Disk, DiskOperation, DurablePosition, Fault, Identity, Log, LogOptions, OpenError};
 
 const CREATED: &str = "created";
 const FOLDER: &str = "snapshot";
@@ -40,10 +40,10 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     type Writing = (storage::File, StoredSnapshot);
     type Sealed = StoredSnapshot;
 
-    fn open(disk: Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<Opened<Self>>, OpenError> {
+    fn open(disk: Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<OpenedFolder<Self>>, OpenError> {
         let identity = Identity::of(CLUSTER, id);
-        disk.create_dir("").map_err(fault(Action::Create, ""))?;
-        let lock = disk.lock("lock").map_err(fault(Action::Open, "lock"))?;
+        disk.create_dir("").map_err(fault(DiskOperation::Create, ""))?;
+        let lock = disk.lock("lock").map_err(fault(DiskOperation::Open, "lock"))?;
         if !list(&disk, "")?.iter().any(|name| name == CREATED) {
             if !may_create {
                 return Ok(None);
@@ -63,7 +63,7 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
         }
         let configuration = newest.as_ref().map(|newest| newest.snapshot.configuration.clone());
         let machine_storage = SnapshotStorage { disk, newest, taking: None, next_number: 0, machine: PhantomData };
-        Ok(Some(Opened { recovered: log.contents(), log, machine_storage, lock, configuration }))
+        Ok(Some(OpenedFolder { recovered: log.contents(), log, machine_storage, lock, configuration }))
     }
 
     fn machine(&mut self) -> Result<Option<M>, StorageFailure> {
@@ -81,7 +81,7 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     }
 
     fn seal((file, stored): Self::Writing) -> Result<Self::Sealed, StorageFailure> {
-        file.sync().map_err(fault(Action::Sync, &stored.path))?;
+        file.sync().map_err(fault(DiskOperation::Sync, &stored.path))?;
         Ok(stored)
     }
 
@@ -125,7 +125,7 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     fn publish(&mut self, older: usize) -> Result<(), Fault> {
         let Some((snapshot, chunks)) = self.taking.take() else { return Ok(()) };
         let (file, stored) = self.write(snapshot, &chunks)?;
-        file.sync().map_err(fault(Action::Sync, &stored.path))?;
+        file.sync().map_err(fault(DiskOperation::Sync, &stored.path))?;
         let stored = self.put_into_force(stored)?;
         self.remove_all_but(older)?;
         let newest = self.newest.as_ref().map_or(0, |newest| newest.snapshot.position.index);
@@ -141,24 +141,24 @@ impl<M: Restore> SnapshotStorage<M> {
     fn write(&mut self, snapshot: Snapshot, chunks: &[Bytes]) -> Result<(storage::File, StoredSnapshot), Fault> {
         let path = format!("{FOLDER}/{UNFINISHED}{}", self.next_number);
         self.next_number += 1;
-        let file = self.disk.create(&path).map_err(fault(Action::Create, &path))?;
-        file.write_at(0, &encode(&snapshot, chunks)).map_err(fault(Action::Write, &path))?;
+        let file = self.disk.create(&path).map_err(fault(DiskOperation::Create, &path))?;
+        file.write_at(0, &encode(&snapshot, chunks)).map_err(fault(DiskOperation::Write, &path))?;
         Ok((file, StoredSnapshot { path, snapshot }))
     }
 
     /// Gives a synced file the name under which a start finds it.
     fn put_into_force(&self, StoredSnapshot { path, snapshot }: StoredSnapshot) -> Result<StoredSnapshot, Fault> {
         let name = format!("{FOLDER}/{:020}.snapshot", snapshot.position.index);
-        self.disk.rename(&path, &name).map_err(fault(Action::Rename, &path))?;
-        self.disk.sync_dir(FOLDER).map_err(fault(Action::Sync, FOLDER))?;
+        self.disk.rename(&path, &name).map_err(fault(DiskOperation::Rename, &path))?;
+        self.disk.sync_dir(FOLDER).map_err(fault(DiskOperation::Sync, FOLDER))?;
         Ok(StoredSnapshot { path: name, snapshot })
     }
 
     fn remove_all_but(&self, kept: usize) -> Result<(), Fault> {
         let paths = paths(&self.disk)?;
         let old = &paths[..paths.len().saturating_sub(kept)];
-        old.iter().try_for_each(|path| self.disk.remove(path).map_err(fault(Action::Remove, path)))?;
-        if old.is_empty() { Ok(()) } else { self.disk.sync_dir(FOLDER).map_err(fault(Action::Sync, FOLDER)) }
+        old.iter().try_for_each(|path| self.disk.remove(path).map_err(fault(DiskOperation::Remove, path)))?;
+        if old.is_empty() { Ok(()) } else { self.disk.sync_dir(FOLDER).map_err(fault(DiskOperation::Sync, FOLDER)) }
     }
 
     fn restore(&self, stored: &StoredSnapshot) -> Result<M, StorageFailure> {
@@ -170,15 +170,15 @@ impl<M: Restore> SnapshotStorage<M> {
 /// Creates a member. A crash before the end leaves none.
 fn create(disk: &Disk, options: LogOptions, identity: Identity) -> Result<(), Fault> {
     for folder in ["log", FOLDER] {
-        disk.create_dir(folder).map_err(fault(Action::Create, folder))?;
+        disk.create_dir(folder).map_err(fault(DiskOperation::Create, folder))?;
         for name in list(disk, folder)? {
             let path = format!("{folder}/{name}");
-            disk.remove(&path).map_err(fault(Action::Remove, &path))?;
+            disk.remove(&path).map_err(fault(DiskOperation::Remove, &path))?;
         }
-        disk.sync_dir(folder).map_err(fault(Action::Sync, folder))?;
+        disk.sync_dir(folder).map_err(fault(DiskOperation::Sync, folder))?;
     }
     Log::create(disk, options, identity, Position::ZERO, Promise::default())?;
-    disk.create(CREATED).map_err(fault(Action::Create, CREATED))?;
+    disk.create(CREATED).map_err(fault(DiskOperation::Create, CREATED))?;
     Ok(())
 }
 
@@ -186,11 +186,11 @@ fn create(disk: &Disk, options: LogOptions, identity: Identity) -> Result<(), Fa
 fn find_newest(disk: &Disk) -> Result<Option<StoredSnapshot>, Fault> {
     for name in list(disk, FOLDER)?.into_iter().filter(|name| name.starts_with(UNFINISHED)) {
         let path = format!("{FOLDER}/{name}");
-        disk.remove(&path).map_err(fault(Action::Remove, &path))?;
+        disk.remove(&path).map_err(fault(DiskOperation::Remove, &path))?;
     }
     // What an earlier process created or renamed can be seen, and may not be durable yet.
     for folder in ["", FOLDER] {
-        disk.sync_dir(folder).map_err(fault(Action::Sync, folder))?;
+        disk.sync_dir(folder).map_err(fault(DiskOperation::Sync, folder))?;
     }
     let Some(path) = paths(disk)?.pop() else { return Ok(None) };
     let (snapshot, _) = read(disk, &path)?;
@@ -204,14 +204,14 @@ fn paths(disk: &Disk) -> Result<Vec<String>, Fault> {
 }
 
 fn list(disk: &Disk, folder: &str) -> Result<Vec<String>, Fault> {
-    disk.list(folder).map_err(fault(Action::List, folder))
+    disk.list(folder).map_err(fault(DiskOperation::List, folder))
 }
 
 fn read(disk: &Disk, path: &str) -> Result<(Snapshot, Vec<Bytes>), Fault> {
-    let file = disk.open(path).map_err(fault(Action::Open, path))?;
-    let mut bytes = vec![0; file.len().map_err(fault(Action::Read, path))? as usize];
-    file.read_at(0, &mut bytes).map_err(fault(Action::Read, path))?;
-    let damaged = || fault(Action::Read, path)(io::Error::other("it is damaged"));
+    let file = disk.open(path).map_err(fault(DiskOperation::Open, path))?;
+    let mut bytes = vec![0; file.len().map_err(fault(DiskOperation::Read, path))? as usize];
+    file.read_at(0, &mut bytes).map_err(fault(DiskOperation::Read, path))?;
+    let damaged = || fault(DiskOperation::Read, path)(io::Error::other("it is damaged"));
     decode(bytes.into()).ok_or_else(damaged)
 }
 
@@ -242,7 +242,7 @@ fn decode(mut bytes: Bytes) -> Option<(Snapshot, Vec<Bytes>)> {
     Some((Snapshot { position, configuration }, chunks))
 }
 
-fn fault(action: Action, path: &str) -> impl FnOnce(io::Error) -> Fault {
+fn fault(action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
     let path = path.to_owned();
     move |source| Fault { action, path, source }
 }

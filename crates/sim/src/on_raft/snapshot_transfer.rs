@@ -1,6 +1,6 @@
 //! Sends snapshots between Raft members. A snapshot arrives completely or not at all.
 
-use crate::on_raft::links::{LinkEvent, StandingLink};
+use crate::on_raft::links::{LinkEvent, LinkGeneration};
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
 use crate::on_raft::{Raft, Stack};
 use crate::world::{SimEvent, World, id};
@@ -24,7 +24,7 @@ pub(crate) struct SnapshotTransfer {
 /// The stage of a transfer.
 enum Stage {
     /// The data is on its way.
-    InTransit { message: Message, snapshot: Snapshot, chunks: Vec<Bytes>, link: StandingLink },
+    InTransit { message: Message, snapshot: Snapshot, chunks: Vec<Bytes>, link: LinkGeneration },
     /// The receiver has written the data, and syncs it.
     Syncing { message: Message, incarnation: u64 },
     /// The sender learns the result.

@@ -3,7 +3,7 @@
 use crate::invariant::Invariant;
 use crate::invariant::durable::RecoveredState;
 use crate::member;
-use crate::on_raft::machine_storage::{MachineStorage, Opened, StorageFailure};
+use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, StorageFailure};
 use crate::on_raft::{Raft, Stack};
 use crate::registers::RegisterMachine;
 use crate::system_under_test::Store;
@@ -82,7 +82,7 @@ pub(super) fn open<S: Stack>(
             return None;
         }
     };
-    let Opened { recovered, log, machine_storage, lock, configuration } = opened;
+    let OpenedFolder { recovered, log, machine_storage, lock, configuration } = opened;
     let found = RecoveredState {
         promise: recovered.promise,
         base: recovered.base,

@@ -18,13 +18,15 @@ use crate::world::World;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{
     Configuration, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionNote, SmallMap, SmallSet,
-    StateMachine, Wall,
+    StateMachine, WallTime,
 };
-use replica::{Answer, Codec, Decoded, RequestId, Undecodable};
+use replica::{Answer, Codec, DecodedEntry, RequestId, Undecodable};
 use std::rc::Rc;
 use std::time::Duration;
 use zab::Membership;
-use znodes::{Answer as TreeAnswer, Change as Txn, Op, Query, ReadOp, Reconfig, Request, Response, Servers, Settings, Tree};
+use znodes::{
+    Answer as TreeAnswer, Change as Txn, EnsembleState, Op, Query, ReadOp, Reconfig, Request, Response, Settings, Tree,
+};
 use zookeeper::{Malformed, config, request, txn};
 
 /// The ZooKeeper stack.
@@ -134,7 +136,7 @@ impl CheckedTree {
     }
 
     /// Shows a leader's tree the ensemble.
-    pub(super) fn show_servers(&mut self, servers: Option<Servers>) {
+    pub(super) fn show_servers(&mut self, servers: Option<EnsembleState>) {
         self.tree.show_servers(servers);
     }
 
@@ -276,14 +278,14 @@ impl StateMachine for CheckedTree {
     type Query = Query;
     type Response = Response;
     type Event = znodes::Event;
-    type Cursor = znodes::Cursor;
+    type Cursor = znodes::SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, wall: Wall) {
+    fn tell_time(&mut self, now: Instant, wall: WallTime) {
         self.now = now;
         self.tree.tell_time(now, wall);
     }
 
-    fn prepare(&mut self, next: Position, wall: Wall, from: NodeId, request: Request) -> znodes::Txn {
+    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Request) -> znodes::Txn {
         match request.op {
             Op::CreateSession { timeout } => drop(self.last_heard.insert(request.session, (self.now, millis(timeout)))),
             Op::CloseSession => drop(self.closing.insert(request.session)),
@@ -367,15 +369,15 @@ impl StateMachine for CheckedTree {
         due
     }
 
-    fn begin_snapshot(&mut self) -> znodes::Cursor {
+    fn begin_snapshot(&mut self) -> znodes::SnapshotCursor {
         self.tree.begin_snapshot()
     }
 
-    fn snapshot_chunk(&self, cursor: &mut znodes::Cursor, budget: usize) -> Option<Bytes> {
+    fn snapshot_chunk(&self, cursor: &mut znodes::SnapshotCursor, budget: usize) -> Option<Bytes> {
         self.tree.snapshot_chunk(cursor, budget)
     }
 
-    fn end_snapshot(&mut self, cursor: znodes::Cursor) {
+    fn end_snapshot(&mut self, cursor: znodes::SnapshotCursor) {
         self.tree.end_snapshot(cursor);
     }
 }
@@ -425,10 +427,10 @@ impl Codec for TreeCodec {
         txn::encode(command)
     }
 
-    fn decode(&self, entry: &Entry) -> Result<Decoded<znodes::Txn>, Undecodable> {
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<znodes::Txn>, Undecodable> {
         let txn = txn::decode(&entry.data).map_err(undecodable)?;
         let id = RequestId(request::id(txn.header.session, txn.header.cxid));
-        Ok(Decoded { id: Some(id), command: Some(txn) })
+        Ok(DecodedEntry { id: Some(id), command: Some(txn) })
     }
 }
 

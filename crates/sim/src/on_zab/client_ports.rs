@@ -16,13 +16,15 @@ use crate::invariant::Invariant;
 use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
-use consensus::{Instant, Position, SessionNote, SmallMap, Wall};
+use consensus::{Instant, Position, SessionNote, SmallMap, WallTime};
 use replica::{Answer, Event, Token};
 use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{Request, Response};
 use zookeeper_member::turn::wants_signs_of_life;
-use zookeeper_member::{ConnectionId, Connections, Logins, Permit, Requests, SendResult, Settings, Sockets, Update, View};
+use zookeeper_member::{
+    ConnectionId, Connections, LoginSettings, ReadPermit, ReplicaRequests, SendResult, ServerView, Settings, Sockets, Update,
+};
 
 /// The client port of a member's process.
 pub(super) struct ClientPort {
@@ -38,7 +40,7 @@ pub(super) struct ClientPort {
     was_serving: bool,
     /// The end of the turn is scheduled.
     turn_scheduled: bool,
-    requests: Requests,
+    requests: ReplicaRequests,
     /// Requests that were sent after the session was closed. Our own connections refuse them, but another server of the ensemble
     /// might not.
     after_close: Vec<(Token, Request)>,
@@ -75,7 +77,7 @@ struct SocketOutput {
 }
 
 impl Sockets for SocketOutput {
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<Permit>) -> SendResult {
+    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         self.steps.push(Step::Deliver(id, output.split(), permit));
         SendResult::All
     }
@@ -106,7 +108,7 @@ impl ClientPort {
             outstanding_max: 1_000,
             connections_max: 1_000,
             connections_of_one_max: 0,
-            logins: Logins::default(),
+            logins: LoginSettings::default(),
             tree: super::checked_tree::settings(),
         };
         let first_session = super::checked_tree::register_session(member) + 1 + ((incarnation as i64) << 24);
@@ -119,7 +121,7 @@ impl ClientPort {
             last_heard: SmallMap::new(),
             was_serving: false,
             turn_scheduled: false,
-            requests: Requests::default(),
+            requests: ReplicaRequests::default(),
             after_close: Vec::new(),
             unfinished: Vec::new(),
         }
@@ -155,7 +157,7 @@ impl World<Zab<ZooKeeper>> {
         }
         let now = it.clock.read(self.now);
         let port = self.port(member);
-        let id = port.connections.connect(address, now, Wall(now.since(Instant::ZERO)))?;
+        let id = port.connections.connect(address, now, WallTime(now.since(Instant::ZERO)))?;
         port.clients.insert(id, (client, address));
         if let Some(threads) = &mut port.threads {
             threads.connect(id, client);
@@ -328,11 +330,11 @@ impl World<Zab<ZooKeeper>> {
     }
 
     /// Lets the connections act on the current state of the server, and sends their output.
-    fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &View<'_>)) {
+    fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
         let it = &self.members[member];
         let Some(process) = &it.process else { return };
         let (replica, now) = (&process.replica, it.clock.read(self.now));
-        let view = View::new(replica.machine().tree(), replica.consensus().core(), false, replica.serving(), now);
+        let view = ServerView::new(replica.machine().tree(), replica.consensus().core(), false, replica.serving(), now);
         act(&mut self.clients.ports[member].connections, &view);
         self.send_output(member);
     }

@@ -1,4 +1,4 @@
-//! A server whose sockets are on other threads, with the product's own [`Relay`] and [`Published`].
+//! A server whose sockets are on other threads, with the product's own [`ConnectionRelay`] and [`PublishedNodes`].
 //!
 //! ```text
 //!   client ──▶ relay ── delayed ──▶ Connections ──▶ steps, in order, with stalls between them
@@ -14,16 +14,16 @@ use bytes::BytesMut;
 use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::time::Duration;
-use zookeeper_member::{ConnectionId, Connections, Permit, Published, Relay, Update};
+use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, ReadPermit, Update};
 
 /// The server's thread stalls only while fewer steps wait, so that it keeps up.
 const BACKLOG: usize = 8;
 
 /// What a server's thread shares with its clients' threads.
 pub(super) struct ClientThreads {
-    published: Published,
+    published: PublishedNodes,
     /// Each with its client.
-    relays: SmallMap<ConnectionId, (usize, Relay)>,
+    relays: SmallMap<ConnectionId, (usize, ConnectionRelay)>,
     steps: VecDeque<Step>,
     /// The next step is scheduled.
     is_stalled: bool,
@@ -32,7 +32,7 @@ pub(super) struct ClientThreads {
 /// What the server's thread does to it.
 pub(super) enum Step {
     Update(Update),
-    Deliver(ConnectionId, BytesMut, Option<Permit>),
+    Deliver(ConnectionId, BytesMut, Option<ReadPermit>),
     HangUp(ConnectionId),
 }
 
@@ -43,7 +43,7 @@ impl ClientThreads {
     }
 
     pub(super) fn connect(&mut self, id: ConnectionId, client: usize) {
-        self.relays.insert(id, (client, Relay::default()));
+        self.relays.insert(id, (client, ConnectionRelay::default()));
     }
 
     /// Lets the connections count what the relays have answered.

@@ -15,7 +15,7 @@ use crate::system_under_test;
 use bytes::Bytes;
 use consensus::{Configuration, Instant, Link, Position};
 use std::collections::VecDeque;
-use zab::{Beside, Message};
+use zab::{Message, ReconfigInfo};
 
 /// All connections of a run, and the current one for each pair of servers.
 pub(crate) struct ServerConnections {
@@ -35,9 +35,9 @@ pub(crate) struct ServerConnections {
 /// What waits for an election connection: only the newest notification (ZooKeeper's queue has room for one).
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outbox {
-    pub(super) waiting: Option<(Message, Beside)>,
+    pub(super) waiting: Option<(Message, ReconfigInfo)>,
     /// The last message that was sent. It is sent again over a new connection (as by `QuorumCnxManager.SendWorker`).
-    pub(super) last_sent: Option<(Message, Beside)>,
+    pub(super) last_sent: Option<(Message, ReconfigInfo)>,
     pub(super) dialing: bool,
 }
 
@@ -82,7 +82,7 @@ pub(super) enum Payload {
     /// The sender's id: the first message on an election connection.
     Hello,
     /// A message, and what goes with it.
-    Message(Message, Beside),
+    Message(Message, ReconfigInfo),
     /// A snapshot, with the message before it.
     Snapshot { message: Message, position: Position, bytes: Bytes },
 }

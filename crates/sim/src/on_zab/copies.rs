@@ -2,7 +2,7 @@
 
 use crate::on_zab::{Stack, Zab};
 use crate::world::{World, id};
-use consensus::{How, Link};
+use consensus::{Link, LinkLoss};
 use replica::Event;
 
 impl<S: Stack> World<Zab<S>> {
@@ -21,7 +21,7 @@ impl<S: Stack> World<Zab<S>> {
     pub(super) fn give_up_link(&mut self, at: usize, of: usize) {
         if let Some((conn, end)) = self.links.slot(at, of, Link::Quorum) {
             self.close(conn, end);
-            self.feed(at, Event::Disconnected { peer: id(of), link: Link::Quorum, how: How::Lost });
+            self.feed(at, Event::Disconnected { peer: id(of), link: Link::Quorum, how: LinkLoss::Lost });
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::on_zab::connections::{EndState, LinkEvent, Payload};
 use crate::on_zab::describe::describe_message;
 use crate::on_zab::{Stack, Zab};
 use crate::world::{Phase, SimEvent, World, id};
-use consensus::{How, Instant, Link};
+use consensus::{Instant, Link, LinkLoss};
 use replica::Event;
 use std::time::Duration;
 use zab::Message;
@@ -70,13 +70,13 @@ impl<S: Stack> World<Zab<S>> {
                 let again = LinkEvent::Dialed { at, peer, link, incarnation, attempt: attempt + 1, number };
                 return self.after(Duration::from_secs(1), SimEvent::Link(again));
             }
-            return self.dial_failed(at, peer, link, How::Lost);
+            return self.dial_failed(at, peer, link, LinkLoss::Lost);
         }
         // The port for observers is open only while a follower serves them.
         let core = |member: usize| self.members[member].process.as_ref().map(|process| process.replica.consensus().core());
         let wants_master = link == Link::Quorum && core(at).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
         if core(peer).is_none_or(|zab| wants_master && !zab.is_observer_master()) {
-            return self.dial_failed(at, peer, link, How::Refused);
+            return self.dial_failed(at, peer, link, LinkLoss::Refused);
         }
         match link {
             Link::Election if at < peer => {
@@ -90,7 +90,7 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    fn dial_failed(&mut self, at: usize, peer: usize, link: Link, how: How) {
+    fn dial_failed(&mut self, at: usize, peer: usize, link: Link, how: LinkLoss) {
         if link == Link::Quorum {
             self.links.end_dial(at, peer);
         } else {
@@ -114,7 +114,7 @@ impl<S: Stack> World<Zab<S>> {
         }
         if let Some((conn, end)) = self.links.slot(at, peer, Link::Election) {
             self.close(conn, end);
-            self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Election, how: How::Lost });
+            self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Election, how: LinkLoss::Lost });
         }
         let missing = self.is_running(at, incarnation) && self.links.slot(at, peer, Link::Election).is_none();
         if missing && !std::mem::replace(&mut self.links.outbox(at, peer).dialing, true) {
@@ -176,7 +176,7 @@ impl<S: Stack> World<Zab<S>> {
             self.flush(at, peer, conn, end);
         }
         if replaced {
-            self.feed(at, Event::Disconnected { peer: id(peer), link, how: How::Lost });
+            self.feed(at, Event::Disconnected { peer: id(peer), link, how: LinkLoss::Lost });
         }
         if self.is_running(at, incarnation) {
             self.feed(at, Event::Connected { peer: id(peer), link, incarnation: 0 });
@@ -207,7 +207,7 @@ impl<S: Stack> World<Zab<S>> {
 
     pub(super) fn on_closed(&mut self, at: usize, peer: usize, incarnation: u64) {
         if self.is_running(at, incarnation) {
-            self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Quorum, how: How::Lost });
+            self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Quorum, how: LinkLoss::Lost });
         }
     }
 
@@ -354,11 +354,11 @@ impl<S: Stack> World<Zab<S>> {
             return self.give_up_later(conn, end, member);
         }
         // An open connection can only be lost. Only a new attempt can be refused.
-        self.lose(conn, end, How::Lost);
+        self.lose(conn, end, LinkLoss::Lost);
     }
 
     /// Tells a process that its connection is lost.
-    fn lose(&mut self, conn: usize, end: usize, how: How) {
+    fn lose(&mut self, conn: usize, end: usize, how: LinkLoss) {
         let it = self.links.end(conn, end);
         let (at, state) = (it.member, it.state);
         let (peer, link) = (self.links.end(conn, 1 - end).member, self.links.conn(conn).link);
@@ -383,7 +383,7 @@ impl<S: Stack> World<Zab<S>> {
             return;
         }
         if other.state == EndState::Closed || !self.network.connects(member, other.member) {
-            self.lose(conn, end, How::Lost);
+            self.lose(conn, end, LinkLoss::Lost);
         }
     }
 

@@ -6,7 +6,7 @@ use crate::on_zab::input_record::InputRecord;
 use crate::on_zab::record::{LearnerSync, SentToLearner};
 use crate::on_zab::{Stack, Zab};
 use consensus::{Consensus, NodeId, Output, Position, Role};
-use zab::{Decision, Downfall, Message, Packet};
+use zab::{Decision, Message, Packet, StepDownReason};
 
 impl<S: Stack> Checker<Zab<S>> {
     /// A server has taken a step.
@@ -35,7 +35,7 @@ impl<S: Stack> Checker<Zab<S>> {
                 }
                 Output::InstallSnapshot { snapshot, entries } => self.on_merge(member, snapshot.position, entries),
                 Output::Explain(Decision::Leads { epoch, .. }) => self.on_leader_elected(member, *epoch),
-                Output::Explain(Decision::StoppedLeading { because: Downfall::EpochFull { .. }, .. }) => {
+                Output::Explain(Decision::StoppedLeading { because: StepDownReason::EpochFull { .. }, .. }) => {
                     self.protocol.epochs_full += 1
                 }
                 _ => {}

@@ -14,7 +14,7 @@ use replica::Token;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, ReadOp, Renewal, Request};
+use znodes::{Acl, CreateMode, Id, Op, Permissions, ReadOp, Request, SetWatches};
 use zookeeper::client::{Call, ClientRequest, ConnectRequest, xid};
 use zookeeper::{opcode, session};
 use zookeeper_member::ConnectionId;
@@ -381,7 +381,8 @@ impl World<Zab<ZooKeeper>> {
             }
             SessionOperation::ReadRegister { watch } => Call::read(number, ReadOp::GetData { path: it.register.clone() }, watch),
             SessionOperation::SetWatches => {
-                let renewal = Renewal { relative_zxid: it.last_zxid, data: vec![it.register.clone()], ..Renewal::default() };
+                let renewal =
+                    SetWatches { relative_zxid: it.last_zxid, data: vec![it.register.clone()], ..SetWatches::default() };
                 Call { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES, request: ClientRequest::SetWatches(renewal) }
             }
             SessionOperation::CreateAndForget | SessionOperation::AfterClose => Call::write(number, create_forgotten(count)),

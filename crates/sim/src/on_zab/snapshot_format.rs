@@ -5,7 +5,7 @@ use crate::registers::Command;
 use crate::registers::{Cursor, RegisterMap, SnapshotContent, SnapshotFormat, restore_error};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{Entry, EntryKind, Position, RestoreError, SmallMap};
-use replica::{Codec, Decoded, RequestId, Undecodable};
+use replica::{Codec, DecodedEntry, RequestId, Undecodable};
 use zab::Membership;
 
 /// A snapshot in ZooKeeper's format: no sessions, no ACLs, and a tree with one level.
@@ -147,12 +147,12 @@ impl Codec for TxnCodec {
         bytes.freeze()
     }
 
-    fn decode(&self, entry: &Entry) -> Result<Decoded<Command>, Undecodable> {
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
         let (position, command) = TxnCodec::read(&entry.data)?;
         if position != entry.position {
             return Err(Undecodable(format!("the transaction at {} says that it stands at {position}", entry.position)));
         }
-        Ok(Decoded { id: Some(RequestId(u128::from(command.op))), command: Some(command) })
+        Ok(DecodedEntry { id: Some(RequestId(u128::from(command.op))), command: Some(command) })
     }
 }
 

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use consensus::{Entry, Fetch, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
 use replica::{Codec, Undecodable};
 use storage::zookeeper::{
-    DurableSnapshot, Lock, Log, LogError, LogReader, MergeError, OpenError, Receiving, Recovered, SealedSnapshot, SnapshotError,
-    SnapshotWriter, Snapshots,
+    DurableSnapshot, Lock, Log, LogError, LogReader, MergeError, OpenError, Recovered, SealedSnapshot, SnapshotError,
+    SnapshotReceiver, SnapshotWriter, Snapshots,
 };
 use storage::{Fault, FileSystem};
 
@@ -26,7 +26,7 @@ pub(crate) struct ZabStore {
     snapshots: Snapshots,
     newest: Option<DurableSnapshot>,
     taking: Option<(Position, SnapshotWriter)>,
-    receiving: Option<Receiving>,
+    receiving: Option<SnapshotReceiver>,
     /// The recovered state, until the protocol takes it.
     pub(super) recovered: Option<Recovered>,
     /// Held while the process runs.

@@ -17,13 +17,13 @@
 use super::DataOptions;
 use super::error::DataError;
 use super::marks;
-use super::pages::{FORMAT, Pages, Unreadable};
+use super::pages::{CheckedPages, FORMAT, PagesOpenError};
 use crate::disk::{Disk, fault};
-use crate::fault::Action;
+use crate::fault::DiskOperation;
 use crate::identity::Identity;
 use bytes::Bytes;
 use consensus::Position;
-use keyspace::{Flush, Head, Revision, Unwritten, row};
+use keyspace::{Flush, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
     Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction,
 };
@@ -40,14 +40,14 @@ const RECEIVED: &str = "received";
 
 /// A data file. Clones are the same file; any thread may read, one at a time writes. Closing it writes nothing: what was flushed is
 /// there, and what was not is in the log.
-pub struct DataFile(Arc<Inner>);
+pub struct DataFile(Arc<OpenDatabase>);
 
-struct Inner {
+struct OpenDatabase {
     disk: Disk,
     path: Mutex<String>,
     database: Database,
-    pages: Pages,
-    sums: Mutex<Sums>,
+    pages: CheckedPages,
+    sums: Mutex<DataTotals>,
     /// Bytes of changes that were removed since space was last released, or since the file was opened.
     removed_bytes: AtomicU64,
     /// Each view holds a copy of the first. A flush that removes something moves it to the others.
@@ -74,21 +74,21 @@ impl DurablePosition {
 
 /// How much there is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Sums {
+pub(super) struct DataTotals {
     /// How many changes.
     pub(super) changes: u64,
     /// How long changes and leases are as frames of a snapshot.
     pub(super) bytes: u64,
 }
 
-impl Sums {
+impl DataTotals {
     fn encode(self) -> [u8; 16] {
         (u128::from(self.changes) << 64 | u128::from(self.bytes)).to_be_bytes()
     }
 
-    fn decode(bytes: &[u8]) -> Option<Sums> {
+    fn decode(bytes: &[u8]) -> Option<DataTotals> {
         let both = u128::from_be_bytes(bytes.try_into().ok()?);
-        Some(Sums { changes: (both >> 64) as u64, bytes: both as u64 })
+        Some(DataTotals { changes: (both >> 64) as u64, bytes: both as u64 })
     }
 }
 
@@ -98,7 +98,7 @@ impl Clone for DataFile {
     }
 }
 
-impl Drop for Inner {
+impl Drop for OpenDatabase {
     fn drop(&mut self) {
         // redb would tidy up now. A process that ends may have lost the right to the file, and one that crashes does not tidy.
         self.pages.abandon();
@@ -108,8 +108,8 @@ impl Drop for Inner {
 impl DataFile {
     /// Makes a file without rows where there is none. It is unfinished until the first flush.
     pub(super) fn create(disk: &Disk, identity: Identity, path: &str, options: DataOptions) -> Result<DataFile, DataError> {
-        let file = disk.create(path).map_err(fault(disk, Action::Create, path))?;
-        let data = DataFile::over(disk, path, Pages::create(file, identity), options)?;
+        let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
+        let data = DataFile::over(disk, path, CheckedPages::create(file, identity), options)?;
         data.try_to(|| {
             let transaction = data.0.database.begin_write()?;
             drop(Tables::open(&transaction)?);
@@ -120,26 +120,26 @@ impl DataFile {
 
     /// Opens a file.
     pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataOptions) -> Result<DataFile, DataError> {
-        let file = disk.open(path).map_err(fault(disk, Action::Open, path))?;
-        let pages = Pages::open(file, identity).map_err(|unreadable| {
+        let file = disk.open(path).map_err(fault(disk, DiskOperation::Open, path))?;
+        let pages = CheckedPages::open(file, identity).map_err(|unreadable| {
             let file = disk.describe(path);
             match unreadable {
-                Unreadable::Failure(failure) => DataError::of(file, failure),
-                Unreadable::Version(found) => DataError::Version { file, found, known: FORMAT },
+                PagesOpenError::Failure(failure) => DataError::of(file, failure),
+                PagesOpenError::Version(found) => DataError::Version { file, found, known: FORMAT },
             }
         })?;
         let data = DataFile::over(disk, path, pages, options)?;
         let sums = data.view()?.rest(SUMS)?;
-        let sums = sums.and_then(|sums| Sums::decode(&sums)).ok_or_else(|| data.senseless("a sum of everything"))?;
+        let sums = sums.and_then(|sums| DataTotals::decode(&sums)).ok_or_else(|| data.senseless("a sum of everything"))?;
         *data.0.sums.lock().expect("sums are only copied") = sums;
         Ok(data)
     }
 
-    fn over(disk: &Disk, path: &str, pages: Pages, options: DataOptions) -> Result<DataFile, DataError> {
+    fn over(disk: &Disk, path: &str, pages: CheckedPages, options: DataOptions) -> Result<DataFile, DataError> {
         let database = Builder::new().set_cache_size(options.cache_bytes).create_with_backend(pages.clone());
         let database = database.map_err(|error| trouble(&pages, disk.describe(path), &error.into()))?;
         let (disk, path) = (disk.clone(), Mutex::new(path.to_owned()));
-        Ok(DataFile(Arc::new(Inner {
+        Ok(DataFile(Arc::new(OpenDatabase {
             disk,
             path,
             database,
@@ -196,14 +196,14 @@ impl DataFile {
     }
 
     /// Writes changes into a file that is unfinished.
-    pub(super) fn spill(&self, Unwritten { changes, removed }: &Unwritten) -> Result<(), DataError> {
+    pub(super) fn spill(&self, UnwrittenChanges { changes, removed }: &UnwrittenChanges) -> Result<(), DataError> {
         self.change(false, |tables, sums| tables.write(changes, removed, sums))
     }
 
     fn change(
         &self,
         whole: bool,
-        work: impl FnOnce(&mut Tables<'_>, &mut Sums) -> Result<(), redb::Error>,
+        work: impl FnOnce(&mut Tables<'_>, &mut DataTotals) -> Result<(), redb::Error>,
     ) -> Result<(), DataError> {
         let mut sums = self.sums();
         self.try_to(|| {
@@ -220,14 +220,14 @@ impl DataFile {
     }
 
     /// The file as it is now, whatever is written later.
-    pub(super) fn view(&self) -> Result<View, DataError> {
+    pub(super) fn view(&self) -> Result<FileView, DataError> {
         let _counted = self.0.readers.lock().expect("readers are only counted").0.clone();
         let transaction = self.try_to(|| Ok(self.0.database.begin_read()?))?;
         let changes = self.try_to(|| Ok(transaction.open_table(CHANGES)?))?;
-        Ok(View { file: self.clone(), transaction, changes, _counted })
+        Ok(FileView { file: self.clone(), transaction, changes, _counted })
     }
 
-    pub(super) fn sums(&self) -> Sums {
+    pub(super) fn sums(&self) -> DataTotals {
         *self.0.sums.lock().expect("sums are only copied")
     }
 
@@ -248,7 +248,7 @@ impl DataFile {
         &self.0.database
     }
 
-    pub(super) fn pages(&self) -> &Pages {
+    pub(super) fn pages(&self) -> &CheckedPages {
         &self.0.pages
     }
 
@@ -281,7 +281,7 @@ impl DataFile {
 }
 
 /// What went wrong beneath redb, if something did, or else what it says.
-fn trouble(pages: &Pages, file: String, error: &redb::Error) -> DataError {
+fn trouble(pages: &CheckedPages, file: String, error: &redb::Error) -> DataError {
     match pages.failure() {
         Some(failure) => DataError::of(file, failure),
         None => DataError::Engine { file, why: error.to_string() },
@@ -310,7 +310,7 @@ impl<'t> Tables<'t> {
         &mut self,
         changes: &[(Revision, keyspace::Change)],
         removed: &[Revision],
-        sums: &mut Sums,
+        sums: &mut DataTotals,
     ) -> Result<(), redb::Error> {
         let mut row = Vec::new();
         let mut marks = marks::Row::default();
@@ -365,7 +365,7 @@ impl<'t> Tables<'t> {
 }
 
 /// A file at one moment. As long as it is held, redb keeps that moment's pages.
-pub(super) struct View {
+pub(super) struct FileView {
     file: DataFile,
     transaction: ReadTransaction,
     changes: ReadOnlyTable<u128, &'static [u8]>,
@@ -375,7 +375,7 @@ pub(super) struct View {
 /// Rows in order.
 pub(super) type Rows = redb::Range<'static, u128, &'static [u8]>;
 
-impl View {
+impl FileView {
     pub(super) fn file(&self) -> &DataFile {
         &self.file
     }
@@ -439,15 +439,15 @@ impl View {
     }
 
     /// Everything small.
-    pub(super) fn head(&self) -> Result<(Bytes, Head), DataError> {
+    pub(super) fn head(&self) -> Result<(Bytes, SnapshotHead), DataError> {
         let bytes = self.rest(HEAD)?.ok_or_else(|| self.file.senseless("a head"))?;
-        let head =
-            Head::decode(&bytes).map_err(|error| DataError::Senseless { file: self.file.describe(), error: error.into() })?;
+        let head = SnapshotHead::decode(&bytes)
+            .map_err(|error| DataError::Senseless { file: self.file.describe(), error: error.into() })?;
         Ok((bytes, head))
     }
 
-    pub(super) fn sums(&self) -> Result<Sums, DataError> {
-        let sums = self.rest(SUMS)?.and_then(|sums| Sums::decode(&sums));
+    pub(super) fn sums(&self) -> Result<DataTotals, DataError> {
+        let sums = self.rest(SUMS)?.and_then(|sums| DataTotals::decode(&sums));
         sums.ok_or_else(|| self.file.senseless("a sum of everything"))
     }
 

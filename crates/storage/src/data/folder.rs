@@ -11,11 +11,11 @@ use super::file::{DataFile, DurablePosition};
 use super::values::DataValues;
 use super::{DataOptions, Machine};
 use crate::disk::{Disk, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use bytes::Bytes;
 use consensus::{Position, RestoreError, StateMachine};
-use keyspace::{Builder, Flush, Keyspace, Revision};
+use keyspace::{Flush, Keyspace, KeyspaceBuilder, Revision};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,14 +59,14 @@ pub struct SealedData {
 impl DataFolder {
     /// Opens the folder, creates it if it is not there, and removes what is left of unfinished files.
     pub(crate) fn open(disk: &Disk, identity: Identity, options: DataOptions) -> Result<DataFolder, Fault> {
-        disk.create_dir(FOLDER).map_err(fault(disk, Action::Create, FOLDER))?;
-        disk.sync_dir("").map_err(fault(disk, Action::Sync, ""))?;
+        disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
+        disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
         for name in names(disk)?.iter().filter(|name| name.ends_with(UNFINISHED)) {
             let path = format!("{FOLDER}/{name}");
-            disk.remove(&path).map_err(fault(disk, Action::Remove, &path))?;
+            disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
         }
         // What an earlier process renamed may not be durable yet, though it can be seen.
-        disk.sync_dir(FOLDER).map_err(fault(disk, Action::Sync, FOLDER))?;
+        disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))?;
         Ok(DataFolder { disk: disk.clone(), identity, options, begun: Arc::default() })
     }
 
@@ -117,7 +117,7 @@ impl DataFolder {
 pub(crate) fn names(disk: &Disk) -> Result<Vec<String>, Fault> {
     match disk.list(FOLDER) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        listed => listed.map_err(fault(disk, Action::List, FOLDER)),
+        listed => listed.map_err(fault(disk, DiskOperation::List, FOLDER)),
     }
 }
 
@@ -125,7 +125,7 @@ fn load(file: &DataFile, options: DataOptions) -> Result<Machine, DataError> {
     let view = file.view()?;
     let (bytes, _) = view.head()?;
     let senseless = |error| DataError::Senseless { file: file.describe(), error };
-    let mut builder = Builder::new(&bytes).map_err(senseless)?;
+    let mut builder = KeyspaceBuilder::new(&bytes).map_err(senseless)?;
     view.leases(|id, row| builder.lease(id, row))?;
     let mut newest = Revision::default();
     let count = view.marks(|at, row| {
@@ -177,8 +177,8 @@ impl SealedData {
     pub(crate) fn publish(self) -> Result<Machine, Fault> {
         let file = self.machine.values().file();
         let (disk, path) = (file.disk(), file.path());
-        disk.rename(&path, FILE).map_err(fault(disk, Action::Rename, &path))?;
-        disk.sync_dir(FOLDER).map_err(fault(disk, Action::Sync, FOLDER))?;
+        disk.rename(&path, FILE).map_err(fault(disk, DiskOperation::Rename, &path))?;
+        disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))?;
         file.set_path(FILE);
         Ok(self.machine)
     }
@@ -187,6 +187,6 @@ impl SealedData {
     pub fn discard(self) -> Result<(), Fault> {
         let file = self.machine.values().file();
         let path = file.path();
-        file.disk().remove(&path).map_err(fault(file.disk(), Action::Remove, &path))
+        file.disk().remove(&path).map_err(fault(file.disk(), DiskOperation::Remove, &path))
     }
 }

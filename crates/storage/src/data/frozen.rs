@@ -1,8 +1,8 @@
 //! Reading the changes of a machine: from memory, or else from the data file.
 
 use super::error::DataError;
-use super::file::{Rows, View};
-use super::memory::Memory;
+use super::file::{FileView, Rows};
+use super::memory::RecentChanges;
 use keyspace::{Change, KeyValue, ReadValues, Revision};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 #[derive(Clone)]
 pub struct FrozenValues {
     /// The file as of the last flush that is durable.
-    pub(super) view: Arc<View>,
-    pub(super) memory: Memory,
+    pub(super) view: Arc<FileView>,
+    pub(super) memory: RecentChanges,
     fault: Arc<FirstFault>,
 }
 
@@ -25,7 +25,7 @@ struct FirstFault {
 }
 
 impl FrozenValues {
-    pub(super) fn new(view: View, memory: Memory) -> FrozenValues {
+    pub(super) fn new(view: FileView, memory: RecentChanges) -> FrozenValues {
         FrozenValues { view: Arc::new(view), memory, fault: Arc::default() }
     }
 
@@ -123,7 +123,7 @@ const PASSED: i64 = 32;
 
 /// Reads changes in order, going on from one to the next where they are near each other.
 struct Reader<'a> {
-    view: &'a View,
+    view: &'a FileView,
     upto: Revision,
     /// Where the last one was, and what follows it.
     rows: Option<(Revision, Rows)>,

@@ -4,7 +4,7 @@ use keyspace::{Change, Revision, SharedMap};
 
 /// A run of changes without gaps, up to the newest. A clone costs nothing, and stays as it is.
 #[derive(Clone, Default)]
-pub(super) struct Memory {
+pub(super) struct RecentChanges {
     changes: SharedMap<Revision, Change>,
     bytes: usize,
     /// Everything after this is here.
@@ -13,10 +13,10 @@ pub(super) struct Memory {
     last: Revision,
 }
 
-impl Memory {
+impl RecentChanges {
     /// Nothing, after what a file holds.
-    pub(super) fn after(floor: Revision) -> Memory {
-        Memory { floor, last: floor, ..Memory::default() }
+    pub(super) fn after(floor: Revision) -> RecentChanges {
+        RecentChanges { floor, last: floor, ..RecentChanges::default() }
     }
 
     /// Everything after this is here.
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn what_is_not_durable_stays_however_much_it_is() {
-        let mut memory = Memory::default();
+        let mut memory = RecentChanges::default();
         let at = |main| Revision::new(main, 0);
         for main in 2..100 {
             memory.push(at(main), Change::Delete { key: Bytes::from_static(b"key") });

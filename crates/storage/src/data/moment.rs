@@ -1,14 +1,14 @@
 //! What a data file holds at one moment, row by row, for whoever writes it in another format.
 
 use super::error::DataError;
-use super::file::{DataFile, Rows, View};
+use super::file::{DataFile, FileView, Rows};
 use super::stream::LAST;
-use keyspace::{Change, Head, LeaseTerms, Revision, row};
+use keyspace::{Change, LeaseTerms, Revision, SnapshotHead, row};
 
 /// A data file at one moment, while the member goes on. As long as this is held, the file keeps what it refers to.
 pub struct DataMoment {
-    view: View,
-    head: Head,
+    view: FileView,
+    head: SnapshotHead,
     changes: Rows,
 }
 
@@ -24,7 +24,7 @@ impl DataFile {
 
 impl DataMoment {
     /// Everything small.
-    pub fn head(&self) -> &Head {
+    pub fn head(&self) -> &SnapshotHead {
         &self.head
     }
 

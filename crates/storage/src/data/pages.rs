@@ -20,7 +20,7 @@
 mod filler;
 
 use crate::disk::File;
-use crate::fault::Action;
+use crate::fault::DiskOperation;
 use crate::identity::Identity;
 use filler::Filler;
 use redb::StorageBackend;
@@ -46,9 +46,9 @@ const HEADER_AT: usize = 32;
 const SUM_AT: usize = SECTOR - 4;
 
 /// The pages of a file. Clones are the same pages.
-pub(super) struct Pages(Arc<Shared>);
+pub(super) struct CheckedPages(Arc<SharedPages>);
 
-struct Shared {
+struct SharedPages {
     file: File,
     /// CRC-32C of the identity, with which every checksum begins.
     seed: u32,
@@ -72,47 +72,48 @@ struct State {
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
     /// The disk failed.
-    Fault { action: Action, kind: io::ErrorKind, text: String },
+    Fault { action: DiskOperation, kind: io::ErrorKind, text: String },
     /// A page is not what was written: at this byte of the file.
     Damaged(u64),
 }
 
 /// Why a file cannot be opened.
-pub(super) enum Unreadable {
+pub(super) enum PagesOpenError {
     Failure(Failure),
     Version(u32),
 }
 
-impl Clone for Pages {
-    fn clone(&self) -> Pages {
-        Pages(Arc::clone(&self.0))
+impl Clone for CheckedPages {
+    fn clone(&self) -> CheckedPages {
+        CheckedPages(Arc::clone(&self.0))
     }
 }
 
-impl fmt::Debug for Pages {
+impl fmt::Debug for CheckedPages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Pages")
     }
 }
 
-impl Pages {
+impl CheckedPages {
     /// Pages in a file that is empty.
-    pub(super) fn create(file: File, identity: Identity) -> Pages {
-        Pages::new(file, identity, 0, [0; HEADER])
+    pub(super) fn create(file: File, identity: Identity) -> CheckedPages {
+        CheckedPages::new(file, identity, 0, [0; HEADER])
     }
 
     /// The pages that a file holds.
-    pub(super) fn open(file: File, identity: Identity) -> Result<Pages, Unreadable> {
+    pub(super) fn open(file: File, identity: Identity) -> Result<CheckedPages, PagesOpenError> {
         let mut sector = [0; SECTOR];
-        let count = file.read_at(0, &mut sector).map_err(|error| Unreadable::Failure(Failure::of(Action::Read, &error)))?;
-        let pages = Pages::new(file, identity, 0, [0; HEADER]);
+        let count =
+            file.read_at(0, &mut sector).map_err(|error| PagesOpenError::Failure(Failure::of(DiskOperation::Read, &error)))?;
+        let pages = CheckedPages::new(file, identity, 0, [0; HEADER]);
         let number = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("four bytes"));
         let sound = count == SECTOR && number(SUM_AT) == crc32c::crc32c_append(pages.0.seed, &sector[..SUM_AT]);
         if !sound || sector[..8] != MAGIC[..] {
-            return Err(Unreadable::Failure(Failure::Damaged(0)));
+            return Err(PagesOpenError::Failure(Failure::Damaged(0)));
         }
         if number(8) != FORMAT {
-            return Err(Unreadable::Version(number(8)));
+            return Err(PagesOpenError::Version(number(8)));
         }
         let mut state = pages.state();
         state.length = u64::from_le_bytes(sector[12..20].try_into().expect("eight bytes"));
@@ -121,10 +122,10 @@ impl Pages {
         Ok(pages)
     }
 
-    fn new(file: File, identity: Identity, length: u64, header: [u8; HEADER]) -> Pages {
+    fn new(file: File, identity: Identity, length: u64, header: [u8; HEADER]) -> CheckedPages {
         let state = State { length, header, groups: Vec::new(), dirty: BTreeSet::new(), failure: None, filler: None };
         let seed = crc32c::crc32c(&identity.0);
-        Pages(Arc::new(Shared { file, seed, state: Mutex::new(state), abandoned: AtomicBool::new(false) }))
+        CheckedPages(Arc::new(SharedPages { file, seed, state: Mutex::new(state), abandoned: AtomicBool::new(false) }))
     }
 
     /// From now on nothing reaches the disk any more.
@@ -169,7 +170,7 @@ impl Pages {
             let (run, rest) = out.split_at_mut(count * PAGE);
             let offset = offset_of(page);
             let sums: Vec<u32> = self.group(&mut self.state(), group)?[slot..slot + count].to_vec();
-            let read = self.0.file.read_at(offset, run).map_err(|error| Failure::of(Action::Read, &error))?;
+            let read = self.0.file.read_at(offset, run).map_err(|error| Failure::of(DiskOperation::Read, &error))?;
             for ((number, bytes), sum) in (page..).zip(run.chunks(PAGE)).zip(sums) {
                 let end = (number - page + 1) as usize * PAGE;
                 if read < end || self.sum(number, bytes) != sum {
@@ -187,7 +188,7 @@ impl Pages {
             let (group, slot) = place(page);
             let count = (data.len() / PAGE).min(GROUP as usize - slot);
             let (run, rest) = data.split_at(count * PAGE);
-            self.0.file.write_at(offset_of(page), run).map_err(|error| Failure::of(Action::Write, &error))?;
+            self.0.file.write_at(offset_of(page), run).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
             let sums: Vec<u32> = (page..).zip(run.chunks(PAGE)).map(|(number, bytes)| self.sum(number, bytes)).collect();
             let mut state = self.state();
             self.group(&mut state, group)?[slot..slot + count].copy_from_slice(&sums);
@@ -207,7 +208,7 @@ impl Pages {
         let place = &mut state.groups[group];
         if place.is_none() {
             let mut bytes = [0; PAGE];
-            self.0.file.read_at(sums_of(group), &mut bytes).map_err(|error| Failure::of(Action::Read, &error))?;
+            self.0.file.read_at(sums_of(group), &mut bytes).map_err(|error| Failure::of(DiskOperation::Read, &error))?;
             let mut sums = Box::new([0; GROUP as usize]);
             for (sum, bytes) in sums.iter_mut().zip(bytes.chunks(4)) {
                 *sum = u32::from_le_bytes(bytes.try_into().expect("four bytes"));
@@ -225,7 +226,7 @@ impl Pages {
         sector[HEADER_AT..HEADER_AT + HEADER].copy_from_slice(&state.header);
         let sum = crc32c::crc32c_append(self.0.seed, &sector[..SUM_AT]);
         sector[SUM_AT..].copy_from_slice(&sum.to_le_bytes());
-        self.0.file.write_at(0, &sector).map_err(|error| Failure::of(Action::Write, &error))
+        self.0.file.write_at(0, &sector).map_err(|error| Failure::of(DiskOperation::Write, &error))
     }
 
     fn write_sums(&self, state: &mut State) -> Result<(), Failure> {
@@ -236,7 +237,7 @@ impl Pages {
                 bytes.copy_from_slice(&sum.to_le_bytes());
             }
             let offset = sums_of(group) + (sector * SECTOR) as u64;
-            self.0.file.write_at(offset, &bytes).map_err(|error| Failure::of(Action::Write, &error))?;
+            self.0.file.write_at(offset, &bytes).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
         }
         Ok(())
     }
@@ -270,7 +271,7 @@ fn sums_of(group: usize) -> u64 {
 }
 
 impl Failure {
-    fn of(action: Action, error: &io::Error) -> Failure {
+    fn of(action: DiskOperation, error: &io::Error) -> Failure {
         Failure::Fault { action, kind: error.kind(), text: error.to_string() }
     }
 
@@ -285,7 +286,7 @@ impl Failure {
 /// What redb asks that this does not offer: whole pages, and its header as a whole.
 fn misfit() -> Failure {
     Failure::Fault {
-        action: Action::Continue,
+        action: DiskOperation::Continue,
         kind: io::ErrorKind::Unsupported,
         text: "redb reads and writes in another way than it did".to_owned(),
     }
@@ -295,7 +296,7 @@ fn is_whole_pages(offset: u64, length: usize) -> bool {
     offset.is_multiple_of(PAGE as u64) && length.is_multiple_of(PAGE)
 }
 
-impl StorageBackend for Pages {
+impl StorageBackend for CheckedPages {
     fn len(&self) -> io::Result<u64> {
         self.unless_failed(|pages| Ok(pages.state().length))
     }
@@ -324,7 +325,7 @@ impl StorageBackend for Pages {
     fn sync_data(&self) -> io::Result<()> {
         self.unless_failed(|pages| {
             pages.write_sums(&mut pages.state())?;
-            pages.0.file.sync().map_err(|error| Failure::of(Action::Sync, &error))
+            pages.0.file.sync().map_err(|error| Failure::of(DiskOperation::Sync, &error))
         })
     }
 

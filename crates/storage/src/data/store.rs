@@ -2,19 +2,19 @@
 
 use super::folder::DataFolder;
 use super::{DataError, DataOptions, Machine, ReceiveError};
-use crate::apart::Folders;
 use crate::disk::Lock;
 use crate::identity::Identity;
 use crate::journal::Journal;
 use crate::log::{Log, LogOptions, Recovered};
-use crate::store::{Blank, LockedFolder, LockedMemberFolders, OpenError, claim};
+use crate::log_folder::Folders;
+use crate::store::{BlankFolder, LockedFolder, LockedMemberFolders, OpenError, claim};
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise, StateMachine};
 
 /// What a folder was found to hold.
 pub enum OpenedKeyspace {
     /// No member yet.
-    Blank(Blank),
+    Blank(BlankFolder),
     /// A member.
     Member(Box<KeyspaceStore>),
 }
@@ -87,8 +87,8 @@ fn came_from_elsewhere(machine: Option<&Machine>) -> Result<bool, DataError> {
     machine.map_or(Ok(false), |machine| machine.values().file().is_received())
 }
 
-impl Blank {
-    /// Makes a member here that keeps its keyspace in a data file: see [`Blank::create`].
+impl BlankFolder {
+    /// Makes a member here that keeps its keyspace in a data file: see [`BlankFolder::create`].
     pub fn create_keyspace(
         self,
         identity: Identity,

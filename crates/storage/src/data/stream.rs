@@ -3,17 +3,17 @@
 //! It is read from one moment of the file, while the member goes on. What it looks like is the keyspace's business ([`keyspace::row`]).
 
 use super::error::DataError;
-use super::file::{DataFile, Rows, View};
+use super::file::{DataFile, FileView, Rows};
 use bytes::Bytes;
-use keyspace::{Head, Revision, row};
+use keyspace::{Revision, SnapshotHead, row};
 
 /// The newest that a revision can be.
 pub(super) const LAST: Revision = Revision::new(i64::MAX, i64::MAX);
 
 /// A snapshot on its way.
 pub struct DataStream {
-    view: View,
-    head: Head,
+    view: FileView,
+    head: SnapshotHead,
     bytes: u64,
     checksum: u32,
     stage: Stage,
@@ -41,7 +41,7 @@ impl DataFile {
 
 impl DataStream {
     /// What it stands for.
-    pub fn head(&self) -> &Head {
+    pub fn head(&self) -> &SnapshotHead {
         &self.head
     }
 

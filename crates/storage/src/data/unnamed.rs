@@ -2,7 +2,7 @@
 
 use super::folder::DataFolder;
 use crate::disk::{File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use std::io::{self, Seek, SeekFrom, Write};
 
 /// A file without a name, beside the data file. Writes go where it stands; reads go anywhere.
@@ -16,8 +16,8 @@ impl DataFolder {
     pub fn unnamed(&self, name: &str) -> Result<UnnamedFile, Fault> {
         let path = self.unfinished(name);
         let disk = self.disk();
-        let file = disk.create(&path).map_err(fault(disk, Action::Create, &path))?;
-        disk.remove(&path).map_err(fault(disk, Action::Remove, &path))?;
+        let file = disk.create(&path).map_err(fault(disk, DiskOperation::Create, &path))?;
+        disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
         Ok(UnnamedFile { file, at: 0 })
     }
 }

@@ -4,8 +4,8 @@ use super::DataOptions;
 use super::error::DataError;
 use super::file::DataFile;
 use super::frozen::{FrozenValues, after};
-use super::memory::Memory;
-use keyspace::{Change, Page, PageRequest, ReadValues, Revision, SharedValues, Unwritten, Values};
+use super::memory::RecentChanges;
+use keyspace::{Change, Page, PageRequest, ReadValues, Revision, SharedValues, UnwrittenChanges, Values};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl DataValues {
     /// Over a file, all of whose changes come before whatever is put.
     pub(super) fn over(file: &DataFile, newest: Revision, options: DataOptions) -> Result<DataValues, DataError> {
         Ok(DataValues {
-            now: FrozenValues::new(file.view()?, Memory::after(newest)),
+            now: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
             filling: false,
             taken: newest,
             removed: BTreeSet::new(),
@@ -158,13 +158,13 @@ impl Values for DataValues {
         self.durable_bytes + self.unwritten_bytes() as u64
     }
 
-    fn take_unwritten(&mut self) -> Unwritten {
+    fn take_unwritten(&mut self) -> UnwrittenChanges {
         let changes = self.now.memory.range(after(self.taken)).cloned().collect();
         assert!(self.leaving.is_empty() && self.leaving_bytes == 0, "one flush is on its way at a time");
         self.taken = self.now.memory.last();
         self.leaving = std::mem::take(&mut self.removed);
         self.leaving_bytes = std::mem::take(&mut self.waiting);
-        Unwritten { changes, removed: self.leaving.iter().copied().collect() }
+        UnwrittenChanges { changes, removed: self.leaving.iter().copied().collect() }
     }
 
     fn written(&mut self) {

@@ -59,15 +59,15 @@ impl FileAccess {
 
 /// A member's folder that others than its owner may look into.
 #[derive(Debug)]
-pub struct Exposed {
+pub struct LoosePermissions {
     folder: PathBuf,
     mode: u32,
     why: io::Error,
 }
 
-impl fmt::Display for Exposed {
+impl fmt::Display for LoosePermissions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Exposed { folder, mode, why } = self;
+        let LoosePermissions { folder, mode, why } = self;
         let folder = folder.display();
         write!(
             f,
@@ -79,7 +79,7 @@ impl fmt::Display for Exposed {
 
 /// Takes a member's folder, and all that it keeps there, from everybody but the owner: an earlier version left that to the umask. What cannot
 /// be changed within a folder that is private does no harm. Other people's files stay as they are.
-pub fn keep_private(folder: &Path) -> Result<(), Exposed> {
+pub fn keep_private(folder: &Path) -> Result<(), LoosePermissions> {
     if let Ok(entries) = fs::read_dir(folder) {
         let ours = entries.flatten().filter(|entry| is_kept(&entry.file_name().to_string_lossy()));
         for path in ours.map(|entry| entry.path()) {
@@ -91,7 +91,7 @@ pub fn keep_private(folder: &Path) -> Result<(), Exposed> {
     }
     restrict(folder).map_err(|why| {
         let mode = fs::metadata(folder).map_or(0, |found| found.permissions().mode() & 0o7777);
-        Exposed { folder: folder.to_owned(), mode, why }
+        LoosePermissions { folder: folder.to_owned(), mode, why }
     })
 }
 

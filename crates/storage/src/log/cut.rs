@@ -15,7 +15,7 @@ use super::Log;
 use super::segment::{self, FOLDER, Segment};
 use crate::data::DurablePosition;
 use crate::disk::fault;
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 
 impl Log {
     /// Cuts off whole segments whose entries all have an index of at most `upto`, which may not be above what a data file holds. Their
@@ -46,8 +46,8 @@ impl Log {
         self.unless_failed(|log| {
             let Some(number) = log.cut_off.pop_front() else { return Ok(()) };
             let path = segment::path(number);
-            log.disk.remove(&path).map_err(fault(&log.disk, Action::Remove, &path))?;
-            log.disk.sync_dir(FOLDER).map_err(fault(&log.disk, Action::Sync, FOLDER))
+            log.disk.remove(&path).map_err(fault(&log.disk, DiskOperation::Remove, &path))?;
+            log.disk.sync_dir(FOLDER).map_err(fault(&log.disk, DiskOperation::Sync, FOLDER))
         })
     }
 }

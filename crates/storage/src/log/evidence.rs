@@ -15,8 +15,8 @@
 //! What cannot be told apart: damage to the very last records that were synced, if power failed before anything later (the next
 //! batch, or the mark) reached the disk. It looks like a tail that was torn.
 
-use super::record::{ALIGN, Head, RECORD_HEADER, Seed};
-use super::window::Window;
+use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHead};
+use super::window::ReadBuffer;
 use crate::disk::File;
 use std::io;
 use std::ops::RangeInclusive;
@@ -29,7 +29,7 @@ const MOST_BYTES: u64 = 1 << 40;
 
 /// What was found behind a place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Evidence {
+pub(super) struct TailScan {
     /// The highest record that something whole says was durable; 0 if nothing says anything.
     pub(super) synced: u64,
     /// Behind the last byte that is neither zero nor part of the mark that says that everything up to the place was durable.
@@ -38,11 +38,11 @@ pub(super) struct Evidence {
 
 /// Searches the bytes of a segment from `from` on, where record number `next` should stand but does not. Stops early once it is
 /// known to have been durable.
-pub(super) fn search(file: &File, seed: Seed, from: u64, length: u64, next: u64) -> io::Result<Evidence> {
-    let mut evidence = Evidence { synced: 0, end: from };
+pub(super) fn search(file: &File, seed: ChecksumSeed, from: u64, length: u64, next: u64) -> io::Result<TailScan> {
+    let mut evidence = TailScan { synced: 0, end: from };
     // Records take room: nothing behind this place can have a higher number.
     let highest = next.saturating_add(MOST_BYTES / RECORD_HEADER as u64);
-    let (mut strides, mut records) = (Window::new(file, length), Window::new(file, length));
+    let (mut strides, mut records) = (ReadBuffer::new(file, length), ReadBuffer::new(file, length));
     let mut at = from.next_multiple_of(ALIGN);
     while at < length {
         let stride = strides.at(at, STRIDE)?;
@@ -79,13 +79,13 @@ pub(super) fn search(file: &File, seed: Seed, from: u64, length: u64, next: u64)
 
 /// The head of the whole record or mark at `offset`, if there is one.
 fn record_at(
-    window: &mut Window<'_>,
-    seed: Seed,
+    window: &mut ReadBuffer<'_>,
+    seed: ChecksumSeed,
     offset: u64,
     length: u64,
     numbers: RangeInclusive<u64>,
-) -> io::Result<Option<Head>> {
-    let Some(head) = Head::decode(window.at(offset, RECORD_HEADER)?) else {
+) -> io::Result<Option<RecordHead>> {
+    let Some(head) = RecordHead::decode(window.at(offset, RECORD_HEADER)?) else {
         return Ok(None);
     };
     // Cheap, and hardly ever true of other bytes: what comes next reads all of the record.

@@ -60,7 +60,7 @@ pub(super) struct Header {
 
 /// What the first sector of a file was found to be.
 #[derive(Debug)]
-pub(super) enum Found {
+pub(super) enum FirstSector {
     /// A header.
     Header(Header),
     /// A header in a format that this version does not know.
@@ -97,18 +97,18 @@ impl Header {
     }
 
     /// Reads the sector.
-    pub(super) fn decode(sector: &[u8]) -> Found {
+    pub(super) fn decode(sector: &[u8]) -> FirstSector {
         if sector.len() < SECTOR || sector[..8] != MAGIC {
-            return Found::Bad;
+            return FirstSector::Bad;
         }
         let sector = &sector[..SECTOR];
         let mut rest = &sector[8..];
         let format = rest.get_u32_le();
         if rest.get_u32_le() != checksum(sector) {
-            return Found::Bad;
+            return FirstSector::Bad;
         }
         if format != FORMAT {
-            return Found::Later(format);
+            return FirstSector::Later(format);
         }
         let mut identity = Identity([0; 16]);
         rest.copy_to_slice(&mut identity.0);
@@ -119,7 +119,7 @@ impl Header {
         let (vote, flags) = (number(), number());
         let vote = (flags & VOTED != 0).then_some(NodeId(vote));
         let promise = Promise { epoch, current, vote, committed };
-        Found::Header(Header { identity, segment, first, synced, base, promise, fresh: flags & FRESH != 0 })
+        FirstSector::Header(Header { identity, segment, first, synced, base, promise, fresh: flags & FRESH != 0 })
     }
 }
 
@@ -138,11 +138,11 @@ mod tests {
         let header = Header { identity: Identity([5; 16]), segment: 2, first: 17, synced: 15, base, promise, fresh: true };
         let mut sector = Vec::new();
         header.encode(&mut sector);
-        assert!(matches!(Header::decode(&sector), Found::Header(found) if found == header));
+        assert!(matches!(Header::decode(&sector), FirstSector::Header(found) if found == header));
         for bit in 0..SECTOR * 8 {
             let mut damaged = sector.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            assert!(matches!(Header::decode(&damaged), Found::Bad), "bit {bit}");
+            assert!(matches!(Header::decode(&damaged), FirstSector::Bad), "bit {bit}");
         }
     }
 }

@@ -4,7 +4,7 @@ use consensus::Position;
 
 /// The epochs of a log's entries, as runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct History {
+pub(super) struct EpochHistory {
     /// What the log begins after.
     base: Position,
     /// (First index, epoch) of each run of entries of one epoch, in order of index.
@@ -13,10 +13,10 @@ pub(super) struct History {
     last: u64,
 }
 
-impl History {
+impl EpochHistory {
     /// A log without entries.
-    pub(super) fn after(base: Position) -> History {
-        History { base, runs: Vec::new(), last: base.index }
+    pub(super) fn after(base: Position) -> EpochHistory {
+        EpochHistory { base, runs: Vec::new(), last: base.index }
     }
 
     pub(super) fn base(&self) -> Position {
@@ -85,8 +85,8 @@ impl History {
 mod tests {
     use super::*;
 
-    fn history(epochs: &[u64]) -> History {
-        let mut history = History::after(Position::ZERO);
+    fn history(epochs: &[u64]) -> EpochHistory {
+        let mut history = EpochHistory::after(Position::ZERO);
         for (index, &epoch) in epochs.iter().enumerate() {
             history.push(Position::new(epoch, index as u64 + 1));
         }
@@ -111,7 +111,7 @@ mod tests {
             let mut history = history(&epochs);
             let epoch = if base == 0 { 0 } else { epochs[base as usize - 1] };
             history.cut(Position::new(epoch, base));
-            let mut wanted = History::after(Position::new(epoch, base));
+            let mut wanted = EpochHistory::after(Position::new(epoch, base));
             for index in base + 1..=5 {
                 wanted.push(Position::new(epochs[index as usize - 1], index));
             }

@@ -10,7 +10,7 @@ pub(super) const POINT_BYTES: u64 = 16 << 10;
 
 /// From here on, records hold the entries from `first` until the next point's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Point {
+pub(super) struct IndexPoint {
     pub(super) first: u64,
     pub(super) segment: u64,
     pub(super) offset: u64,
@@ -25,13 +25,13 @@ pub(super) struct Index<F = File> {
     base: u64,
     last: u64,
     segments: SmallMap<u64, Arc<F>>,
-    points: VecDeque<Point>,
+    points: VecDeque<IndexPoint>,
     /// Whether the next append begins a point wherever it stands.
     begin: bool,
 }
 
 /// A stretch of records to read: where it begins, its file, and the last entry to take from it.
-pub(super) type Stretch<F> = (Point, Arc<F>, u64);
+pub(super) type RecordSpan<F> = (IndexPoint, Arc<F>, u64);
 
 impl<F> Index<F> {
     /// The index of a log without entries.
@@ -56,9 +56,9 @@ impl<F> Index<F> {
         if count == 0 {
             return;
         }
-        let near = |point: &Point| point.segment == segment && offset - point.offset < POINT_BYTES;
+        let near = |point: &IndexPoint| point.segment == segment && offset - point.offset < POINT_BYTES;
         if self.begin || !self.points.back().is_some_and(near) {
-            self.points.push_back(Point { first: after + 1, segment, offset });
+            self.points.push_back(IndexPoint { first: after + 1, segment, offset });
             self.begin = false;
         }
         self.last = after + count;
@@ -79,7 +79,7 @@ impl<F> Index<F> {
     }
 
     /// How to read the entries from `first` to `last`, or those of them that come first. Empty if `first` is not held.
-    pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<Stretch<F>> {
+    pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<RecordSpan<F>> {
         let mut plan = Vec::new();
         let last = last.min(self.last);
         if first <= self.base || first > last {

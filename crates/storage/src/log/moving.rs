@@ -3,7 +3,7 @@
 use super::Log;
 use super::segment::{self, FOLDER};
 use crate::disk::{Disk, Lock, copy_across, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use std::io;
 
 impl Log {
@@ -12,14 +12,14 @@ impl Log {
         let (from, options, identity, contents) = (self.disk.clone(), self.options, self.identity, self.contents());
         let numbers: Vec<u64> = self.segments.iter().map(|segment| segment.number).collect();
         self.close()?;
-        to.create_dir(FOLDER).map_err(fault(to, Action::Create, FOLDER))?;
-        to.sync_dir("").map_err(fault(to, Action::Sync, ""))?;
+        to.create_dir(FOLDER).map_err(fault(to, DiskOperation::Create, FOLDER))?;
+        to.sync_dir("").map_err(fault(to, DiskOperation::Sync, ""))?;
         for number in numbers {
             let path = segment::path(number);
-            copy_across(&from, to, &path).map_err(fault(to, Action::Write, &path))?;
+            copy_across(&from, to, &path).map_err(fault(to, DiskOperation::Write, &path))?;
         }
-        to.sync_dir(FOLDER).map_err(fault(to, Action::Sync, FOLDER))?;
-        let unlike = |why: String| fault(to, Action::Read, FOLDER)(io::Error::other(why));
+        to.sync_dir(FOLDER).map_err(fault(to, DiskOperation::Sync, FOLDER))?;
+        let unlike = |why: String| fault(to, DiskOperation::Read, FOLDER)(io::Error::other(why));
         let copy = Log::open(to, options, identity).map_err(|error| unlike(error.to_string()))?;
         if copy.contents() != contents {
             return Err(unlike("it is not what was written there".to_owned()));
@@ -40,7 +40,7 @@ pub(crate) fn remove_segments(disk: &Disk) -> Result<(), Fault> {
         return Ok(());
     }
     for path in &paths {
-        disk.remove(path).map_err(fault(disk, Action::Remove, path))?;
+        disk.remove(path).map_err(fault(disk, DiskOperation::Remove, path))?;
     }
-    disk.sync_dir(FOLDER).map_err(fault(disk, Action::Sync, FOLDER))
+    disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))
 }

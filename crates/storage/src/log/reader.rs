@@ -2,11 +2,11 @@
 
 use super::header::HEADER;
 use super::index::{Index, POINT_BYTES};
-use super::record::{Head, Payload, RECORD_HEADER, Seed};
+use super::record::{ChecksumSeed, Payload, RECORD_HEADER, RecordHead};
 use super::segment;
-use super::window::Window;
+use super::window::ReadBuffer;
 use crate::disk::{Disk, File};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use consensus::Entry;
 use std::io;
@@ -48,10 +48,10 @@ impl LogReader {
         let mut found = ReadEntries { entries: Vec::new(), next: first, left: budget, full: false };
         // No bytes that the plan leads to are ever written over, so this is what the log said when it was made.
         for (point, file, upto) in &plan {
-            let seed = Seed::of(self.identity, point.segment);
+            let seed = ChecksumSeed::of(self.identity, point.segment);
             found.read(file, seed, point.offset, *upto).map_err(|source| {
                 let path = self.disk.describe(&segment::path(point.segment));
-                Fault { action: Action::Read, path, source }
+                Fault { action: DiskOperation::Read, path, source }
             })?;
             if found.full {
                 break;
@@ -71,11 +71,11 @@ struct ReadEntries {
 
 impl ReadEntries {
     /// Takes the entries up to `upto` from the records at `offset` and behind it.
-    fn read(&mut self, file: &File, seed: Seed, mut offset: u64, upto: u64) -> io::Result<()> {
+    fn read(&mut self, file: &File, seed: ChecksumSeed, mut offset: u64, upto: u64) -> io::Result<()> {
         debug_assert!(offset >= HEADER, "records begin behind the header");
-        let mut window = Window::of(file, WINDOW);
+        let mut window = ReadBuffer::of(file, WINDOW);
         while self.next <= upto && !self.full {
-            let head = Head::decode(window.at(offset, RECORD_HEADER)?).ok_or_else(|| bad(offset))?;
+            let head = RecordHead::decode(window.at(offset, RECORD_HEADER)?).ok_or_else(|| bad(offset))?;
             let size = usize::try_from(head.size()).map_err(|_| bad(offset))?;
             // A head that rotted may name any length: a long record is read only if the file has so much.
             if head.length == 0 || (size > WINDOW && offset + head.size() > file.len()?) {

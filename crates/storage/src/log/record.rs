@@ -42,12 +42,12 @@ const ENTRY_HEADER: usize = 13;
 
 /// What the checksums of a segment's records begin with.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seed(u32);
+pub(super) struct ChecksumSeed(u32);
 
-impl Seed {
+impl ChecksumSeed {
     /// For the records of one segment.
-    pub(super) fn of(identity: Identity, segment: u64) -> Seed {
-        Seed(crc32c::crc32c_append(crc32c::crc32c(&identity.0), &segment.to_le_bytes()))
+    pub(super) fn of(identity: Identity, segment: u64) -> ChecksumSeed {
+        ChecksumSeed(crc32c::crc32c_append(crc32c::crc32c(&identity.0), &segment.to_le_bytes()))
     }
 
     fn checksum(self, offset: u64, rest: &[u8]) -> u32 {
@@ -57,7 +57,7 @@ impl Seed {
 
 /// The head of what may be a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Head {
+pub(super) struct RecordHead {
     checksum: u32,
     /// Bytes of payload; 0 in a mark.
     pub(super) length: u32,
@@ -67,14 +67,14 @@ pub(super) struct Head {
     pub(super) synced: u64,
 }
 
-impl Head {
+impl RecordHead {
     /// What would be the head of a record that begins with these bytes. `None` if they are too few.
-    pub(super) fn decode(mut bytes: &[u8]) -> Option<Head> {
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<RecordHead> {
         if bytes.len() < RECORD_HEADER {
             return None;
         }
         let (checksum, length) = (bytes.get_u32_le(), bytes.get_u32_le());
-        Some(Head { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
+        Some(RecordHead { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
     }
 
     /// Bytes from the record's beginning to the next one's.
@@ -82,17 +82,17 @@ impl Head {
         (RECORD_HEADER as u64 + u64::from(self.length)).next_multiple_of(ALIGN)
     }
 
-    /// Whether `record`, all [`Head::size`] bytes of it, is what was written at `offset`.
-    pub(super) fn matches(&self, record: &[u8], seed: Seed, offset: u64) -> bool {
+    /// Whether `record`, all [`RecordHead::size`] bytes of it, is what was written at `offset`.
+    pub(super) fn matches(&self, record: &[u8], seed: ChecksumSeed, offset: u64) -> bool {
         record.len() as u64 == self.size() && self.checksum == seed.checksum(offset, &record[4..])
     }
 }
 
 /// Where a record stands and what it knows, for encoding.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct RecordPlace {
     /// The segment's seed.
-    pub(super) seed: Seed,
+    pub(super) seed: ChecksumSeed,
     /// The record's offset in the segment.
     pub(super) offset: u64,
     /// Its number.
@@ -102,7 +102,7 @@ pub(super) struct Place {
 }
 
 /// Appends a record to `buffer`.
-pub(super) fn encode(buffer: &mut Vec<u8>, place: Place, promise: Option<&Promise>, append: Option<(Position, &[Entry])>) {
+pub(super) fn encode(buffer: &mut Vec<u8>, place: RecordPlace, promise: Option<&Promise>, append: Option<(Position, &[Entry])>) {
     frame(buffer, place, |buffer| {
         let voted = promise.is_some_and(|promise| promise.vote.is_some());
         let flags = [(promise.is_some(), PROMISE), (voted, VOTED), (append.is_some(), APPEND)];
@@ -131,11 +131,11 @@ pub(super) fn encode(buffer: &mut Vec<u8>, place: Place, promise: Option<&Promis
 }
 
 /// Appends a mark to `buffer`.
-pub(super) fn encode_mark(buffer: &mut Vec<u8>, place: Place) {
+pub(super) fn encode_mark(buffer: &mut Vec<u8>, place: RecordPlace) {
     frame(buffer, place, |_| {});
 }
 
-fn frame(buffer: &mut Vec<u8>, place: Place, payload: impl FnOnce(&mut Vec<u8>)) {
+fn frame(buffer: &mut Vec<u8>, place: RecordPlace, payload: impl FnOnce(&mut Vec<u8>)) {
     let start = buffer.len();
     buffer.put_bytes(0, 8);
     buffer.put_u64_le(place.number);
@@ -159,12 +159,12 @@ pub(super) struct Payload<'a> {
     /// A promise.
     pub(super) promise: Option<Promise>,
     /// A change of the entries.
-    pub(super) append: Option<Appended<'a>>,
+    pub(super) append: Option<AppendRecord<'a>>,
 }
 
 /// A change of the entries.
 #[derive(Debug)]
-pub(super) struct Appended<'a> {
+pub(super) struct AppendRecord<'a> {
     /// What was held after this position was cut off.
     pub(super) after: Position,
     /// How many entries follow.
@@ -194,14 +194,14 @@ impl<'a> Payload<'a> {
         if flags & APPEND != 0 {
             let after = Position { epoch: bytes.try_get_u64_le().ok()?, index: bytes.try_get_u64_le().ok()? };
             let count = bytes.try_get_u32_le().ok()?;
-            payload.append = Some(Appended { after, count, entries: bytes });
+            payload.append = Some(AppendRecord { after, count, entries: bytes });
             bytes = &[];
         }
         bytes.is_empty().then_some(payload)
     }
 }
 
-impl<'a> Appended<'a> {
+impl<'a> AppendRecord<'a> {
     /// The entries, in order; an item that is `None` is the last and says that the bytes make no sense.
     pub(super) fn entries(&self) -> impl Iterator<Item = Option<EntryBytes<'a>>> {
         let (mut bytes, mut left, mut index) = (self.entries, self.count, self.after.index);
@@ -248,8 +248,8 @@ impl<'a> EntryBytes<'a> {
 mod tests {
     use super::*;
 
-    fn place(offset: u64) -> Place {
-        Place { seed: Seed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
+    fn place(offset: u64) -> RecordPlace {
+        RecordPlace { seed: ChecksumSeed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
         let mut buffer = Vec::new();
         encode(&mut buffer, place(512), Some(&promise), Some((Position::new(3, 10), &entries)));
 
-        let head = Head::decode(&buffer).unwrap();
+        let head = RecordHead::decode(&buffer).unwrap();
         assert_eq!((head.number, head.synced, head.size()), (8, 5, buffer.len() as u64));
         assert!(head.matches(&buffer, place(512).seed, 512));
         let payload = Payload::decode(&buffer[RECORD_HEADER..RECORD_HEADER + head.length as usize]).unwrap();
@@ -279,11 +279,11 @@ mod tests {
     fn a_record_is_valid_in_its_own_place_only() {
         let mut buffer = Vec::new();
         encode(&mut buffer, place(512), Some(&Promise::default()), None);
-        let head = Head::decode(&buffer).unwrap();
+        let head = RecordHead::decode(&buffer).unwrap();
         assert!(head.matches(&buffer, place(512).seed, 512));
         assert!(!head.matches(&buffer, place(512).seed, 520));
-        assert!(!head.matches(&buffer, Seed::of(Identity([1; 16]), 4), 512));
-        assert!(!head.matches(&buffer, Seed::of(Identity([2; 16]), 3), 512));
+        assert!(!head.matches(&buffer, ChecksumSeed::of(Identity([1; 16]), 4), 512));
+        assert!(!head.matches(&buffer, ChecksumSeed::of(Identity([2; 16]), 3), 512));
     }
 
     #[test]
@@ -293,16 +293,16 @@ mod tests {
         for bit in 0..buffer.len() * 8 {
             let mut damaged = buffer.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            let head = Head::decode(&damaged).unwrap();
+            let head = RecordHead::decode(&damaged).unwrap();
             assert!(!head.matches(&damaged, place(512).seed, 512), "bit {bit}");
         }
     }
 
     #[test]
     fn a_count_that_the_bytes_do_not_bear_out_is_refused() {
-        let append = Appended { after: Position::ZERO, count: u32::MAX, entries: &[0; 20] };
+        let append = AppendRecord { after: Position::ZERO, count: u32::MAX, entries: &[0; 20] };
         assert_eq!(append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(), [true, false]);
-        let append = Appended { after: Position::ZERO, count: 1, entries: &[0; 20] };
+        let append = AppendRecord { after: Position::ZERO, count: 1, entries: &[0; 20] };
         assert_eq!(append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(), [true, false]);
     }
 }

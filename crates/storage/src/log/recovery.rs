@@ -13,14 +13,14 @@
 //! and marked clean; only writing it again makes the next sync take it along.
 
 use super::evidence::search;
-use super::header::{FORMAT, Found, HEADER};
-use super::history::History;
+use super::header::{FORMAT, FirstSector, HEADER};
+use super::history::EpochHistory;
 use super::index::Index;
-use super::record::{Head, Payload, RECORD_HEADER, Seed};
+use super::record::{ChecksumSeed, Payload, RECORD_HEADER, RecordHead};
 use super::segment::{self, FoundSegment, Segment};
-use super::window::Window;
+use super::window::ReadBuffer;
 use crate::disk::{Disk, fault, write_again, write_zeros};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use consensus::{Position, Promise};
 use std::collections::VecDeque;
@@ -77,10 +77,10 @@ pub enum RecoveryError {
 }
 
 /// A log as it was read: durable, and ready to be written to.
-pub(super) struct Recovery {
+pub(super) struct RecoveredLog {
     /// Never empty; the last one is written to.
     pub(super) segments: Vec<Segment>,
-    pub(super) history: History,
+    pub(super) history: EpochHistory,
     pub(super) promise: Promise,
     pub(super) index: Index,
     /// Where the next record goes in the last segment.
@@ -92,20 +92,21 @@ pub(super) struct Recovery {
 }
 
 /// Reads the log, and mends what a crash may leave behind.
-pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<Recovery, RecoveryError> {
+pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<RecoveredLog, RecoveryError> {
     let mut void = segment::list(disk)?;
     for listed in &void {
         refuse_others(disk, listed, identity)?;
     }
     let start = void.iter().rposition(|listed| listed.header().is_some_and(|header| header.fresh)).unwrap_or(0);
     let live = void.split_off(start);
-    let mut walk = Walk::begin(disk, identity, &live)?;
+    let mut walk = LogScanner::begin(disk, identity, &live)?;
     walk.read_all()?;
     let end = walk.judge()?;
     walk.mend(end, void)?;
-    let Walk { history, promise, mut index, next, read, .. } = walk;
+    let LogScanner { history, promise, mut index, next, read, .. } = walk;
 
-    let mut recovery = Recovery { segments: Vec::new(), history, promise, index: Index::after(0), tail: 0, allocated: 0, next };
+    let mut recovery =
+        RecoveredLog { segments: Vec::new(), history, promise, index: Index::after(0), tail: 0, allocated: 0, next };
     for (listed, (base, end)) in live.into_iter().zip(read) {
         let file = Arc::new(listed.file);
         index.add_segment(listed.number, Arc::clone(&file));
@@ -119,28 +120,28 @@ pub(super) fn recover(disk: &Disk, identity: Identity) -> Result<Recovery, Recov
 fn refuse_others(disk: &Disk, listed: &FoundSegment, wanted: Identity) -> Result<(), RecoveryError> {
     let segment = || disk.describe(&segment::path(listed.number));
     match &listed.found {
-        Found::Header(header) if header.identity != wanted => {
+        FirstSector::Header(header) if header.identity != wanted => {
             Err(RecoveryError::Stranger { segment: segment(), found: header.identity, wanted })
         }
-        &Found::Later(found) => Err(RecoveryError::Version { segment: segment(), found, known: FORMAT }),
-        Found::Header(_) | Found::Bad => Ok(()),
+        &FirstSector::Later(found) => Err(RecoveryError::Version { segment: segment(), found, known: FORMAT }),
+        FirstSector::Header(_) | FirstSector::Bad => Ok(()),
     }
 }
 
 /// Where a record stands.
 #[derive(Clone, Copy)]
-struct Place {
+struct RecordLocation {
     /// Which of the live segments.
     live: usize,
     offset: u64,
 }
 
 /// A walk through the log, record by record.
-struct Walk<'a> {
+struct LogScanner<'a> {
     disk: &'a Disk,
     identity: Identity,
     live: &'a [FoundSegment],
-    history: History,
+    history: EpochHistory,
     promise: Promise,
     index: Index,
     /// The number of the record that should come next.
@@ -148,24 +149,24 @@ struct Walk<'a> {
     /// The last record that some witness calls durable.
     synced: u64,
     /// Where the records after that one stand.
-    unsure: VecDeque<(u64, Place)>,
+    unsure: VecDeque<(u64, RecordLocation)>,
     /// For each segment that was read: what the log held before it, and where its records end.
     read: Vec<(Position, u64)>,
 }
 
-impl<'a> Walk<'a> {
-    fn begin(disk: &'a Disk, identity: Identity, live: &'a [FoundSegment]) -> Result<Walk<'a>, RecoveryError> {
+impl<'a> LogScanner<'a> {
+    fn begin(disk: &'a Disk, identity: Identity, live: &'a [FoundSegment]) -> Result<LogScanner<'a>, RecoveryError> {
         let Some(first) = live.first() else {
             return Err(RecoveryError::Missing { segment: disk.describe(&segment::path(1)) });
         };
         let Some(header) = first.header() else {
             return Err(RecoveryError::Damaged { segment: disk.describe(&segment::path(first.number)), offset: 0 });
         };
-        Ok(Walk {
+        Ok(LogScanner {
             disk,
             identity,
             live,
-            history: History::after(header.base),
+            history: EpochHistory::after(header.base),
             promise: header.promise,
             index: Index::after(header.base.index),
             next: header.first,
@@ -184,7 +185,7 @@ impl<'a> Walk<'a> {
                 break;
             }
             if header.first < self.next || header.base != self.history.last() || header.promise != self.promise {
-                return Err(self.inconsistent(Place { live, offset: 0 }));
+                return Err(self.inconsistent(RecordLocation { live, offset: 0 }));
             }
             self.hear(header.synced);
             self.read.push((header.base, HEADER));
@@ -197,22 +198,22 @@ impl<'a> Walk<'a> {
     fn read_segment(&mut self, live: usize) -> Result<(), RecoveryError> {
         let listed = &self.live[live];
         let path = segment::path(listed.number);
-        let seed = Seed::of(self.identity, listed.number);
-        let mut window = Window::new(&listed.file, listed.length);
+        let seed = ChecksumSeed::of(self.identity, listed.number);
+        let mut window = ReadBuffer::new(&listed.file, listed.length);
         let mut offset = HEADER;
         loop {
             self.read[live].1 = offset;
-            let at = window.at(offset, RECORD_HEADER).map_err(fault(self.disk, Action::Read, &path))?;
-            let Some(head) = Head::decode(at) else { break };
+            let at = window.at(offset, RECORD_HEADER).map_err(fault(self.disk, DiskOperation::Read, &path))?;
+            let Some(head) = RecordHead::decode(at) else { break };
             if head.length == 0 || head.number != self.next || head.size() > listed.length - offset {
                 break;
             }
-            let record = window.at(offset, head.size() as usize).map_err(fault(self.disk, Action::Read, &path))?;
+            let record = window.at(offset, head.size() as usize).map_err(fault(self.disk, DiskOperation::Read, &path))?;
             if !head.matches(record, seed, offset) {
                 break;
             }
             let payload = &record[RECORD_HEADER..RECORD_HEADER + head.length as usize];
-            let place = Place { live, offset };
+            let place = RecordLocation { live, offset };
             self.take(payload, place).ok_or_else(|| self.inconsistent(place))?;
             self.hear(head.synced);
             self.unsure.push_back((self.next, place));
@@ -223,7 +224,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Takes in what one record says. `None` if it cannot follow what was read before.
-    fn take(&mut self, payload: &[u8], place: Place) -> Option<()> {
+    fn take(&mut self, payload: &[u8], place: RecordLocation) -> Option<()> {
         let payload = Payload::decode(payload)?;
         if let Some(promise) = payload.promise {
             self.promise = promise;
@@ -233,7 +234,7 @@ impl<'a> Walk<'a> {
         };
         if append.after.index < self.history.base().index {
             // The log was cut up to an entry that had been written over: what it holds begins where that happened.
-            self.history = History::after(append.after);
+            self.history = EpochHistory::after(append.after);
         } else if self.history.holds(append.after) {
             self.history.truncate(append.after);
         } else {
@@ -269,13 +270,16 @@ impl<'a> Walk<'a> {
         let mut clear = tail;
         for (live, listed) in self.live.iter().enumerate().skip(last) {
             let path = segment::path(listed.number);
-            let seed = Seed::of(self.identity, listed.number);
+            let seed = ChecksumSeed::of(self.identity, listed.number);
             if live > last {
                 witnessed = witnessed.max(listed.header().map_or(0, |header| header.synced));
             }
             let from = if live == last { tail } else { HEADER };
-            let evidence =
-                search(&listed.file, seed, from, listed.length, self.next).map_err(fault(self.disk, Action::Read, &path))?;
+            let evidence = search(&listed.file, seed, from, listed.length, self.next).map_err(fault(
+                self.disk,
+                DiskOperation::Read,
+                &path,
+            ))?;
             witnessed = witnessed.max(evidence.synced);
             if live == last {
                 clear = evidence.end;
@@ -306,7 +310,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn inconsistent(&self, place: Place) -> RecoveryError {
+    fn inconsistent(&self, place: RecordLocation) -> RecoveryError {
         let segment = self.disk.describe(&segment::path(self.live[place.live].number));
         RecoveryError::Inconsistent { segment, offset: place.offset }
     }
@@ -321,7 +325,7 @@ impl<'a> Walk<'a> {
         self.sync_folder()?;
 
         let tail = self.read[last].1;
-        let again = self.unsure.front().map_or(Place { live: last, offset: tail }, |unsure| unsure.1);
+        let again = self.unsure.front().map_or(RecordLocation { live: last, offset: tail }, |unsure| unsure.1);
         for live in again.live..=last {
             let FoundSegment { number, file, .. } = &self.live[live];
             let path = segment::path(*number);
@@ -333,16 +337,16 @@ impl<'a> Walk<'a> {
             if from == clear {
                 continue;
             }
-            write_again(file, from, end).map_err(fault(self.disk, Action::Write, &path))?;
-            write_zeros(file, end, clear).map_err(fault(self.disk, Action::Write, &path))?;
-            file.sync().map_err(fault(self.disk, Action::Sync, &path))?;
+            write_again(file, from, end).map_err(fault(self.disk, DiskOperation::Write, &path))?;
+            write_zeros(file, end, clear).map_err(fault(self.disk, DiskOperation::Write, &path))?;
+            file.sync().map_err(fault(self.disk, DiskOperation::Sync, &path))?;
         }
         if !void.is_empty() {
             let FoundSegment { number, file, .. } = &self.live[0];
             let path = segment::path(*number);
             // The header that makes them void has to be durable first.
-            write_again(file, 0, HEADER).map_err(fault(self.disk, Action::Write, &path))?;
-            file.sync().map_err(fault(self.disk, Action::Sync, &path))?;
+            write_again(file, 0, HEADER).map_err(fault(self.disk, DiskOperation::Write, &path))?;
+            file.sync().map_err(fault(self.disk, DiskOperation::Sync, &path))?;
             for earlier in &void {
                 self.remove(earlier.number)?;
             }
@@ -353,10 +357,10 @@ impl<'a> Walk<'a> {
 
     fn remove(&self, number: u64) -> Result<(), Fault> {
         let path = segment::path(number);
-        self.disk.remove(&path).map_err(fault(self.disk, Action::Remove, &path))
+        self.disk.remove(&path).map_err(fault(self.disk, DiskOperation::Remove, &path))
     }
 
     fn sync_folder(&self) -> Result<(), Fault> {
-        self.disk.sync_dir(segment::FOLDER).map_err(fault(self.disk, Action::Sync, segment::FOLDER))
+        self.disk.sync_dir(segment::FOLDER).map_err(fault(self.disk, DiskOperation::Sync, segment::FOLDER))
     }
 }

@@ -1,9 +1,9 @@
 //! The files of the log.
 
-use super::header::{Found, HEADER, Header};
-use super::window::Window;
+use super::header::{FirstSector, HEADER, Header};
+use super::window::ReadBuffer;
 use crate::disk::{Disk, File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::store;
 use consensus::Position;
 use std::sync::Arc;
@@ -37,22 +37,22 @@ pub(super) struct FoundSegment {
     pub(super) number: u64,
     pub(super) file: File,
     pub(super) length: u64,
-    pub(super) found: Found,
+    pub(super) found: FirstSector,
 }
 
 impl FoundSegment {
     /// Its header, unless that is bad.
     pub(super) fn header(&self) -> Option<&Header> {
         match &self.found {
-            Found::Header(header) => Some(header),
-            Found::Later(_) | Found::Bad => None,
+            FirstSector::Header(header) => Some(header),
+            FirstSector::Later(_) | FirstSector::Bad => None,
         }
     }
 }
 
 /// The segments of the log, in order. Files of other names are nobody's business.
 pub(super) fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
-    let names = disk.list(FOLDER).map_err(fault(disk, Action::List, FOLDER))?;
+    let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
     numbers.sort_unstable();
     numbers.into_iter().map(|number| look(disk, number)).collect()
@@ -66,13 +66,13 @@ pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, Fault> {
 
 fn look(disk: &Disk, number: u64) -> Result<FoundSegment, Fault> {
     let path = path(number);
-    let file = disk.open(&path).map_err(fault(disk, Action::Open, &path))?;
-    let length = file.len().map_err(fault(disk, Action::Read, &path))?;
-    let mut window = Window::of(&file, HEADER as usize);
-    let found = Header::decode(window.at(0, HEADER as usize).map_err(fault(disk, Action::Read, &path))?);
+    let file = disk.open(&path).map_err(fault(disk, DiskOperation::Open, &path))?;
+    let length = file.len().map_err(fault(disk, DiskOperation::Read, &path))?;
+    let mut window = ReadBuffer::of(&file, HEADER as usize);
+    let found = Header::decode(window.at(0, HEADER as usize).map_err(fault(disk, DiskOperation::Read, &path))?);
     // A whole header under another file's name is as good as none.
     let found = match found {
-        Found::Header(header) if header.segment != number => Found::Bad,
+        FirstSector::Header(header) if header.segment != number => FirstSector::Bad,
         found => found,
     };
     Ok(FoundSegment { number, file, length, found })

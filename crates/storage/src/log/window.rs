@@ -6,22 +6,22 @@ use std::io;
 const BYTES: u64 = 1 << 20;
 
 /// A part of a file, in memory.
-pub(crate) struct Window<'a> {
+pub(crate) struct ReadBuffer<'a> {
     file: &'a File,
     start: u64,
     filled: usize,
     buffer: Vec<u8>,
 }
 
-impl<'a> Window<'a> {
+impl<'a> ReadBuffer<'a> {
     /// A window for who reads all of a file of `length` bytes.
-    pub(crate) fn new(file: &'a File, length: u64) -> Window<'a> {
-        Window::of(file, length.min(BYTES) as usize)
+    pub(crate) fn new(file: &'a File, length: u64) -> ReadBuffer<'a> {
+        ReadBuffer::of(file, length.min(BYTES) as usize)
     }
 
     /// A window that reads `size` bytes at a time.
-    pub(crate) fn of(file: &'a File, size: usize) -> Window<'a> {
-        Window { file, start: 0, filled: 0, buffer: vec![0; size] }
+    pub(crate) fn of(file: &'a File, size: usize) -> ReadBuffer<'a> {
+        ReadBuffer { file, start: 0, filled: 0, buffer: vec![0; size] }
     }
 
     /// The `length` bytes at `offset`; fewer at the end of the file.

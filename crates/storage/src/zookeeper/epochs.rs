@@ -16,7 +16,7 @@
 use super::folder::{create_anew, path, read_small, remove, sync_folder, unfinished};
 use super::store::OpenError;
 use crate::disk::{Disk, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use consensus::Promise;
 
 const ACCEPTED: &str = "acceptedEpoch";
@@ -109,9 +109,9 @@ impl Epochs {
     fn replace(&mut self, name: &str, epoch: u64) -> Result<(), Fault> {
         let aside = unfinished("epoch");
         let file = create_anew(&self.disk, &aside)?;
-        file.write_at(0, epoch.to_string().as_bytes()).map_err(fault(&self.disk, Action::Write, &aside))?;
-        file.sync().map_err(fault(&self.disk, Action::Sync, &aside))?;
-        self.disk.rename(&aside, &path(name)).map_err(fault(&self.disk, Action::Rename, &aside))?;
+        file.write_at(0, epoch.to_string().as_bytes()).map_err(fault(&self.disk, DiskOperation::Write, &aside))?;
+        file.sync().map_err(fault(&self.disk, DiskOperation::Sync, &aside))?;
+        self.disk.rename(&aside, &path(name)).map_err(fault(&self.disk, DiskOperation::Rename, &aside))?;
         sync_folder(&self.disk)
     }
 }

@@ -1,7 +1,7 @@
 //! What is called what in a server's folders.
 
 use crate::disk::{Disk, File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use std::io;
 
 /// Where snapshots, epochs and logs are, below dataDir and dataLogDir: the version is the files' format.
@@ -57,7 +57,7 @@ pub(super) fn log_zxid(name: &str) -> Option<u64> {
 
 /// How a snapshot's bytes were packed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Packing {
+pub(super) enum SnapshotCompression {
     /// Not at all.
     Plain,
     /// `.gz`
@@ -67,12 +67,12 @@ pub(super) enum Packing {
 }
 
 /// The zxid in a snapshot's name, and how it is packed.
-pub(super) fn snapshot_zxid(name: &str) -> Option<(u64, Packing)> {
+pub(super) fn snapshot_zxid(name: &str) -> Option<(u64, SnapshotCompression)> {
     let rest = name.strip_prefix("snapshot.")?;
     let (digits, packing) = match rest.split_once('.') {
-        None => (rest, Packing::Plain),
-        Some((digits, "gz")) => (digits, Packing::Gzip),
-        Some((digits, "snappy")) => (digits, Packing::Snappy),
+        None => (rest, SnapshotCompression::Plain),
+        Some((digits, "gz")) => (digits, SnapshotCompression::Gzip),
+        Some((digits, "snappy")) => (digits, SnapshotCompression::Snappy),
         Some(_) => return None,
     };
     Some((hex(digits)?, packing))
@@ -88,7 +88,7 @@ fn hex(digits: &str) -> Option<u64> {
 pub(super) fn list(disk: &Disk, folder: &str) -> Result<Option<Vec<String>>, Fault> {
     match disk.list(folder) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-        listed => listed.map(Some).map_err(fault(disk, Action::List, folder)),
+        listed => listed.map(Some).map_err(fault(disk, DiskOperation::List, folder)),
     }
 }
 
@@ -102,37 +102,37 @@ pub(super) fn make_if_gone(disk: &Disk) -> Result<(), Fault> {
 
 /// Makes [`FOLDER`], durably.
 pub(super) fn make(disk: &Disk) -> Result<(), Fault> {
-    disk.create_dir(FOLDER).map_err(fault(disk, Action::Create, FOLDER))?;
-    disk.sync_dir("").map_err(fault(disk, Action::Sync, ""))
+    disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
+    disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
 }
 
 /// Removes a file.
 pub(super) fn remove(disk: &Disk, path: &str) -> Result<(), Fault> {
-    disk.remove(path).map_err(fault(disk, Action::Remove, path))
+    disk.remove(path).map_err(fault(disk, DiskOperation::Remove, path))
 }
 
 /// Makes what was created, renamed and removed in [`FOLDER`] durable.
 pub(super) fn sync_folder(disk: &Disk) -> Result<(), Fault> {
-    disk.sync_dir(FOLDER).map_err(fault(disk, Action::Sync, FOLDER))
+    disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))
 }
 
 /// Creates a file in place of one of that name, if there is one.
 pub(super) fn create_anew(disk: &Disk, path: &str) -> Result<File, Fault> {
     match disk.remove(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(fault(disk, Action::Remove, path)(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(fault(disk, DiskOperation::Remove, path)(error)),
         _ => {}
     }
-    disk.create(path).map_err(fault(disk, Action::Create, path))
+    disk.create(path).map_err(fault(disk, DiskOperation::Create, path))
 }
 
 /// What a file of at most `most` bytes holds; `None` if there is no such file.
 pub(super) fn read_small(disk: &Disk, path: &str, most: usize) -> Result<Option<Vec<u8>>, Fault> {
     let file = match disk.open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.map_err(fault(disk, Action::Open, path))?,
+        opened => opened.map_err(fault(disk, DiskOperation::Open, path))?,
     };
     let mut bytes = vec![0; most];
-    let count = file.read_at(0, &mut bytes).map_err(fault(disk, Action::Read, path))?;
+    let count = file.read_at(0, &mut bytes).map_err(fault(disk, DiskOperation::Read, path))?;
     bytes.truncate(count);
     Ok(Some(bytes))
 }
@@ -146,9 +146,9 @@ mod tests {
         assert_eq!(log_zxid("log.100000001"), Some(0x1_0000_0001));
         assert_eq!(log_zxid("log.+1"), None);
         assert_eq!(log_zxid("log."), None);
-        assert_eq!(snapshot_zxid("snapshot.0"), Some((0, Packing::Plain)));
-        assert_eq!(snapshot_zxid("snapshot.2a.gz"), Some((42, Packing::Gzip)));
-        assert_eq!(snapshot_zxid("snapshot.2a.snappy"), Some((42, Packing::Snappy)));
+        assert_eq!(snapshot_zxid("snapshot.0"), Some((0, SnapshotCompression::Plain)));
+        assert_eq!(snapshot_zxid("snapshot.2a.gz"), Some((42, SnapshotCompression::Gzip)));
+        assert_eq!(snapshot_zxid("snapshot.2a.snappy"), Some((42, SnapshotCompression::Snappy)));
         assert_eq!(snapshot_zxid("snapshot.2a.tmp"), None);
         assert_eq!(snapshot_path(42), "version-2/snapshot.2a");
     }

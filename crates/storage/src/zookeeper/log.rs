@@ -15,7 +15,6 @@
 //! durable: first the entries, then the epochs. An append after an earlier position cuts the log there first, durably ([`cut`]).
 
 mod appender;
-mod aside;
 mod cut;
 mod evidence;
 mod index;
@@ -24,21 +23,22 @@ mod purge;
 mod reader;
 mod record;
 mod recovery;
+mod set_aside;
 
-pub use aside::SetAside;
 pub use reader::LogReader;
 pub(super) use recovery::any;
+pub use set_aside::SetAside;
 
 use super::epochs::Epochs;
 use super::folder::{self, FOLDER, log_path, sync_folder};
 use super::snapshot::{DurableSnapshot, SealedSnapshot, Snapshots};
 use super::store::{OpenError, Options, Warning};
 use crate::disk::{Disk, File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use appender::Appender;
 use consensus::{Append, Entry, Persist, Position, Promise};
 use index::Index;
-use recovery::{Recovery, numbers, recover};
+use recovery::{RecoveredLog, numbers, recover};
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -135,7 +135,7 @@ impl Log {
         snapshot: Position,
     ) -> Result<(Log, Contents), OpenError> {
         let recovery = recover(disk, &snapshots.positions()?, snapshot, options.batch_bytes as u64, options.tail_bytes)?;
-        let Recovery { files, index, base, last, before, tail, warnings } = recovery;
+        let RecoveredLog { files, index, base, last, before, tail, warnings } = recovery;
         let epochs = Epochs::open(data, last.epoch, options.alone)?;
         let log = Log {
             disk: disk.clone(),
@@ -253,7 +253,7 @@ impl Log {
     fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.failed {
             let source = io::Error::other("an earlier write or sync of it failed");
-            return Err(fault(&self.disk, Action::Continue, FOLDER)(source));
+            return Err(fault(&self.disk, DiskOperation::Continue, FOLDER)(source));
         }
         let result = work(self);
         self.failed = result.is_err();
@@ -344,7 +344,7 @@ impl Log {
         self.last = self.base;
         let Some(file) = self.files.last_mut() else { return Ok(()) };
         if file.last > after {
-            let cut::Cut { end, last } = cut::place(&self.disk, file, after)?;
+            let cut::TruncationPoint { end, last } = cut::place(&self.disk, file, after)?;
             file.file = cut::rewrite(&self.disk, file, end)?;
             file.last = last;
             self.index.lock().expect("the index is sound").replace(file.number, Arc::clone(&file.file), end, last);

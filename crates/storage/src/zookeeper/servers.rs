@@ -5,7 +5,7 @@
 
 use super::folder::{create_anew, path, read_small, sync_folder, unfinished};
 use crate::disk::{Disk, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 
 const SERVERS: &str = "quorate.servers";
 
@@ -26,8 +26,8 @@ pub fn read_servers(data: &Disk) -> Result<Option<Vec<u8>>, Fault> {
 pub fn keep_servers(data: &Disk, text: &[u8]) -> Result<(), Fault> {
     let aside = unfinished("servers");
     let file = create_anew(data, &aside)?;
-    file.write_at(0, text).map_err(fault(data, Action::Write, &aside))?;
-    file.sync().map_err(fault(data, Action::Sync, &aside))?;
-    data.rename(&aside, &path(SERVERS)).map_err(fault(data, Action::Rename, &aside))?;
+    file.write_at(0, text).map_err(fault(data, DiskOperation::Write, &aside))?;
+    file.sync().map_err(fault(data, DiskOperation::Sync, &aside))?;
+    data.rename(&aside, &path(SERVERS)).map_err(fault(data, DiskOperation::Rename, &aside))?;
     sync_folder(data)
 }

@@ -23,7 +23,7 @@ pub(super) use catalog::SnapshotSearch;
 pub use catalog::{DurableSnapshot, SealedSnapshot, Snapshots};
 pub use copy::{SnapshotFile, UploadedSnapshot};
 pub use reader::SnapshotReader;
-pub use writer::{Receiving, SnapshotWriter};
+pub use writer::{SnapshotReceiver, SnapshotWriter};
 
 use crate::fault::Fault;
 use consensus::Position;

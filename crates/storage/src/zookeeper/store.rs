@@ -4,10 +4,10 @@ use super::epochs::number;
 use super::folder::{self, FOLDER, JOURNAL, LOCK};
 use super::log::{Contents, Log, LogError, any};
 use super::snapshot::{DurableSnapshot, SnapshotError, SnapshotSearch, Snapshots};
-use super::solitude;
+use super::standalone;
 use crate::disk::{self, Disk, fault};
-use crate::fault::{Action, Fault};
-use crate::journal::{Journal, Line};
+use crate::fault::{DiskOperation, Fault};
+use crate::journal::{Journal, JournalLine};
 use crate::marker;
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise};
@@ -239,7 +239,7 @@ pub fn my_id(data: &Disk) -> Result<Option<u64>, OpenError> {
 }
 
 /// The last `count` lines of a server's journal, oldest first. Needs no lock: the server may be running.
-pub fn journal_tail(data: &Disk, count: usize) -> Result<Vec<Line>, Fault> {
+pub fn journal_tail(data: &Disk, count: usize) -> Result<Vec<JournalLine>, Fault> {
     Journal::tail_of(data, JOURNAL, count)
 }
 
@@ -312,7 +312,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
         newest = Some(first_snapshot(&snapshots, empty())?);
     }
     remove_initialize(&data)?;
-    let goes_on = solitude::look(&data, options.alone, promise)?;
+    let goes_on = standalone::look(&data, options.alone, promise)?;
     let journal = Journal::open_as(&data, JOURNAL)?;
     let recovered = Recovered { promise, last, snapshot, base, before, tail, trusted, goes_on };
     let snapshot_warning = |(position, error)| {
@@ -364,7 +364,7 @@ fn refuse_gone(data: &Disk, log: &Disk) -> Result<(), OpenError> {
 fn take_lock(disk: &Disk) -> Result<disk::Lock, OpenError> {
     match disk.lock(LOCK) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(OpenError::InUse { folder: disk.describe("") }),
-        locked => Ok(locked.map_err(fault(disk, Action::Open, LOCK))?),
+        locked => Ok(locked.map_err(fault(disk, DiskOperation::Open, LOCK))?),
     }
 }
 
@@ -381,8 +381,8 @@ fn remove_initialize(data: &Disk) -> Result<(), Fault> {
     match data.remove(INITIALIZE) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => {
-            removed.map_err(fault(data, Action::Remove, INITIALIZE))?;
-            data.sync_dir("").map_err(fault(data, Action::Sync, ""))
+            removed.map_err(fault(data, DiskOperation::Remove, INITIALIZE))?;
+            data.sync_dir("").map_err(fault(data, DiskOperation::Sync, ""))
         }
     }
 }

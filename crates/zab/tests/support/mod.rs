@@ -9,8 +9,8 @@ pub mod single;
 
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Entry, EntryKind, How, Input, Instant, Link, NodeId, Note, Output, Persist, Position,
-    ReadId, Snapshot,
+    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position,
+    ReadId, SideMessage, Snapshot,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub struct Node {
     pub arrived: Option<(Position, State)>,
     pub install: Option<(Position, State)>,
     pub ready: Vec<ReadId>,
-    pub told: Vec<(NodeId, Note)>,
+    pub told: Vec<(NodeId, SideMessage)>,
     pub dropped: usize,
     /// How each synchronization was said to be done, by whoever leads.
     pub decisions: Vec<Decision>,
@@ -209,7 +209,7 @@ impl World {
                 if self.reaches(node, to) {
                     self.elections.entry((node, to)).or_default().push_back(message);
                 } else {
-                    let how = if self.nodes.contains_key(&to) { How::Lost } else { How::Refused };
+                    let how = if self.nodes.contains_key(&to) { LinkLoss::Lost } else { LinkLoss::Refused };
                     let owed = Input::Disconnected { peer: to, link: Link::Election, how };
                     self.node(node).owed.push_back(owed);
                 }
@@ -256,7 +256,7 @@ impl World {
                     self.conns.insert((node, peer), Conn::default());
                     self.node(node).owed.push_back(Input::Connected { peer, link, incarnation: 0 });
                 } else {
-                    let how = if self.nodes.contains_key(&peer) { How::Lost } else { How::Refused };
+                    let how = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
                     self.node(node).owed.push_back(Input::Disconnected { peer, link, how });
                 }
             }

@@ -1,7 +1,7 @@
 //! Links: FIFO, and lost as a whole.
 
 use super::{Item, World};
-use consensus::{How, Input, Link, NodeId};
+use consensus::{Input, Link, LinkLoss, NodeId};
 use std::collections::VecDeque;
 use zab::{Message, Packet};
 
@@ -23,7 +23,7 @@ impl World {
         for item in items {
             self.deliver_item(peer, left, item);
         }
-        let how = if self.nodes.contains_key(&peer) { How::Lost } else { How::Refused };
+        let how = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
         self.step(left, Input::Disconnected { peer, link: Link::Quorum, how });
     }
 
@@ -45,7 +45,7 @@ impl World {
             for (side, known) in [(leader, conn.known), (learner, true)] {
                 let peer = if side == leader { learner } else { leader };
                 if known && let Some(node) = self.nodes.get_mut(&side) {
-                    node.owed.push_back(Input::Disconnected { peer, link: Link::Quorum, how: How::Lost });
+                    node.owed.push_back(Input::Disconnected { peer, link: Link::Quorum, how: LinkLoss::Lost });
                 }
             }
         }

@@ -29,7 +29,7 @@ impl WatchEvent {
 
 /// One watcher hears one thing.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Fired<W> {
+pub struct FiredWatch<W> {
     /// Who.
     pub watcher: W,
     /// What.
@@ -40,7 +40,7 @@ pub struct Fired<W> {
 
 /// setWatches and setWatches2: what a client watched before its connection broke.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct Renewal {
+pub struct SetWatches {
     /// The last transaction that the client has heard of.
     pub relative_zxid: i64,
     /// Watched with getData, or with exists while the node was there.
@@ -55,7 +55,7 @@ pub struct Renewal {
     pub persistent_recursive: Vec<String>,
 }
 
-impl Renewal {
+impl SetWatches {
     /// Whether it names nothing (any more).
     pub fn is_empty(&self) -> bool {
         self.lists().all(Vec::is_empty)
@@ -75,12 +75,12 @@ impl<W: Ord + Copy> Watches<W> {
     /// Who hears what of `event`, in the order in which it is to be sent. `may_read` says whether a watcher may read a node with
     /// that access list: who may not hears nothing, though his watch is used up (CVE-2024-23944). The zxid of what is sent is that
     /// of the transaction.
-    pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<Fired<W>> {
+    pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<FiredWatch<W>> {
         let Event::Node { path, what, acl, parent_acl } = event else { return Vec::new() };
         let mut fired = Vec::new();
         let mut tell = |watchers: BTreeSet<W>, event: WatchEvent, path: &Arc<str>, acl: &[Acl]| {
             let readers = watchers.into_iter().filter(|&watcher| may_read(watcher, path, acl));
-            fired.extend(readers.map(|watcher| Fired { watcher, event, path: path.clone() }));
+            fired.extend(readers.map(|watcher| FiredWatch { watcher, event, path: path.clone() }));
         };
         match what {
             NodeEvent::DataChanged => tell(self.data.trigger(path), WatchEvent::DataChanged, path, acl),
@@ -108,9 +108,9 @@ impl<W: Ord + Copy> Watches<W> {
     /// A client is back and names its watches (Java: `DataTree.setWatches`): up to `most` are taken off `renewal`. What happened while it
     /// was away is returned: it is to be sent at once, before the answer, with zxid −1; those watches are used up. All others stand again.
     /// What happens between two such steps is found by the next: it is later than what the client has heard of.
-    pub fn renew(&mut self, tree: &Tree, watcher: W, renewal: &mut Renewal, most: usize) -> Vec<Fired<W>> {
+    pub fn renew(&mut self, tree: &Tree, watcher: W, renewal: &mut SetWatches, most: usize) -> Vec<FiredWatch<W>> {
         let mut fired = Vec::new();
-        let mut tell = |event, path: &str| fired.push(Fired { watcher, event, path: path.into() });
+        let mut tell = |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });
         let relative_zxid = renewal.relative_zxid;
         let mut left = most;
         let mut next = |paths: &mut Vec<String>| {

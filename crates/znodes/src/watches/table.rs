@@ -6,7 +6,7 @@ use core::ops::Bound;
 
 /// How a watcher watches a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Mode {
+pub(super) enum WatchMode {
     /// Until it fires.
     Standard = 1,
     /// For ever.
@@ -17,35 +17,35 @@ pub(super) enum Mode {
 
 /// Several modes at once: a watcher may watch one path in different ways, and still hears of a change once (Java: `WatchStats`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Modes(u8);
+struct WatchModes(u8);
 
-impl Modes {
-    fn has(self, mode: Mode) -> bool {
+impl WatchModes {
+    fn has(self, mode: WatchMode) -> bool {
         self.0 & mode as u8 != 0
     }
 
-    fn with(self, mode: Mode) -> Modes {
-        Modes(self.0 | mode as u8)
+    fn with(self, mode: WatchMode) -> WatchModes {
+        WatchModes(self.0 | mode as u8)
     }
 
-    fn without(self, mode: Mode) -> Modes {
-        Modes(self.0 & !(mode as u8))
+    fn without(self, mode: WatchMode) -> WatchModes {
+        WatchModes(self.0 & !(mode as u8))
     }
 }
 
 /// Who watches which paths.
 #[derive(Clone, Debug)]
-pub(super) struct Table<W: Ord + Copy> {
-    by_path: BTreeMap<Arc<str>, BTreeMap<W, Modes>>,
+pub(super) struct WatchTable<W: Ord + Copy> {
+    by_path: BTreeMap<Arc<str>, BTreeMap<W, WatchModes>>,
     by_watcher: BTreeMap<W, BTreeSet<Arc<str>>>,
     watches: usize,
     /// While nobody watches recursively, nobody looks at the paths above a change.
     recursive: usize,
 }
 
-impl<W: Ord + Copy> Table<W> {
-    pub(super) fn new() -> Table<W> {
-        Table { by_path: BTreeMap::new(), by_watcher: BTreeMap::new(), watches: 0, recursive: 0 }
+impl<W: Ord + Copy> WatchTable<W> {
+    pub(super) fn new() -> WatchTable<W> {
+        WatchTable { by_path: BTreeMap::new(), by_watcher: BTreeMap::new(), watches: 0, recursive: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -65,23 +65,23 @@ impl<W: Ord + Copy> Table<W> {
         self.by_path.range::<str, _>((from, Bound::Unbounded)).map(|(path, watchers)| (path, watchers.keys().copied()))
     }
 
-    pub(super) fn add(&mut self, path: &str, watcher: W, mode: Mode) {
+    pub(super) fn add(&mut self, path: &str, watcher: W, mode: WatchMode) {
         let path: Arc<str> = match self.by_path.get_key_value(path) {
             Some((path, _)) => path.clone(),
             None => path.into(),
         };
-        let modes = self.by_path.entry(path.clone()).or_default().entry(watcher).or_insert(Modes(0));
+        let modes = self.by_path.entry(path.clone()).or_default().entry(watcher).or_insert(WatchModes(0));
         if modes.0 == 0 {
             self.watches += 1;
             self.by_watcher.entry(watcher).or_default().insert(path);
         }
-        if mode == Mode::PersistentRecursive && !modes.has(mode) {
+        if mode == WatchMode::PersistentRecursive && !modes.has(mode) {
             self.recursive += 1;
         }
         *modes = modes.with(mode);
     }
 
-    pub(super) fn contains(&self, path: &str, watcher: W, mode: Option<Mode>) -> bool {
+    pub(super) fn contains(&self, path: &str, watcher: W, mode: Option<WatchMode>) -> bool {
         match (self.by_path.get(path).and_then(|watchers| watchers.get(&watcher)), mode) {
             (Some(modes), Some(mode)) => modes.has(mode),
             (Some(_), None) => true,
@@ -90,13 +90,13 @@ impl<W: Ord + Copy> Table<W> {
     }
 
     /// Takes one mode away, or all of them; whether there was any.
-    pub(super) fn remove(&mut self, path: &str, watcher: W, mode: Option<Mode>) -> bool {
+    pub(super) fn remove(&mut self, path: &str, watcher: W, mode: Option<WatchMode>) -> bool {
         let Some(watchers) = self.by_path.get_mut(path) else { return false };
         let Some(modes) = watchers.get_mut(&watcher) else { return false };
         let before = *modes;
-        *modes = mode.map_or(Modes(0), |mode| before.without(mode));
+        *modes = mode.map_or(WatchModes(0), |mode| before.without(mode));
         let after = *modes;
-        if before.has(Mode::PersistentRecursive) && !after.has(Mode::PersistentRecursive) {
+        if before.has(WatchMode::PersistentRecursive) && !after.has(WatchMode::PersistentRecursive) {
             self.recursive -= 1;
         }
         if after.0 == 0 {
@@ -138,7 +138,7 @@ impl<W: Ord + Copy> Table<W> {
             if watchers.is_empty() {
                 self.by_path.remove(&path);
             }
-            self.recursive -= usize::from(modes.has(Mode::PersistentRecursive));
+            self.recursive -= usize::from(modes.has(WatchMode::PersistentRecursive));
             gone += 1;
         }
         self.watches -= gone;
@@ -156,7 +156,7 @@ impl<W: Ord + Copy> Table<W> {
         if let Some(watchers) = self.by_path.get_mut(path) {
             for (&watcher, modes) in watchers.iter_mut() {
                 heard.insert(watcher);
-                *modes = modes.without(Mode::Standard);
+                *modes = modes.without(WatchMode::Standard);
                 if modes.0 == 0 {
                     used_up.insert(watcher);
                 }
@@ -169,7 +169,8 @@ impl<W: Ord + Copy> Table<W> {
             let mut above = crate::path::parent(path);
             while let Some(path) = above {
                 let watchers = self.by_path.get(path).into_iter().flatten();
-                heard.extend(watchers.filter(|(_, modes)| modes.has(Mode::PersistentRecursive)).map(|(&watcher, _)| watcher));
+                heard
+                    .extend(watchers.filter(|(_, modes)| modes.has(WatchMode::PersistentRecursive)).map(|(&watcher, _)| watcher));
                 above = crate::path::parent(path);
             }
         }

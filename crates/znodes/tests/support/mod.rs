@@ -2,7 +2,7 @@
 
 pub(crate) mod model;
 
-use consensus::{Instant, NodeId, Position, SessionNote, StateMachine, Wall};
+use consensus::{Instant, NodeId, Position, SessionNote, StateMachine, WallTime};
 use core::time::Duration;
 use znodes::{Acl, Answer, CreateMode, Event, Id, Op, Permissions, Query, ReadOp, Request, Response, Settings, Stat, Tree, Txn};
 
@@ -13,7 +13,7 @@ pub(crate) struct Leader {
     pub(crate) tree: Tree,
     pub(crate) next: Position,
     pub(crate) now: Instant,
-    pub(crate) wall: Wall,
+    pub(crate) wall: WallTime,
     pub(crate) cxid: i32,
     pub(crate) events: Vec<Event>,
     pub(crate) log: Vec<Txn>,
@@ -33,7 +33,7 @@ impl Leader {
             tree,
             next,
             now: Instant::ZERO,
-            wall: Wall(Duration::from_millis(1_700_000_000_000)),
+            wall: WallTime(Duration::from_millis(1_700_000_000_000)),
             cxid: 0,
             events: Vec::new(),
             log: Vec::new(),
@@ -45,7 +45,7 @@ impl Leader {
     pub(crate) fn wait(&mut self, millis: u64) {
         let span = Duration::from_millis(millis);
         self.now = self.now + span;
-        self.wall = Wall(self.wall.0 + span);
+        self.wall = WallTime(self.wall.0 + span);
         self.tree.tell_time(self.now, self.wall);
     }
 

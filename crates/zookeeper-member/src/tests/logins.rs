@@ -1,7 +1,7 @@
 //! Clients that log in by SASL.
 
 use super::World;
-use crate::{Logins, Verdict};
+use crate::{KerberosOutcome, LoginSettings};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::string::String;
@@ -14,9 +14,9 @@ fn sasl(xid: i32, token: &[u8]) -> Call {
     Call { xid, op: opcode::SASL, request: ClientRequest::Sasl { token: Bytes::copy_from_slice(token) } }
 }
 
-fn logins() -> Logins {
+fn logins() -> LoginSettings {
     let users = ["bob", "ann"].map(|user| (user.to_owned(), "secret".to_owned()));
-    Logins { users: Some(BTreeMap::from(users)), super_users: vec!["ann".to_owned()], ..Logins::default() }
+    LoginSettings { users: Some(BTreeMap::from(users)), super_users: vec!["ann".to_owned()], ..LoginSettings::default() }
 }
 
 /// What a frame holds behind its header: a text.
@@ -71,7 +71,7 @@ fn who_fails_to_log_in_goes_unless_it_may_stay() {
         [(false, "", Some(-115_i32)), (false, "sasl", Some(-124)), (true, "", None), (true, "sasl", Some(-124))]
     {
         let required = Some(required.to_owned()).filter(|scheme| !scheme.is_empty()).into_iter().collect();
-        let mut world = World::with(|settings| settings.logins = Logins { failed_may_stay, required, ..logins() });
+        let mut world = World::with(|settings| settings.logins = LoginSettings { failed_may_stay, required, ..logins() });
         let id = world.client();
         let output = log_in(&mut world, id, "bob", "wrong");
         assert_eq!(output[16..20], error.unwrap_or(0).to_be_bytes());
@@ -82,7 +82,8 @@ fn who_fails_to_log_in_goes_unless_it_may_stay() {
 /// A client that has sent two tokens and a ping at once, to a server that serves only those who have logged in.
 fn hasty_client() -> (World, crate::ConnectionId) {
     let required = vec!["sasl".to_owned()];
-    let mut world = World::with(|settings| settings.logins = Logins { by_tickets: true, required, ..Logins::default() });
+    let mut world =
+        World::with(|settings| settings.logins = LoginSettings { by_tickets: true, required, ..LoginSettings::default() });
     let id = world.client();
     for call in [sasl(1, b"ticket"), sasl(2, b"choice"), Call { xid: -2, op: opcode::PING, request: ClientRequest::Ping }] {
         world.call(id, &call);
@@ -92,17 +93,17 @@ fn hasty_client() -> (World, crate::ConnectionId) {
     (world, id)
 }
 
-fn judge(world: &mut World, id: crate::ConnectionId, verdict: Verdict) {
+fn judge(world: &mut World, id: crate::ConnectionId, verdict: KerberosOutcome) {
     world.look(|connections, view| connections.judged(view, id, verdict));
 }
 
 #[test]
 fn what_follows_a_ticket_waits_for_the_verdict() {
     let (mut world, id) = hasty_client();
-    judge(&mut world, id, Verdict::Asks(b"offer".to_vec()));
+    judge(&mut world, id, KerberosOutcome::Asks(b"offer".to_vec()));
     assert_eq!(text(&world.output(id)), "offer");
     assert_eq!(world.connections.take_tokens(), [(id, Bytes::from_static(b"choice"))]);
-    judge(&mut world, id, Verdict::Proven("bob@HOME".to_owned()));
+    judge(&mut world, id, KerberosOutcome::Proven("bob@HOME".to_owned()));
     assert_eq!(world.heard(id), ["2 ok", "-2 ok"]);
     assert_eq!(known_as(&world, id), ["ip", "sasl"]);
 }
@@ -110,7 +111,7 @@ fn what_follows_a_ticket_waits_for_the_verdict() {
 #[test]
 fn a_bad_ticket_is_answered_and_nothing_after_it() {
     let (mut world, id) = hasty_client();
-    judge(&mut world, id, Verdict::Refused("expired".to_owned()));
+    judge(&mut world, id, KerberosOutcome::Refused("expired".to_owned()));
     assert_eq!(world.heard(id), ["1 error -124"]);
     assert!(world.is_closed(id) && !world.connections.has_tokens());
 }
@@ -121,14 +122,14 @@ fn a_verdict_on_a_client_that_has_left_is_not_that_of_the_next_one() {
     world.leave(id);
     let next = world.client();
     world.call(next, &sasl(1, b"another ticket"));
-    judge(&mut world, id, Verdict::Proven("bob@HOME".to_owned()));
+    judge(&mut world, id, KerberosOutcome::Proven("bob@HOME".to_owned()));
     assert_eq!(known_as(&world, next), ["ip"]);
 }
 
 #[test]
 fn a_client_that_has_to_be_known_may_only_say_who_it_is() {
     let required = vec!["digest".to_owned()];
-    let mut world = World::with(|settings| settings.logins = Logins { required, ..Logins::default() });
+    let mut world = World::with(|settings| settings.logins = LoginSettings { required, ..LoginSettings::default() });
     let ping = Call { xid: -2, op: opcode::PING, request: ClientRequest::Ping };
     let digest = ClientRequest::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"bob:secret")) };
     let known = world.client();

@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
-use crate::{Published, Relay};
+use crate::{ConnectionRelay, PublishedNodes};
 use znodes::SharedNode;
 use zookeeper::client::ClientRequest;
 use zookeeper::opcode;
 
 pub(super) struct Relays {
-    published: Published,
-    relays: HashMap<ConnectionId, Relay>,
+    published: PublishedNodes,
+    relays: HashMap<ConnectionId, ConnectionRelay>,
     /// Reads that they have answered.
     answered: usize,
 }
@@ -30,7 +30,7 @@ impl Relays {
 }
 
 impl Sockets for Relays {
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<Permit>) -> SendResult {
+    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         self.relays.entry(id).or_default().deliver(output, permit)
     }
 
@@ -272,7 +272,7 @@ fn relayed_reads_are_counted_as_the_servers_own_and_keep_the_session_alive() {
         world.publish(client, "/a");
         world.connections.signs_of_life();
         if !has_relays {
-            world.relays.as_mut().expect("there are relays").relays.values_mut().for_each(Relay::revoke_permit);
+            world.relays.as_mut().expect("there are relays").relays.values_mut().for_each(ConnectionRelay::revoke_permit);
         }
         let count = |world: &mut World| {
             let relay = world.relays.as_mut().and_then(|relays| relays.relays.get_mut(&client)).expect("its relay");

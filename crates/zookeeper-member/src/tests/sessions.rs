@@ -1,13 +1,13 @@
 //! Sessions: how they begin, move and end, and who is let in at all.
 
 use super::*;
-use crate::SignOfLife;
+use crate::SessionTouch;
 use consensus::{Role, SessionNote};
 use zab::{Message, Packet};
 use zookeeper::session::password;
 
 /// What a replica is given.
-type Heard = replica::Event<Message, Tree, Request, znodes::Query>;
+type ReplicaInput = replica::Event<Message, Tree, Request, znodes::Query>;
 
 #[test]
 fn a_new_session_gets_a_password_and_a_time_out_within_limits() {
@@ -93,7 +93,7 @@ fn a_sign_of_life_is_told_once_with_its_time() {
     let mut world = World::new();
     let id = world.client();
     let session = world.connections.session_of(id).expect("it is open");
-    let sign = |at| SignOfLife { session, timeout: 10_000, at };
+    let sign = |at| SessionTouch { session, timeout: 10_000, at };
     assert_eq!(world.connections.signs_of_life(), [sign(world.now)]);
     assert!(world.connections.signs_of_life().is_empty(), "it has said nothing since");
     world.now = world.now + Duration::from_secs(3);
@@ -109,8 +109,8 @@ fn a_leader_hears_of_its_clients_before_it_looks_who_has_expired_and_of_others_w
     let mut world = World::new();
     let id = world.client();
     let session = world.connections.session_of(id).expect("it is open");
-    let (time, ping) = (Heard::Timeout, Packet::Ping { last: Position::ZERO, touched: Vec::new() });
-    let asked = Heard::Receive { from: NodeId(2), message: Message::Packet(ping) };
+    let (time, ping) = (ReplicaInput::Timeout, Packet::Ping { last: Position::ZERO, touched: Vec::new() });
+    let asked = ReplicaInput::Receive { from: NodeId(2), message: Message::Packet(ping) };
     let (leads, follows) = (Role::Leader, Role::Follower { leader: Some(NodeId(2)) });
     world.now = world.now + Duration::from_secs(3);
     assert_eq!(world.connections.before(&time, follows, world.now), None);

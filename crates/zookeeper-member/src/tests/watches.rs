@@ -1,7 +1,7 @@
 //! Watches: what is heard, when, and by whom.
 
 use super::*;
-use znodes::{AddMode, Renewal, WatcherType};
+use znodes::{AddMode, SetWatches, WatcherType};
 use zookeeper::client::ClientRequest;
 use zookeeper::opcode;
 
@@ -80,7 +80,7 @@ fn what_was_missed_is_heard_when_watches_are_renewed() {
     world.call(id, &Call::write(2, set("/a", "x")));
     world.turn();
     world.heard(id);
-    let renewal = Renewal { relative_zxid: 1, data: vec!["/a".to_owned(), "/gone".to_owned()], ..Renewal::default() };
+    let renewal = SetWatches { relative_zxid: 1, data: vec!["/a".to_owned(), "/gone".to_owned()], ..SetWatches::default() };
     world.call(id, &Call { xid: -8, op: opcode::SET_WATCHES, request: ClientRequest::SetWatches(renewal) });
     assert_eq!(world.heard(id), ["event DataChanged /a", "event Deleted /gone", "-8 ok"]);
 }
@@ -151,7 +151,7 @@ fn others_have_their_turn_while_many_watches_are_renewed() {
     let mut world = World::new();
     let (back, other) = (world.client(), world.client());
     let exist = (0..2_500).map(|number| format!("/{number:04}")).collect();
-    let renewal = Renewal { relative_zxid: 1, exist, data: vec!["/gone".to_owned()], ..Renewal::default() };
+    let renewal = SetWatches { relative_zxid: 1, exist, data: vec!["/gone".to_owned()], ..SetWatches::default() };
     world.call(back, &Call { xid: -8, op: opcode::SET_WATCHES, request: ClientRequest::SetWatches(renewal) });
     world.call(back, &Call::read(1, get("/gone"), false));
     assert_eq!(world.heard(back), ["event Deleted /gone"]);

@@ -4,7 +4,7 @@
 use super::super::clients::Clients;
 use super::super::turn::AdminRequest;
 use super::super::words::NOT_SERVING;
-use super::body::Answer;
+use super::body::ResponseBody;
 use super::commands::page;
 use super::json::fields;
 use super::{command_name, restore, text_of};
@@ -72,7 +72,7 @@ impl BackupCommand {
         request: Request<Incoming>,
         from: SocketAddr,
         last: &Rc<LastRuns>,
-    ) -> Response<Answer> {
+    ) -> Response<ResponseBody> {
         let (tell, told) = oneshot::channel();
         let asked = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
         let (own, last) = (clients.clone(), last.clone());
@@ -163,7 +163,7 @@ fn may_do_everything(clients: &Clients, ids: &[Id]) -> bool {
 }
 
 /// Takes a snapshot and hands out its file, unless only the snapshot is wanted.
-async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Answer>, Refusal> {
+async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<ResponseBody>, Refusal> {
     let (tell, told) = oneshot::channel();
     clients.core().order(AdminRequest::Snapshot(tell));
     let opened =
@@ -172,7 +172,7 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Answer>
     let headers = [("last_zxid", format!("0x{:x}", position.zxid())), ("snapshot_size", file.length().to_string())];
     let streaming = query.split('&').find_map(|pair| pair.strip_prefix("streaming="));
     let mut response = if streaming.is_none_or(|value| value.eq_ignore_ascii_case("true")) {
-        let mut response = Response::new(Answer::file(file));
+        let mut response = Response::new(ResponseBody::file(file));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
         response
     } else {
@@ -184,7 +184,7 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Answer>
     Ok(response)
 }
 
-async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last: &LastRuns) -> Result<Response<Answer>, Refusal> {
+async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last: &LastRuns) -> Result<Response<ResponseBody>, Refusal> {
     let (core, begun) = (clients.core(), Instant::now());
     core.is_restoring.set(true);
     let restored = restore::restore(core, body).await;

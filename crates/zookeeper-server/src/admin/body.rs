@@ -17,20 +17,20 @@ use tokio::task::{spawn_blocking, yield_now};
 const PIECES: usize = 4;
 
 /// A text with a field for a list that may be long.
-pub(super) struct Text {
+pub(super) struct TextWithList {
     pub(super) text: String,
     /// The field, which is empty in `text`, and what belongs there.
     pub(super) list: Option<(&'static str, PathList)>,
 }
 
-impl From<String> for Text {
-    fn from(text: String) -> Text {
-        Text { text, list: None }
+impl From<String> for TextWithList {
+    fn from(text: String) -> TextWithList {
+        TextWithList { text, list: None }
     }
 }
 
 /// The body of an answer.
-pub(super) enum Answer {
+pub(super) enum ResponseBody {
     Whole(Full<Bytes>),
     Long(RemainingBody),
     File(FilePieces),
@@ -53,18 +53,18 @@ pub(super) struct RemainingBody {
     rest: Pin<Box<dyn Future<Output = ()>>>,
 }
 
-impl Answer {
-    pub(super) fn new(clients: &Rc<Clients>, Text { mut text, list }: Text) -> Answer {
+impl ResponseBody {
+    pub(super) fn new(clients: &Rc<Clients>, TextWithList { mut text, list }: TextWithList) -> ResponseBody {
         let place = list.and_then(|(name, list)| {
             let field = format!("\"{name}\" : {{");
             Some((text.find(&field)? + field.len(), list))
         });
         // A command that was refused has no such field.
-        let Some((place, mut list)) = place else { return Answer::Whole(Full::from(text)) };
+        let Some((place, mut list)) = place else { return ResponseBody::Whole(Full::from(text)) };
         let end = text.split_off(place);
         let mut fields = Fields { text, has_fields: false, has_values: false };
         if list.tell(clients, &mut fields) {
-            return Answer::Long(RemainingBody {
+            return ResponseBody::Long(RemainingBody {
                 clients: clients.clone(),
                 list: Some(list),
                 fields,
@@ -72,13 +72,13 @@ impl Answer {
                 rest: Box::pin(yield_now()),
             });
         }
-        Answer::Whole(Full::from(fields.finish(&end)))
+        ResponseBody::Whole(Full::from(fields.finish(&end)))
     }
 }
 
-impl Answer {
+impl ResponseBody {
     /// A file, read as its reader takes it.
-    pub(super) fn file(mut file: SnapshotFile) -> Answer {
+    pub(super) fn file(mut file: SnapshotFile) -> ResponseBody {
         let (feed, pieces) = mpsc::channel(PIECES);
         let left = file.length();
         spawn_blocking(move || {
@@ -88,22 +88,22 @@ impl Answer {
                 }
             }
         });
-        Answer::File(FilePieces { pieces, left })
+        ResponseBody::File(FilePieces { pieces, left })
     }
 }
 
-impl Body for Answer {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match self.get_mut() {
-            Answer::Whole(text) => Pin::new(text).poll_frame(context),
-            Answer::Long(long) => {
+            ResponseBody::Whole(text) => Pin::new(text).poll_frame(context),
+            ResponseBody::Long(long) => {
                 let page = ready!(long.poll_page(context));
                 Poll::Ready(page.map(|page| Ok(Frame::data(page.into()))))
             }
-            Answer::File(file) => {
+            ResponseBody::File(file) => {
                 let piece = ready!(file.pieces.poll_recv(context));
                 file.left = file.left.saturating_sub(piece.as_ref().map_or(0, Bytes::len) as u64);
                 Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
@@ -113,17 +113,17 @@ impl Body for Answer {
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Answer::Whole(text) => text.is_end_stream(),
-            Answer::Long(long) => long.list.is_none(),
-            Answer::File(file) => file.left == 0,
+            ResponseBody::Whole(text) => text.is_end_stream(),
+            ResponseBody::Long(long) => long.list.is_none(),
+            ResponseBody::File(file) => file.left == 0,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Answer::Whole(text) => text.size_hint(),
-            Answer::Long(_) => SizeHint::default(),
-            Answer::File(file) => SizeHint::with_exact(file.left),
+            ResponseBody::Whole(text) => text.size_hint(),
+            ResponseBody::Long(_) => SizeHint::default(),
+            ResponseBody::File(file) => SizeHint::with_exact(file.left),
         }
     }
 }

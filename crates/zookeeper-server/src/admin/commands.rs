@@ -5,14 +5,14 @@ use super::super::member::Mode;
 use super::super::metrics::Gauge;
 use super::super::words::{self, NOT_SERVING, PathList, VERSION, folder_bytes, folders};
 use super::backup;
-use super::body::Text;
+use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
 use hyper::StatusCode;
 use server::clock::wall;
 use std::fs::read_dir;
 use std::time::UNIX_EPOCH;
 use zookeeper::config::{Address, HostPort};
-use zookeeper_member::{ConnectionSummary, Sizes};
+use zookeeper_member::{ConnectionSummary, PacketSizes};
 
 /// How it was asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,7 +25,7 @@ pub(super) enum CommandRequest {
 type CommandReply = Result<Fields, String>;
 
 /// A list from its beginning.
-type Begin = fn() -> PathList;
+type ListConstructor = fn() -> PathList;
 
 struct Command {
     /// The name under which it is listed, and others.
@@ -34,7 +34,7 @@ struct Command {
     needs_server: bool,
     run: fn(&Clients, &str) -> CommandReply,
     /// The field that `run` leaves empty for a list that may be long, and that list.
-    list: Option<(&'static str, Begin)>,
+    list: Option<(&'static str, ListConstructor)>,
 }
 
 const EPHEMERALS: &str = "session_id_to_ephemeral_paths";
@@ -90,7 +90,7 @@ const fn command(names: &'static [&'static str], needs_server: bool, run: fn(&Cl
 }
 
 impl Command {
-    const fn with(self, field: &'static str, list: Begin) -> Command {
+    const fn with(self, field: &'static str, list: ListConstructor) -> Command {
         Command { list: Some((field, list)), ..self }
     }
 }
@@ -108,7 +108,7 @@ pub(super) fn links(base: &str) -> String {
 }
 
 /// Runs the command `name`.
-pub(super) fn run(clients: &Clients, asked: CommandRequest, name: &str, query: &str) -> (StatusCode, Text) {
+pub(super) fn run(clients: &Clients, asked: CommandRequest, name: &str, query: &str) -> (StatusCode, TextWithList) {
     let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| asked == CommandRequest::Get);
     let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
     // The status is 200 whatever the command says, as people's scripts expect.
@@ -120,7 +120,7 @@ pub(super) fn run(clients: &Clients, asked: CommandRequest, name: &str, query: &
         }
         Some(command) => page(command.names[0], (command.run)(clients, query)),
     };
-    (StatusCode::OK, Text { text, list })
+    (StatusCode::OK, TextWithList { text, list })
 }
 
 /// What a command says, as JSON.
@@ -308,7 +308,7 @@ fn server_stats(clients: &Clients) -> Fields {
     given
 }
 
-fn sizes(Sizes { last, least, greatest }: Sizes) -> Json {
+fn sizes(PacketSizes { last, least, greatest }: PacketSizes) -> Json {
     Json::Fields(fields([
         ("last_buffer_size", last.into()),
         ("min_buffer_size", least.into()),

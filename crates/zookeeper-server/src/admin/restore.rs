@@ -1,6 +1,6 @@
 //! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. Why they are safe: `turn::restore`.
 
-use super::super::disk::Upload;
+use super::super::disk::UploadedTree;
 use super::super::member::ServerState;
 use super::super::turn::{AdminRequest, PreparedRestore};
 use super::backup::{Refusal, failed, unavailable, until};
@@ -46,7 +46,7 @@ pub(super) async fn restore(core: &ServerState, body: &mut Incoming) -> Result<P
     Ok(position)
 }
 
-async fn receive(core: &ServerState, body: &mut Incoming) -> Result<Upload, Refusal> {
+async fn receive(core: &ServerState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
     let (most, why) = bytes_max(core);
     let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("the snapshot has more than {most} bytes, {why}"));
     if body.size_hint().lower() > most {

@@ -1,15 +1,15 @@
 //! The ensemble as this server sees it, in a browser: `/quorate/`. It tells what the protocol does, and nothing of nodes, data and sessions.
 
-use super::body::Answer;
+use super::body::ResponseBody;
 use super::{Clients, page};
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use server::page::{HEADERS, Link, LinkState, Member, Sentence, View, Vote, at, vote_in, wall_ms};
+use server::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, vote_in, wall_ms};
 use std::rc::Rc;
 
 /// The answer to a request, if it is for the page.
-pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Option<Response<Answer>> {
+pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Option<Response<ResponseBody>> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return None;
     }
@@ -22,7 +22,7 @@ pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Op
 }
 
 /// What this server knows of itself and of the others. Servers are called by their numbers.
-fn view(clients: &Clients) -> View {
+fn view(clients: &Clients) -> ClusterView {
     let (core, now) = (clients.core(), wall_ms());
     let (status, protocol, me) = (core.status(), core.protocol(), core.config().me());
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
@@ -56,8 +56,8 @@ fn view(clients: &Clients) -> View {
         let (candidate, yes) = vote_in(&told.text)?;
         Some(Vote { at: told.wall_ms, from: me.to_string(), to: candidate.to_owned(), yes })
     });
-    let story = decisions.iter().map(|told| Sentence { at: told.wall_ms, text: format!("server {me}: {}", told.text) });
-    View {
+    let story = decisions.iter().map(|told| EventText { at: told.wall_ms, text: format!("server {me}: {}", told.text) });
+    ClusterView {
         title: format!("server {me}, ZooKeeper"),
         now,
         era: "epoch",

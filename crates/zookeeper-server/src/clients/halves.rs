@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use zookeeper_member::{Permit, SendResult};
+use zookeeper_member::{ReadPermit, SendResult};
 
 /// The reading side. Plain ones are read without asking twice whether there is more. When it is dropped, the socket is closed.
 pub(super) enum Reader {
@@ -72,7 +72,7 @@ impl Drop for Reader {
 
 impl Writer {
     /// Takes off `output` what there is room for.
-    pub(super) fn send(&self, output: &mut BytesMut, permit: Option<Permit>) -> SendResult {
+    pub(super) fn send(&self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         match self {
             Writer::Plain(writer) => write(output, &|bytes| writer.try_write(bytes)),
             Writer::Secure(socket) => write(output, &|bytes| socket.try_write(bytes)),

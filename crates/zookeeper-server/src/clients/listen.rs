@@ -7,7 +7,7 @@ use super::super::encryption::{ClientStream, ClientTls};
 use super::super::error::StartError;
 use super::super::member::ServerState;
 use super::halves::{self, Reader, Writer};
-use super::{Clients, line};
+use super::{Clients, socket_task};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use server::task::spawn_local;
 use std::cell::RefCell;
@@ -97,7 +97,7 @@ impl ClientPorts {
         }
         spawn_local(panic_watch.task(watch_over(clients.clone())));
         spawn_local(panic_watch.task(tidy_up(clients.clone())));
-        spawn_local(panic_watch.task(super::tickets::attend(clients.clone())));
+        spawn_local(panic_watch.task(super::kerberos_login::attend(clients.clone())));
         Ok(clients)
     }
 }
@@ -113,24 +113,24 @@ enum Encryption {
 type CountByAddress = Rc<RefCell<HashMap<IpAddr, usize>>>;
 
 /// One of them.
-struct OneOfAddress(CountByAddress, IpAddr);
+struct AddressSlot(CountByAddress, IpAddr);
 
-impl OneOfAddress {
+impl AddressSlot {
     /// `None`: there are `most` already. 0 is any number.
-    fn new(counts: &CountByAddress, address: IpAddr, most: usize) -> Option<OneOfAddress> {
+    fn new(counts: &CountByAddress, address: IpAddr, most: usize) -> Option<AddressSlot> {
         let mut known = counts.borrow_mut();
         let count = known.entry(address).or_default();
         if most > 0 && *count >= most {
             return None;
         }
         *count += 1;
-        Some(OneOfAddress(counts.clone(), address))
+        Some(AddressSlot(counts.clone(), address))
     }
 }
 
-impl Drop for OneOfAddress {
+impl Drop for AddressSlot {
     fn drop(&mut self) {
-        let OneOfAddress(counts, address) = self;
+        let AddressSlot(counts, address) = self;
         let mut counts = counts.borrow_mut();
         if let Some(count) = counts.get_mut(address) {
             *count -= 1;
@@ -166,7 +166,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                             Some(threads) => halves::of_mailbox(threads.serve(stream, address, None)),
                             None => halves::of_stream(ClientStream::Plain(stream)),
                         };
-                        spawn_local(line::serve(clients.clone(), halves, address, None));
+                        spawn_local(socket_task::serve(clients.clone(), halves, address, None));
                         continue;
                     }
                     Encryption::Optional(tls) => (tls.clone(), true),
@@ -174,7 +174,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                 };
                 // Nobody who says nothing keeps others out for long.
                 let of_address = clients.core.config().max_client_connections as usize;
-                let Some(one) = OneOfAddress::new(&greeting_of, address.ip(), of_address) else { continue };
+                let Some(one) = AddressSlot::new(&greeting_of, address.ip(), of_address) else { continue };
                 let place = tokio::select! {
                     _ = stopping.wait_for(|&stopping| stopping) => return,
                     place = greeting.clone().acquire_owned() => place,
@@ -184,7 +184,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                     let admitted = admit(&clients, stream, address, tls, is_optional).await;
                     drop((place, one));
                     match admitted {
-                        Ok((halves, shown)) => line::serve(clients, halves, address, shown).await,
+                        Ok((halves, shown)) => socket_task::serve(clients, halves, address, shown).await,
                         Err(error) => clients.refused(address, &error),
                     }
                 });

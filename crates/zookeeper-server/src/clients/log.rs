@@ -2,11 +2,11 @@
 
 use tracing::field::display;
 use tracing::{Level, debug, enabled, info, warn};
-use zookeeper_member::{ConnectionEvent, Reason, Weight};
+use zookeeper_member::{ConnectionEvent, Reason, Severity};
 
 pub(super) fn write(notice: &ConnectionEvent) {
     let ConnectionEvent { address, session, reason } = notice;
-    if reason.weight() == Weight::Detail && !enabled!(Level::DEBUG) {
+    if reason.weight() == Severity::Detail && !enabled!(Level::DEBUG) {
         return;
     }
     // What the sentence names need not stand beside it.
@@ -17,8 +17,8 @@ pub(super) fn write(notice: &ConnectionEvent) {
         _ => None,
     };
     match reason.weight() {
-        Weight::Warning => warn!(%address, session, scheme, "{notice}"),
-        Weight::Information => info!(%address, session, scheme, "{notice}"),
-        Weight::Detail => debug!(%address, session, scheme, "{notice}"),
+        Severity::Warning => warn!(%address, session, scheme, "{notice}"),
+        Severity::Information => info!(%address, session, scheme, "{notice}"),
+        Severity::Detail => debug!(%address, session, scheme, "{notice}"),
     }
 }

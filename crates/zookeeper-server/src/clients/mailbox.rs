@@ -1,4 +1,4 @@
-//! What the two threads of a connection share: its [`Relay`], how far each side has come with ending, and who waits for whom.
+//! What the two threads of a connection share: its [`ConnectionRelay`], how far each side has come with ending, and who waits for whom.
 
 use bytes::BytesMut;
 use server::clock::Clock;
@@ -7,10 +7,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker};
 use tls::ShownCertificate;
 use tokio::io::ReadBuf;
-use zookeeper_member::{Permit, Published, Relay, RelayedReads, SendResult};
+use zookeeper_member::{ConnectionRelay, PublishedNodes, ReadPermit, RelayedReads, SendResult};
 
 /// How a TLS handshake ended: with the certificate that was shown, if any.
-pub(super) type Admission = io::Result<Option<ShownCertificate>>;
+pub(super) type HandshakeOutcome = io::Result<Option<ShownCertificate>>;
 
 /// One connection's.
 #[derive(Default)]
@@ -18,8 +18,8 @@ pub(super) struct Mailbox(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    relay: Relay,
-    admission: Option<Admission>,
+    relay: ConnectionRelay,
+    admission: Option<HandshakeOutcome>,
     server: ServerStage,
     /// The client sends nothing more.
     has_input_ended: bool,
@@ -42,7 +42,7 @@ pub(super) enum ServerStage {
 
 /// For the server's thread.
 impl Mailbox {
-    pub(super) fn poll_admission(&self, context: &Context<'_>) -> Poll<Admission> {
+    pub(super) fn poll_admission(&self, context: &Context<'_>) -> Poll<HandshakeOutcome> {
         let mut state = self.lock();
         match state.admission.take() {
             Some(admission) => Poll::Ready(admission),
@@ -64,7 +64,7 @@ impl Mailbox {
         Poll::Ready(())
     }
 
-    pub(super) fn deliver(&self, output: &mut BytesMut, permit: Option<Permit>) -> SendResult {
+    pub(super) fn deliver(&self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         let mut state = self.lock();
         if state.has_output_ended {
             return SendResult::Broken;
@@ -112,14 +112,14 @@ impl Mailbox {
 
 /// For the client's thread.
 impl Mailbox {
-    pub(super) fn admit(&self, admission: Admission) {
+    pub(super) fn admit(&self, admission: HandshakeOutcome) {
         let mut state = self.lock();
         state.admission = Some(admission);
         wake_server(state, true);
     }
 
     /// The client sent this.
-    pub(super) fn receive(&self, published: &RwLock<Published>, clock: Clock, bytes: &[u8]) {
+    pub(super) fn receive(&self, published: &RwLock<PublishedNodes>, clock: Clock, bytes: &[u8]) {
         let published = published.read().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
         // What a client sends after it was let go is thrown away here, so that it cannot keep the server's thread busy.

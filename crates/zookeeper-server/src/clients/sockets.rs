@@ -1,24 +1,24 @@
 //! Where the connections' output goes.
 
-use super::line::ClientSocket;
+use super::socket_task::SocketWriter;
 use bytes::BytesMut;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError, RwLock};
-use zookeeper_member::{ConnectionId, Permit, Published, SendResult, Sockets, Update};
+use zookeeper_member::{ConnectionId, PublishedNodes, ReadPermit, SendResult, Sockets, Update};
 
 /// The sockets of all connections, each at its connection's place.
 pub(super) struct ClientSockets {
-    lines: Vec<Option<(ConnectionId, Rc<ClientSocket>)>>,
+    lines: Vec<Option<(ConnectionId, Rc<SocketWriter>)>>,
     /// If they are on other threads.
-    published: Option<Arc<RwLock<Published>>>,
+    published: Option<Arc<RwLock<PublishedNodes>>>,
 }
 
 impl ClientSockets {
-    pub(super) fn new(published: Option<Arc<RwLock<Published>>>) -> ClientSockets {
+    pub(super) fn new(published: Option<Arc<RwLock<PublishedNodes>>>) -> ClientSockets {
         ClientSockets { lines: Vec::new(), published }
     }
 
-    pub(super) fn insert(&mut self, id: ConnectionId, line: Rc<ClientSocket>) {
+    pub(super) fn insert(&mut self, id: ConnectionId, line: Rc<SocketWriter>) {
         self.lines.resize(self.lines.len().max(id.place() + 1), None);
         self.lines[id.place()] = Some((id, line));
     }
@@ -27,7 +27,7 @@ impl ClientSockets {
         self.lines[id.place()] = None;
     }
 
-    pub(super) fn get(&self, id: ConnectionId) -> Option<&ClientSocket> {
+    pub(super) fn get(&self, id: ConnectionId) -> Option<&SocketWriter> {
         let (_, line) = self.lines.get(id.place())?.as_ref().filter(|(other, _)| *other == id)?;
         Some(line)
     }
@@ -38,7 +38,7 @@ impl ClientSockets {
 }
 
 impl Sockets for ClientSockets {
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<Permit>) -> SendResult {
+    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         self.get(id).map_or(SendResult::Broken, |line| line.send(output, permit))
     }
 

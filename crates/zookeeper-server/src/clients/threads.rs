@@ -2,8 +2,8 @@
 
 use super::super::encryption::{ClientStream, ClientTls};
 use super::SCRATCH_BYTES;
-use super::line::READS_PER_TURN;
 use super::mailbox::{Mailbox, ServerStage};
+use super::socket_task::READS_PER_TURN;
 use bytes::BytesMut;
 use server::clock::Clock;
 use server::threads::ClientThreads;
@@ -17,7 +17,7 @@ use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use zookeeper_member::Published;
+use zookeeper_member::PublishedNodes;
 
 /// Memory that a connection keeps between its replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
@@ -31,12 +31,12 @@ thread_local! {
 pub(super) struct SocketThreads {
     threads: ClientThreads,
     /// Locked before a mailbox, never after.
-    published: Arc<RwLock<Published>>,
+    published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
 }
 
 impl SocketThreads {
-    pub(super) fn new(count: NonZeroUsize, published: Arc<RwLock<Published>>, clock: Clock) -> SocketThreads {
+    pub(super) fn new(count: NonZeroUsize, published: Arc<RwLock<PublishedNodes>>, clock: Clock) -> SocketThreads {
         SocketThreads { threads: ClientThreads::new("zk", count), published, clock }
     }
 
@@ -82,7 +82,7 @@ impl Drop for ClientEnd {
 struct RelayedSocket {
     stream: ClientStream,
     end: ClientEnd,
-    published: Arc<RwLock<Published>>,
+    published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
     /// What was taken from the mailbox, and how much of it the socket has.
     output: BytesMut,

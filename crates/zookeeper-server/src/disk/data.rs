@@ -6,7 +6,7 @@ use super::{DiskEvent, LogCommand, ReceivedSnapshot, failed};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Position, StateMachine};
 use server::disk_thread::DiskThread;
-use server::notes::{JournalKeeper, Note};
+use server::journal_queue::{JournalNote, JournalWriter};
 use std::sync::mpsc::{Receiver, Sender};
 use storage::Journal;
 use storage::zookeeper::{LogReader, SnapshotWriter, Snapshots, merge};
@@ -30,7 +30,7 @@ pub(crate) enum DataCommand {
     /// Put an operator's snapshot into force, and set aside all that was there.
     Replace(ReceivedSnapshot),
     /// Write a line into the journal.
-    Note(Note),
+    Note(JournalNote),
 }
 
 /// Starts the data thread.
@@ -41,7 +41,7 @@ pub(crate) fn start(
     log: Sender<LogCommand>,
     events: UnboundedSender<DiskEvent>,
 ) -> std::io::Result<DiskThread<DataCommand>> {
-    let journal = JournalKeeper::new(journal);
+    let journal = JournalWriter::new(journal);
     let mut worker = DataWorker { reader, snapshots, journal, taking: None, log, events: events.clone() };
     DiskThread::start("data".to_owned(), failed(events.clone()), move |commands| {
         if let Err(stop) = worker.run(commands) {
@@ -55,7 +55,7 @@ pub(crate) fn start(
 struct DataWorker {
     reader: LogReader,
     snapshots: Snapshots,
-    journal: JournalKeeper,
+    journal: JournalWriter,
     /// The snapshot that this server takes.
     taking: Option<(Position, SnapshotWriter)>,
     log: Sender<LogCommand>,

@@ -8,7 +8,7 @@ use server::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use storage::zookeeper::{DurableSnapshot, Lock, Log, SealedSnapshot, SetAside};
-use storage::{Action, Fault};
+use storage::{DiskOperation, Fault};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
@@ -98,7 +98,7 @@ impl LogWriter for Writer {
             Ok(Some(file)) => info!(file, "removed: no snapshot that is kept needs it"),
             Ok(None) => self.purges = false,
             // Java goes on, too, and tries again the next time.
-            Err(fault) if fault.action == Action::Remove => {
+            Err(fault) if fault.action == DiskOperation::Remove => {
                 warn!(%fault, "old files are left where they are: the oldest goes first, and cannot be removed");
                 self.purges = false;
             }

@@ -12,18 +12,18 @@ use znodes::Settings;
 
 /// Makes trees that behave as this server's are to.
 #[derive(Clone, Debug)]
-pub(crate) struct Restorer {
+pub(crate) struct TreeLoader {
     settings: Arc<Settings>,
     /// What `/zookeeper/config` says. `None`: this server stands alone, and says nothing there.
     configuration: Option<Arc<str>>,
 }
 
-impl Restorer {
-    pub(crate) fn new(config: &Config, settings: Settings) -> Restorer {
+impl TreeLoader {
+    pub(crate) fn new(config: &Config, settings: Settings) -> TreeLoader {
         // Where the log changes the list, the tree has it from there.
         let is_given = !config.is_standalone() && config.reconfig.is_none();
         let configuration = is_given.then(|| config.ensemble.to_string().into());
-        Restorer { settings: Arc::new(settings), configuration }
+        TreeLoader { settings: Arc::new(settings), configuration }
     }
 
     /// The tree of a server without any data.

@@ -3,11 +3,11 @@
 use super::super::engine::Tree;
 use super::super::error::StopError;
 use super::super::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
-use super::Restorer;
+use super::TreeLoader;
 use bytes::Bytes;
 use consensus::Position;
 use std::sync::{Arc, Mutex};
-use storage::zookeeper::{Progress, Receiving, SealedSnapshot, Snapshots};
+use storage::zookeeper::{Progress, SealedSnapshot, SnapshotReceiver, Snapshots};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use zookeeper::quorum::snapshot::signature;
@@ -16,9 +16,9 @@ use zookeeper::quorum::snapshot::signature;
 const PIECES: usize = 4;
 
 /// The snapshots of other servers that arrive here, and this server's that leave.
-pub(crate) struct Snapshotting {
+pub(crate) struct SnapshotTransfers {
     snapshots: Snapshots,
-    restorer: Restorer,
+    restorer: TreeLoader,
     /// The one that is here whole and not yet in force.
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
 }
@@ -30,9 +30,9 @@ pub(crate) struct ReceivedSnapshot {
     pub(crate) tree: Box<Tree>,
 }
 
-impl Snapshotting {
-    pub(crate) fn new(snapshots: Snapshots, restorer: Restorer) -> Snapshotting {
-        Snapshotting { snapshots, restorer, arrived: Arc::default() }
+impl SnapshotTransfers {
+    pub(crate) fn new(snapshots: Snapshots, restorer: TreeLoader) -> SnapshotTransfers {
+        SnapshotTransfers { snapshots, restorer, arrived: Arc::default() }
     }
 
     /// Takes the snapshot that arrived.
@@ -82,8 +82,8 @@ fn read(snapshots: &Snapshots, position: Position, feed: &mpsc::Sender<Result<By
 
 /// Writes all pieces, as long as they come.
 fn receive(
-    mut receiving: Receiving,
-    restorer: &Restorer,
+    mut receiving: SnapshotReceiver,
+    restorer: &TreeLoader,
     arrived: &Mutex<Option<ReceivedSnapshot>>,
     mut pieces: mpsc::Receiver<Bytes>,
     tell: &mpsc::Sender<Result<Progress, String>>,
@@ -104,7 +104,7 @@ fn receive(
 }
 
 /// Keeps a whole snapshot that makes sense, in place of an earlier one that the member has not asked for.
-fn keep(receiving: Receiving, restorer: &Restorer, arrived: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), StopError> {
+fn keep(receiving: SnapshotReceiver, restorer: &TreeLoader, arrived: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), StopError> {
     let sealed = receiving.finish()?;
     let tree = match sealed.read() {
         Ok(reader) => restorer.read(reader),

@@ -2,7 +2,7 @@
 //! and has threads of its own.
 
 use super::super::engine::Tree;
-use super::{ReceivedSnapshot, Restorer};
+use super::{ReceivedSnapshot, TreeLoader};
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use storage::Fault;
@@ -15,25 +15,25 @@ use znodes::ConfigNode;
 const PIECE: usize = 1 << 20;
 
 /// Makes trees of such files, and snapshots of those.
-pub(crate) struct Uploads {
+pub(crate) struct UploadReader {
     snapshots: Snapshots,
-    restorer: Restorer,
+    restorer: TreeLoader,
 }
 
 /// What a whole file held.
-pub(crate) struct Upload {
+pub(crate) struct UploadedTree {
     tree: Box<Tree>,
     /// The latest transaction of which it tells.
     pub(crate) latest: Position,
 }
 
-impl Uploads {
-    pub(crate) fn new(snapshots: Snapshots, restorer: Restorer) -> Uploads {
-        Uploads { snapshots, restorer }
+impl UploadReader {
+    pub(crate) fn new(snapshots: Snapshots, restorer: TreeLoader) -> UploadReader {
+        UploadReader { snapshots, restorer }
     }
 
     /// Reads a file whose bytes arrive as `pieces`, or says what is wrong with it. It is kept on the disk until it was read.
-    pub(crate) fn read(&self, pieces: mpsc::Receiver<Bytes>) -> JoinHandle<Result<Upload, String>> {
+    pub(crate) fn read(&self, pieces: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, String>> {
         let (snapshots, restorer) = (self.snapshots.clone(), self.restorer.clone());
         spawn_blocking(move || {
             let mut file = snapshots.upload().map_err(|fault| fault.to_string())?;
@@ -46,7 +46,7 @@ impl Uploads {
     /// Makes of it the snapshot of `position`: synced, and not yet in force.
     pub(crate) fn seal(
         &self,
-        upload: Upload,
+        upload: UploadedTree,
         position: Position,
         config: ConfigNode,
     ) -> JoinHandle<Result<ReceivedSnapshot, Fault>> {
@@ -60,7 +60,7 @@ impl Uploads {
     }
 }
 
-fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer: &Restorer) -> Result<Tree, String> {
+fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer: &TreeLoader) -> Result<Tree, String> {
     while let Some(piece) = pieces.blocking_recv() {
         file.write(&piece).map_err(|fault| fault.to_string())?;
     }
@@ -70,7 +70,7 @@ fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer
 }
 
 /// Refuses a tree that this server could not serve, or would not start on.
-fn judge(tree: Tree) -> Result<Upload, String> {
+fn judge(tree: Tree) -> Result<UploadedTree, String> {
     if tree.stat("/zookeeper").is_none() {
         return Err("the snapshot has no node /zookeeper".to_owned());
     }
@@ -79,7 +79,7 @@ fn judge(tree: Tree) -> Result<Upload, String> {
             "the snapshot's node {path} has a time to live: start every server with extendedTypesEnabled=true first"
         ));
     }
-    Ok(Upload { latest: tree.max_zxid(), tree: Box::new(tree) })
+    Ok(UploadedTree { latest: tree.max_zxid(), tree: Box::new(tree) })
 }
 
 fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SealedSnapshot, Fault> {

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use zab::{Message, State};
-use zookeeper::election::{Heard, frame, notification};
+use zookeeper::election::{ReceivedNotification, frame, notification};
 
 /// Reads and writes until the connection ends.
 pub(crate) async fn converse(
@@ -65,7 +65,7 @@ async fn read(
         let room = unread.room(frame.len()).await;
         // What cannot be understood is passed over, as Java does.
         let heard = notification(&frame);
-        if let Ok(Heard { configuration: Some(list), .. }) = &heard
+        if let Ok(ReceivedNotification { configuration: Some(list), .. }) = &heard
             && sid >= 0
             && *list != said_list
         {
@@ -76,7 +76,7 @@ async fn read(
                 election.inbox.put(PeerEvent::GoesBy { peer: node(sid), lists, from, is_quorate });
             }
         }
-        let Ok(Heard { notification, .. }) = heard else { continue };
+        let Ok(ReceivedNotification { notification, .. }) = heard else { continue };
         if stranger {
             // It is told who leads if it wants to know. Whoever is done with its election would only answer.
             if notification.state == State::Looking {

@@ -4,7 +4,7 @@ use super::super::address::connect;
 use super::super::socket::Socket;
 use super::Election;
 use bytes::BytesMut;
-use consensus::How;
+use consensus::LinkLoss;
 use server::cuts;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::warn;
 use zookeeper::config::HostPort;
-use zookeeper::election::Greeting;
+use zookeeper::election::InitialMessage;
 
 /// Greets a server. The connection stays if this server has the larger id; else the other one opens its own.
 pub(crate) async fn dial(election: Rc<Election>, sid: i64, places: Vec<HostPort>) {
@@ -24,7 +24,7 @@ pub(crate) async fn dial(election: Rc<Election>, sid: i64, places: Vec<HostPort>
     if let Ok(here) = stream.local_addr() {
         election.called_from.borrow_mut().insert(sid, here);
     }
-    let Ok(stream) = cuts::relayed(stream) else { return election.on_unreachable(sid, How::Lost) };
+    let Ok(stream) = cuts::relayed(stream) else { return election.on_unreachable(sid, LinkLoss::Lost) };
     let greeted = timeout(election.greeting_timeout, greet(&election, stream, &places)).await;
     let socket = match greeted.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
         Ok(socket) => socket,
@@ -32,7 +32,7 @@ pub(crate) async fn dial(election: Rc<Election>, sid: i64, places: Vec<HostPort>
             if election.tls.is_some() || election.logins.is_some() {
                 warn!(server = sid, "a server's election port: {error}");
             }
-            return election.on_unreachable(sid, How::Lost);
+            return election.on_unreachable(sid, LinkLoss::Lost);
         }
     };
     if election.me > sid {
@@ -49,7 +49,7 @@ async fn greet(election: &Election, stream: TcpStream, places: &[HostPort]) -> i
         Some(tls) => tls.call(stream, places).await?,
         None => Socket::Plain(stream),
     };
-    let greeting = Greeting { sid: election.me, addresses: election.address.iter().cloned().collect() };
+    let greeting = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
     // In one piece: Java reads it before it accepts anybody else's connection.
     (&socket).write_all(&greeting.encode()).await?;
     if let Some(logins) = &election.logins {

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 use zookeeper::config::HostPort;
-use zookeeper::election::Greeting;
+use zookeeper::election::InitialMessage;
 
 /// The observers' common id (`QuorumPeer.OBSERVER_ID`): the receiver gives each a number of its own.
 const NOBODY: i64 = -1;
@@ -48,7 +48,7 @@ async fn greet(election: &Rc<Election>, stream: TcpStream, from: SocketAddr) -> 
     };
     let mut unread = BytesMut::new();
     let greeting = loop {
-        match Greeting::decode(&mut unread) {
+        match InitialMessage::decode(&mut unread) {
             Ok(Some(greeting)) => break greeting,
             Ok(None) if (&socket).read_buf(&mut unread).await? == 0 => return Err(ErrorKind::UnexpectedEof.into()),
             Ok(None) => {}

@@ -6,7 +6,7 @@ use super::super::inbox::{Inbox, PeerEvent};
 use super::super::lists::ServerLists;
 use super::Election;
 use bytes::BytesMut;
-use consensus::{How, Link, NodeId};
+use consensus::{Link, LinkLoss, NodeId};
 use server::panic_watch::PanicWatch;
 use std::future::Future;
 use std::io;
@@ -20,7 +20,7 @@ use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use zab::{Message, Notification, State, Vote};
 use zookeeper::config::{Address, HostPort, Server};
-use zookeeper::election::{Greeting, encode, frame, notification};
+use zookeeper::election::{InitialMessage, encode, frame, notification};
 
 /// What nothing in these tests takes.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -64,7 +64,7 @@ impl World {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await.expect("the port is open");
         let mut peer = Peer { stream, buffer: BytesMut::new() };
         let addresses = vec![HostPort { host: "127.0.0.1".to_owned(), port: 9 }];
-        peer.write(&Greeting { sid, addresses }.encode()).await;
+        peer.write(&InitialMessage { sid, addresses }.encode()).await;
         peer
     }
 
@@ -72,7 +72,7 @@ impl World {
         let (stream, _) = timeout(PATIENCE, self.others[who].accept()).await.expect("in time").expect("a connection");
         let mut peer = Peer { stream, buffer: BytesMut::new() };
         loop {
-            if let Some(greeting) = Greeting::decode(&mut peer.buffer).expect("a greeting") {
+            if let Some(greeting) = InitialMessage::decode(&mut peer.buffer).expect("a greeting") {
                 assert_eq!(greeting.sid, 2);
                 assert_eq!(greeting.addresses[0].port, self.port);
                 return peer;
@@ -128,7 +128,7 @@ fn the_larger_id_opens_the_connection() {
         let PeerEvent::Said { peer: NodeId(1), messages, .. } = world.event().await else { panic!("not what it said") };
         assert_eq!(messages, [Message::Notification(vote(8))]);
         drop(one);
-        assert!(matches!(world.event().await, PeerEvent::Ended { peer: NodeId(1), how: How::Lost, .. }));
+        assert!(matches!(world.event().await, PeerEvent::Ended { peer: NodeId(1), how: LinkLoss::Lost, .. }));
 
         // A larger one is greeted, and calls back.
         world.election.send(3, &vote(9));
@@ -208,7 +208,7 @@ fn a_server_that_is_not_there_is_refused_each_time() {
         for _ in 0..2 {
             world.election.send(1, &vote(1));
             let event = world.event().await;
-            assert!(matches!(event, PeerEvent::Unreachable { peer: NodeId(1), how: How::Refused, .. }), "{event:?}");
+            assert!(matches!(event, PeerEvent::Unreachable { peer: NodeId(1), how: LinkLoss::Refused, .. }), "{event:?}");
         }
     });
 }

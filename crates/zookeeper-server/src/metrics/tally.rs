@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// What has to be remembered to count it.
 #[derive(Default)]
-pub(crate) struct Tally {
+pub(crate) struct MetricsState {
     role: Option<Role>,
     looking_since: Option<Instant>,
     unavailable_since: Option<Instant>,
@@ -15,7 +15,7 @@ pub(crate) struct Tally {
     is_serving: bool,
 }
 
-impl Tally {
+impl MetricsState {
     /// This server is something else now. If that ends an election: how many milliseconds it took.
     pub(crate) fn on_role(&mut self, metrics: &mut Metrics, now: Instant, role: Role) -> Option<u64> {
         let looks = |role: Role| matches!(role, Role::Candidate | Role::PreCandidate);
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn an_election_is_as_long_as_this_server_looks() {
-        let (mut tally, mut metrics) = (Tally::default(), Metrics::default());
+        let (mut tally, mut metrics) = (MetricsState::default(), Metrics::default());
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
         tally.on_role(&mut metrics, at(0), Role::Candidate);
         tally.on_serving(&mut metrics, at(0), false);
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn what_is_applied_is_counted_once() {
-        let (mut tally, mut metrics) = (Tally::default(), Metrics::default());
+        let (mut tally, mut metrics) = (MetricsState::default(), Metrics::default());
         tally.on_role(&mut metrics, Instant::ZERO, Role::Leader);
         tally.on_applied(&mut metrics, Position::new(1, 3));
         assert_eq!(metrics.commit_count, 0, "that was committed before the start");

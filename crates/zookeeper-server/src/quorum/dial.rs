@@ -3,8 +3,8 @@
 use super::super::address::connect;
 use super::super::socket::Socket;
 use super::Quorum;
-use super::wire::Wire;
-use consensus::{How, NodeId};
+use super::wire::QuorumSocket;
+use consensus::{LinkLoss, NodeId};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use tokio::net::TcpStream;
@@ -20,10 +20,10 @@ pub(crate) async fn dial(quorum: Rc<Quorum>, peer: NodeId, places: Vec<HostPort>
     };
     let known = timeout(quorum.connect_timeout, make_known(&quorum, stream, &places)).await;
     match known.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-        Ok(socket) => quorum.on_dialed(peer, Wire::opened(socket)),
+        Ok(socket) => quorum.on_dialed(peer, QuorumSocket::opened(socket)),
         Err(error) => {
             warn!(leader = %peer, "the leader's quorum port: {error}");
-            quorum.on_unreachable(peer, How::Lost);
+            quorum.on_unreachable(peer, LinkLoss::Lost);
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
 use super::outbox::{Outbox, OutgoingSnapshot, QueueHead};
-use super::wire::Wire;
-use super::{Quorum, arriving};
+use super::wire::QuorumSocket;
+use super::{Quorum, incoming_snapshot};
 use bytes::{Bytes, BytesMut};
-use consensus::{How, Link as LinkKind, NodeId};
+use consensus::{Link as LinkKind, LinkLoss, NodeId};
 use std::cell::{Cell, RefCell};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet};
 use zookeeper::config::list_in;
-use zookeeper::quorum::{PacketExtras, Received, SenderInfo, decode, decode_from_leader};
+use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
 use zookeeper::txn;
 
 /// Room for what is read at a time.
@@ -27,7 +27,7 @@ const PACKET_BYTES_USUAL: usize = 128;
 /// One connection to a peer.
 pub(crate) struct Link {
     pub(crate) id: ConnectionId,
-    stream: Wire,
+    stream: QuorumSocket,
     outbox: RefCell<Outbox>,
     /// The writer waits for the socket or for a snapshot's next piece: whatever is pushed is its business.
     writing: Cell<bool>,
@@ -40,7 +40,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(id: ConnectionId, stream: Wire) -> Link {
+    pub(crate) fn new(id: ConnectionId, stream: QuorumSocket) -> Link {
         Link {
             id,
             stream,
@@ -130,7 +130,7 @@ pub(crate) async fn live(quorum: Rc<Quorum>, peer: NodeId, link: Rc<Link>, unrea
     } else {
         info!(%peer, %why, "a link has ended");
     }
-    quorum.on_end(peer, link.id, How::Lost);
+    quorum.on_end(peer, link.id, LinkLoss::Lost);
 }
 
 async fn write(quorum: &Quorum, peer: NodeId, link: &Link) -> io::Error {
@@ -180,8 +180,8 @@ async fn read(quorum: &Quorum, peer: NodeId, link: &Link, mut buffer: BytesMut, 
         messages.reserve(had.min(READ_BYTES) / PACKET_BYTES_USUAL);
         while snapshot.is_none() {
             match decode(&mut buffer, quorum.length_max) {
-                Ok(Some(Received { packet: Packet::Snapshot { position }, .. })) => snapshot = Some(position),
-                Ok(Some(Received { packet, also })) => match check(&packet, quorum.is_changed_by_log) {
+                Ok(Some(ReceivedPacket { packet: Packet::Snapshot { position }, .. })) => snapshot = Some(position),
+                Ok(Some(ReceivedPacket { packet, also })) => match check(&packet, quorum.is_changed_by_log) {
                     Ok(()) => {
                         if matches!(also, PacketExtras::Configuration(_) | PacketExtras::Successor(_)) {
                             beside.push((messages.len(), also));
@@ -203,7 +203,7 @@ async fn read(quorum: &Quorum, peer: NodeId, link: &Link, mut buffer: BytesMut, 
         }
         if let Some(position) = snapshot {
             debug!(%peer, "a snapshot arrives");
-            if let Err(error) = arriving::receive(quorum, (peer, link.id), position, &link.stream, &mut buffer).await {
+            if let Err(error) = incoming_snapshot::receive(quorum, (peer, link.id), position, &link.stream, &mut buffer).await {
                 return error;
             }
             let message = Message::Packet(Packet::Snapshot { position });
@@ -229,7 +229,7 @@ fn check(packet: &Packet, is_changed_by_log: bool) -> Result<(), String> {
 }
 
 /// Reads more; an error at the end.
-pub(crate) async fn fill(stream: &Wire, buffer: &mut BytesMut) -> io::Result<()> {
+pub(crate) async fn fill(stream: &QuorumSocket, buffer: &mut BytesMut) -> io::Result<()> {
     // Transactions are kept in the memory that they were read into: many share one piece of it, and little of it is lost.
     if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
         buffer.reserve(READ_BYTES);

@@ -3,7 +3,7 @@
 use super::super::address::accept;
 use super::super::socket::Socket;
 use super::link::fill;
-use super::wire::Wire;
+use super::wire::QuorumSocket;
 use super::{FIRST_PACKET, Quorum, UNKNOWN_MAX};
 use bytes::BytesMut;
 use consensus::NodeId;
@@ -60,7 +60,7 @@ async fn first_packet(quorum: &Rc<Quorum>, stream: TcpStream, from: SocketAddr, 
     if let Some(logins) = &quorum.logins {
         logins.admit(&socket, &mut unread).await?;
     }
-    let stream = Wire::accepted(socket);
+    let stream = QuorumSocket::accepted(socket);
     let first = loop {
         match decode(&mut unread, FIRST_LENGTH_MAX) {
             Ok(Some(first)) => break first,

@@ -1,6 +1,6 @@
 //! What waits to be written to a peer.
 
-use super::wire::Wire;
+use super::wire::QuorumSocket;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -92,7 +92,7 @@ impl Outbox {
     }
 
     /// Writes what the socket takes.
-    pub(crate) fn write(&mut self, stream: &Wire) -> io::Result<QueueHead> {
+    pub(crate) fn write(&mut self, stream: &QuorumSocket) -> io::Result<QueueHead> {
         self.seal();
         loop {
             match self.queue.pop_front() {

@@ -6,7 +6,7 @@ use super::super::inbox::{ConnectionId, Inbox, PeerEvent};
 use super::super::lists::ServerLists;
 use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, Quorum};
 use bytes::{Bytes, BytesMut};
-use consensus::{Entry, EntryKind, How, NodeId, Position};
+use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
 use server::panic_watch::PanicWatch;
 use std::cell::RefCell;
 use std::future::Future;
@@ -227,8 +227,8 @@ fn a_snapshot_that_cannot_be_read_ends_the_link() {
         two.quorum.flush();
         feed.send(Err("it is damaged".to_owned())).await.expect("it is being sent");
         assert!(matches!(two.event().await, PeerEvent::SnapshotSent { delivered: false, .. }));
-        assert!(matches!(two.event().await, PeerEvent::Ended { how: How::Lost, .. }));
-        assert!(matches!(one.event().await, PeerEvent::Ended { how: How::Lost, .. }));
+        assert!(matches!(two.event().await, PeerEvent::Ended { how: LinkLoss::Lost, .. }));
+        assert!(matches!(one.event().await, PeerEvent::Ended { how: LinkLoss::Lost, .. }));
     });
 }
 

@@ -11,23 +11,23 @@ use std::net::SocketAddr;
 const PIECE: usize = 16 << 10;
 
 /// A socket, and its way if that may be cut.
-pub(crate) struct Wire {
+pub(crate) struct QuorumSocket {
     /// There until it is dropped.
     socket: Option<Socket>,
     way: Option<CutSwitch>,
 }
 
-impl Wire {
+impl QuorumSocket {
     /// One that another server has opened.
-    pub(crate) fn accepted(socket: Socket) -> Wire {
-        Wire { socket: Some(socket), way: None }
+    pub(crate) fn accepted(socket: Socket) -> QuorumSocket {
+        QuorumSocket { socket: Some(socket), way: None }
     }
 
     /// One that this server has opened.
-    pub(crate) fn opened(socket: Socket) -> Wire {
+    pub(crate) fn opened(socket: Socket) -> QuorumSocket {
         // `quorate dev`, which cuts ways, encrypts nothing.
         let way = if let Socket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(way) } else { None };
-        Wire { socket: Some(socket), way }
+        QuorumSocket { socket: Some(socket), way }
     }
 
     pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
@@ -82,7 +82,7 @@ impl Wire {
     }
 }
 
-impl Drop for Wire {
+impl Drop for QuorumSocket {
     fn drop(&mut self) {
         if let (Some(way), Some(Socket::Plain(socket))) = (&self.way, self.socket.take()) {
             way.close(socket);

@@ -18,7 +18,7 @@ use super::super::disk::{DataCommand, DiskEvent, LogCommand, ReceivedSnapshot};
 use super::super::engine::{Event, Tree};
 use super::super::error::StopError;
 use super::ServerLoop;
-use consensus::{How, Link, NodeId, Persist, Position, Promise, Ticket};
+use consensus::{Link, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
 use replica::Token;
 use storage::zookeeper::Recovered;
 use tokio::sync::oneshot;
@@ -137,7 +137,7 @@ impl ServerLoop {
                 self.void.insert(peer, self.outputs.quorum.newest());
                 self.outputs.quorum.close(peer);
                 self.connections.remove(&(peer, link));
-                self.core.links.is_gone(peer, link, How::Lost);
+                self.core.links.is_gone(peer, link, LinkLoss::Lost);
             } else {
                 // Over a connection that stands they are said once.
                 let lists: Vec<_> = self.core.peer_infos.lists_of(peer).iter().map(Ensemble::configuration).collect();

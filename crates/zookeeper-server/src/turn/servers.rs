@@ -6,7 +6,7 @@ use consensus::{Link, NodeId, Position};
 use server::page::wall_ms;
 use std::net::IpAddr;
 use tracing::warn;
-use zab::{Beside, Message, Packet};
+use zab::{Message, Packet, ReconfigInfo};
 use zookeeper::config::{Ensemble, list_of, membership};
 use zookeeper::quorum::PacketExtras;
 
@@ -24,12 +24,14 @@ impl ServerLoop {
             (Message::Notification(_), _) => {
                 let lists = self.theirs.get(&peer).map(Vec::as_slice).unwrap_or_default();
                 let pending = lists.iter().skip(1).map(Ensemble::configuration).collect();
-                Beside { membership: lists.first().map(membership), pending, successor: None }
+                ReconfigInfo { membership: lists.first().map(membership), pending, successor: None }
             }
-            (_, Some(PacketExtras::Successor(successor))) => Beside { successor: Some(successor), ..Beside::default() },
+            (_, Some(PacketExtras::Successor(successor))) => {
+                ReconfigInfo { successor: Some(successor), ..ReconfigInfo::default() }
+            }
             (_, Some(PacketExtras::Configuration(text))) => {
                 let list = std::str::from_utf8(&text).ok().and_then(|text| text.parse::<Ensemble>().ok());
-                Beside { membership: list.as_ref().map(membership), ..Beside::default() }
+                ReconfigInfo { membership: list.as_ref().map(membership), ..ReconfigInfo::default() }
             }
             _ => return,
         };

@@ -3,7 +3,7 @@
 use super::super::clients::Clients;
 use super::super::member::Mode;
 use super::date::date;
-use super::roll::{ListWriter, Name, PathList};
+use super::list_cursor::{ListWriter, Name, PathList};
 use consensus::Instant;
 use server::clock::wall;
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
 }
 
 /// `dump`: sessions, ephemeral nodes, connections (Java: `DumpCommand`).
-pub(super) fn dump(clients: &Clients) -> (String, Option<Rest>) {
+pub(super) fn dump(clients: &Clients) -> (String, Option<RemainingOutput>) {
     let (core, tree) = (clients.core(), clients.core().tree());
     let now = core.clock().now();
     let mut text = "SessionTracker dump:\n".to_owned();
@@ -65,7 +65,7 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<Rest>) {
         }
     }
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
-    (text, Some(Rest { roll: PathList::Ephemerals(None), colon: ":", end: silences }))
+    (text, Some(RemainingOutput { roll: PathList::Ephemerals(None), colon: ":", end: silences }))
 }
 
 /// Which sessions end when.
@@ -113,27 +113,27 @@ pub(super) fn wchs(clients: &Clients) -> String {
 }
 
 /// `wchc`: by session.
-pub(super) fn wchc() -> (String, Option<Rest>) {
-    (String::new(), Some(Rest { roll: PathList::Watchers(None), colon: "", end: |_| "\n".to_owned() }))
+pub(super) fn wchc() -> (String, Option<RemainingOutput>) {
+    (String::new(), Some(RemainingOutput { roll: PathList::Watchers(None), colon: "", end: |_| "\n".to_owned() }))
 }
 
 /// `wchp`: by path.
-pub(super) fn wchp() -> (String, Option<Rest>) {
-    (String::new(), Some(Rest { roll: PathList::Watched(None), colon: "", end: |_| "\n".to_owned() }))
+pub(super) fn wchp() -> (String, Option<RemainingOutput>) {
+    (String::new(), Some(RemainingOutput { roll: PathList::Watched(None), colon: "", end: |_| "\n".to_owned() }))
 }
 
 /// What is still to be said behind the beginning of an answer.
-pub(crate) struct Rest {
+pub(crate) struct RemainingOutput {
     roll: PathList,
     /// What stands behind headings.
     colon: &'static str,
     end: fn(&Clients) -> String,
 }
 
-impl Rest {
+impl RemainingOutput {
     /// The next page of it, and whether there are more.
     pub(crate) fn next(&mut self, clients: &Clients) -> (String, bool) {
-        let mut page = Page { text: String::new(), colon: self.colon };
+        let mut page = NameList { text: String::new(), colon: self.colon };
         let goes_on = self.roll.tell(clients, &mut page);
         if !goes_on {
             page.text += &(self.end)(clients);
@@ -143,12 +143,12 @@ impl Rest {
 }
 
 /// Names one below the other.
-struct Page {
+struct NameList {
     text: String,
     colon: &'static str,
 }
 
-impl Page {
+impl NameList {
     fn write(&mut self, name: Name<'_>) {
         match name {
             Name::Session(id) => self.text += &format!("0x{id:x}"),
@@ -157,7 +157,7 @@ impl Page {
     }
 }
 
-impl ListWriter for Page {
+impl ListWriter for NameList {
     fn heading(&mut self, name: Name<'_>) {
         self.write(name);
         self.text += self.colon;

@@ -4,7 +4,7 @@ use super::super::clients::Clients;
 use super::super::member::Mode;
 use super::{VERSION, lists, peer_state, proposal_sizes, server_state};
 use std::fmt::Write;
-use zookeeper_member::Sizes;
+use zookeeper_member::PacketSizes;
 
 /// `srvr`; with its clients: `stat` (Java: `StatCommand`, `ServerStats.toString`).
 pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
@@ -37,7 +37,7 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
     )
     .expect("a String takes everything");
     if mode == Mode::Leader {
-        let Sizes { last, least, greatest } = proposal_sizes(clients);
+        let PacketSizes { last, least, greatest } = proposal_sizes(clients);
         text += &format!("Proposal sizes last/min/max: {last}/{least}/{greatest}\n");
     }
     text

@@ -6,7 +6,7 @@ use crate::operation::{
 };
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
-use znodes::{AddMode, ErrorCode, Op, ReadOp, Reconfig, Renewal, WatcherType};
+use znodes::{AddMode, ErrorCode, Op, ReadOp, Reconfig, SetWatches, WatcherType};
 
 /// A request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,7 +46,7 @@ pub enum ClientRequest {
         token: Bytes,
     },
     /// setWatches, setWatches2: what was watched before the connection was lost.
-    SetWatches(Renewal),
+    SetWatches(SetWatches),
     /// addWatch.
     AddWatch {
         /// Where.
@@ -170,13 +170,13 @@ fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> ClientRequest {
     read.unwrap_or(ClientRequest::Refused(ErrorCode::MarshallingError))
 }
 
-fn watched(op: i32, reader: &mut Reader<'_>) -> Result<Renewal, Malformed> {
-    let mut watched = Renewal {
+fn watched(op: i32, reader: &mut Reader<'_>) -> Result<SetWatches, Malformed> {
+    let mut watched = SetWatches {
         relative_zxid: reader.long()?,
         data: paths(reader, of_a_node)?,
         exist: paths(reader, of_a_node)?,
         child: paths(reader, of_a_node)?,
-        ..Renewal::default()
+        ..SetWatches::default()
     };
     if op == opcode::SET_WATCHES2 {
         // These are not looked up, and may be null.
@@ -200,7 +200,7 @@ fn paths<'a>(
     }
 }
 
-fn write_watched(watched: &Renewal, with_persistent: bool, writer: &mut Writer) {
+fn write_watched(watched: &SetWatches, with_persistent: bool, writer: &mut Writer) {
     writer.long(watched.relative_zxid);
     writer.strings(&watched.data);
     writer.strings(&watched.exist);

@@ -5,7 +5,7 @@ use crate::txn;
 use bytes::Bytes;
 use consensus::{Entry, Position};
 use zab::{Membership, Zab};
-use znodes::{Change, Servers};
+use znodes::{Change, EnsembleState};
 
 /// What the protocol is to know of a list.
 pub fn membership(list: &Ensemble) -> Membership {
@@ -38,12 +38,12 @@ pub fn read_membership(entry: &Entry) -> Option<Membership> {
 }
 
 /// What a leader's tree is to know of the ensemble. `None`: this server does not lead, or its list cannot be changed.
-pub fn servers(zab: &Zab, voters_min: usize) -> Option<Servers> {
+pub fn servers(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
     zab.established()?;
     let mut memberships = zab.memberships();
     let present = memberships.next()?;
     let in_step = zab.learners().filter(|(_, learner)| learner.synced && !learner.observer).map(|(id, _)| id);
-    Some(Servers {
+    Some(EnsembleState {
         list: present.text.clone(),
         version: present.version,
         is_changing: memberships.next().is_some(),

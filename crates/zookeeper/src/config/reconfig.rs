@@ -5,10 +5,10 @@
 
 use super::{Ensemble, HostPort, Server};
 use consensus::{NodeId, Position};
-use znodes::{ErrorCode, Reconfig, Servers};
+use znodes::{EnsembleState, ErrorCode, Reconfig};
 
-/// The list that a client wants, as the text that `/zookeeper/config` is to have. For [`Servers::change`].
-pub fn reconfigure(servers: &Servers, ask: &Reconfig, version: Position) -> Result<String, ErrorCode> {
+/// The list that a client wants, as the text that `/zookeeper/config` is to have. For [`EnsembleState::change`].
+pub fn reconfigure(servers: &EnsembleState, ask: &Reconfig, version: Position) -> Result<String, ErrorCode> {
     let present = std::str::from_utf8(&servers.list).ok().and_then(|list| list.parse::<Ensemble>().ok());
     let present = present.ok_or(ErrorCode::SystemError)?;
     let mut new = match &ask.members {
@@ -70,7 +70,7 @@ mod tests {
     fn asked(joining: &str, leaving: &str, members: &str) -> Result<String, ErrorCode> {
         let text = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         let ask = Reconfig { joining: text(joining), leaving: text(leaving), members: text(members), from_version: -1 };
-        let servers = Servers {
+        let servers = EnsembleState {
             list: LIST.into(),
             version: Position::new(1, 0),
             is_changing: false,

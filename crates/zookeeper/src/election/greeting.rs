@@ -18,7 +18,7 @@ const VERSION_2: i64 = -65535;
 
 /// Who opened a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Greeting {
+pub struct InitialMessage {
     /// Its `myid`. [`i64::MAX`]: an observer that wants no number of its own.
     pub sid: i64,
     /// Where it can be reached in turn, at its election port. Empty: it does not say (before 3.5), so its configured address counts. So
@@ -26,7 +26,7 @@ pub struct Greeting {
     pub addresses: Vec<HostPort>,
 }
 
-impl Greeting {
+impl InitialMessage {
     /// Its bytes. One address is said as every version since 3.5 understands it; several only where `multiAddress.enabled` is set.
     pub fn encode(&self) -> Bytes {
         let addresses: Vec<String> = self.addresses.iter().map(HostPort::to_string).collect();
@@ -39,11 +39,11 @@ impl Greeting {
 
     /// Takes a greeting off `buffer`, once it is whole; `None` until more bytes come. After an error the connection is to be
     /// closed.
-    pub fn decode(buffer: &mut BytesMut) -> Result<Option<Greeting>, Malformed> {
+    pub fn decode(buffer: &mut BytesMut) -> Result<Option<InitialMessage>, Malformed> {
         let Some(first) = buffer.first_chunk().map(|first| i64::from_be_bytes(*first)) else { return Ok(None) };
         if first >= 0 {
             buffer.advance(8);
-            return Ok(Some(Greeting { sid: first, addresses: Vec::new() }));
+            return Ok(Some(InitialMessage { sid: first, addresses: Vec::new() }));
         }
         if first != VERSION_1 && first != VERSION_2 {
             return Err(Malformed::number(0, "a server's id, or version -65536 or -65535", first));
@@ -62,6 +62,6 @@ impl Greeting {
         let addresses = addresses.split('|').map(|address| HostPort::parse(address).ok_or(()));
         let addresses = addresses.collect::<Result<_, ()>>();
         let addresses = addresses.map_err(|()| Malformed::at(20, "addresses host:port, separated by |"))?;
-        Ok(Some(Greeting { sid, addresses }))
+        Ok(Some(InitialMessage { sid, addresses }))
     }
 }

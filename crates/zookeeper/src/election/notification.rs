@@ -17,7 +17,7 @@ pub const VERSION: i32 = 2;
 
 /// A notification from another server.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Heard {
+pub struct ReceivedNotification {
     /// What it says.
     pub notification: Notification,
     /// The version of its form: 0 (before 3.4.6), 1 (before 3.5), 2.
@@ -60,7 +60,7 @@ pub fn frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, Malformed> {
 }
 
 /// What a frame says. After an error the frame is to be ignored, but the connection stays, as it does in Java.
-pub fn notification(frame: &Bytes) -> Result<Heard, Malformed> {
+pub fn notification(frame: &Bytes) -> Result<ReceivedNotification, Malformed> {
     let mut reader = Reader::new(frame, frame.len());
     let state = match reader.int()? {
         0 => State::Looking,
@@ -82,5 +82,9 @@ pub fn notification(frame: &Bytes) -> Result<Heard, Malformed> {
     } else {
         None
     };
-    Ok(Heard { notification: Notification { state, vote: Vote { epoch, zxid, leader }, round }, version, configuration })
+    Ok(ReceivedNotification {
+        notification: Notification { state, vote: Vote { epoch, zxid, leader }, round },
+        version,
+        configuration,
+    })
 }

@@ -5,7 +5,7 @@
 //! ```
 
 use super::write::OpContext;
-use super::{Read, query, write};
+use super::{DecodeResult, query, write};
 use crate::jute::{Reader, Writer};
 use crate::{Malformed, opcode};
 use znodes::{Op, ReadOp};
@@ -27,7 +27,7 @@ impl MultiHeader {
         MultiHeader { kind, done: false, err: -1 }
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Read<MultiHeader> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> DecodeResult<MultiHeader> {
         Ok(MultiHeader { kind: reader.int()?, done: reader.bool()?, err: reader.int()? })
     }
 
@@ -39,7 +39,7 @@ impl MultiHeader {
 }
 
 /// The operations of a multi. One that is not allowed in it spoils them all (Java: `MultiOperationRecord.deserialize`).
-pub(super) fn read_writes(reader: &mut Reader<'_>) -> Read<Op> {
+pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<Op> {
     let ops = each(reader, |kind, reader| match kind {
         opcode::CREATE
         | opcode::CREATE2
@@ -57,7 +57,7 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> Read<Op> {
 }
 
 /// The operations of a multiRead.
-pub(super) fn read_queries(reader: &mut Reader<'_>) -> Read<ReadOp> {
+pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<ReadOp> {
     let ops = each(reader, |kind, reader| match kind {
         opcode::GET_DATA | opcode::GET_CHILDREN => Some(query::single(kind, reader)?.map(|(op, _watch)| op)),
         _ => None,
@@ -82,7 +82,10 @@ pub(super) fn write_queries(ops: &[ReadOp], writer: &mut Writer) {
     MultiHeader::END.write(writer);
 }
 
-fn each<T>(reader: &mut Reader<'_>, mut one: impl FnMut(i32, &mut Reader<'_>) -> Option<Read<T>>) -> Read<Vec<T>> {
+fn each<T>(
+    reader: &mut Reader<'_>,
+    mut one: impl FnMut(i32, &mut Reader<'_>) -> Option<DecodeResult<T>>,
+) -> DecodeResult<Vec<T>> {
     let mut ops = Vec::new();
     loop {
         let offset = reader.offset();

@@ -1,12 +1,12 @@
 //! Reads.
 
-use super::{Read, multi};
+use super::{DecodeResult, multi};
 use crate::jute::{Reader, Writer};
 use crate::opcode;
 use znodes::ReadOp;
 
 /// The read `number`, and whether it leaves a watch. `None` if there is no such read.
-pub(crate) fn read_query(number: i32, reader: &mut Reader<'_>) -> Option<Read<(ReadOp, bool)>> {
+pub(crate) fn read_query(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(ReadOp, bool)>> {
     match number {
         opcode::MULTI_READ => Some(multi::read_queries(reader).map(|op| (op, false))),
         _ => single(number, reader),
@@ -14,7 +14,7 @@ pub(crate) fn read_query(number: i32, reader: &mut Reader<'_>) -> Option<Read<(R
 }
 
 /// A read that is not several.
-pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<Read<(ReadOp, bool)>> {
+pub(super) fn single(number: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(ReadOp, bool)>> {
     Some(match number {
         opcode::EXISTS => watchable(reader, |path| ReadOp::Exists { path }),
         opcode::GET_DATA => watchable(reader, |path| ReadOp::GetData { path }),
@@ -62,10 +62,10 @@ pub(crate) fn write_query(op: &ReadOp, watch: bool, writer: &mut Writer) {
     }
 }
 
-fn watchable(reader: &mut Reader<'_>, op: impl FnOnce(String) -> ReadOp) -> Read<(ReadOp, bool)> {
+fn watchable(reader: &mut Reader<'_>, op: impl FnOnce(String) -> ReadOp) -> DecodeResult<(ReadOp, bool)> {
     Ok((op(reader.text("a path")?), reader.bool()?))
 }
 
-fn plain(reader: &mut Reader<'_>, op: impl FnOnce(String) -> ReadOp) -> Read<(ReadOp, bool)> {
+fn plain(reader: &mut Reader<'_>, op: impl FnOnce(String) -> ReadOp) -> DecodeResult<(ReadOp, bool)> {
     Ok((op(reader.text("a path")?), false))
 }

@@ -1,6 +1,6 @@
 //! Writes: the operations that become transactions.
 
-use super::{Read, multi};
+use super::{DecodeResult, multi};
 use crate::jute::{Reader, Writer};
 use crate::opcode;
 use bytes::Bytes;
@@ -16,7 +16,7 @@ pub(crate) fn read_write(number: i32, record: &Bytes, limit: usize) -> Option<Op
 }
 
 /// The write `number`, whose record is `record`. `None` if there is no such write.
-pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<Read<Op>> {
+pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<Op>> {
     let mut reader = Reader::new(record, limit);
     Some(match number {
         opcode::CREATE_SESSION => reader.int().map(|timeout| Op::CreateSession { timeout }),
@@ -39,7 +39,7 @@ pub(super) enum OpContext {
 }
 
 /// An operation that may stand alone and in a multi. `None` if there is no such write.
-pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Option<Read<Op>> {
+pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<Op>> {
     Some(match number {
         opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => create(number, place, reader),
         opcode::DELETE => at_version(number, reader, |path, version| Op::Delete { path, version }),
@@ -110,7 +110,7 @@ pub(crate) fn write_reconfig(ask: &Reconfig, writer: &mut Writer) {
     writer.long(ask.from_version);
 }
 
-pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> Read<Reconfig> {
+pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
     let (joining, leaving, members) = (reader.string()?, reader.string()?, reader.string()?);
     Ok(Reconfig { joining, leaving, members, from_version: reader.long()? })
 }
@@ -159,10 +159,10 @@ const NO_TTL: i64 = -1;
 /// Of no kind of node.
 const NO_FLAGS: i32 = -1;
 
-fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Read<Op> {
+fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<Op> {
     let path = reader.string()?;
     let data = reader.buffer()?;
-    let acl = AskedAcl::read(reader)?;
+    let acl = RequestedAcl::read(reader)?;
     let flags = reader.int()?;
     let ttl = if number == opcode::CREATE_TTL { reader.long()? } else { NO_TTL };
     let refused = |error| Ok(Op::Refused { op: number, error });
@@ -177,12 +177,12 @@ fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Read<Op> {
 }
 
 /// Java: PrepRequestProcessor.getParentPathAndValidate, which expects a path.
-fn at_version(number: i32, reader: &mut Reader<'_>, op: impl FnOnce(String, i32) -> Op) -> Read<Op> {
+fn at_version(number: i32, reader: &mut Reader<'_>, op: impl FnOnce(String, i32) -> Op) -> DecodeResult<Op> {
     let (path, version) = (reader.string()?, reader.int()?);
     Ok(path.map_or(Op::Refused { op: number, error: ErrorCode::MarshallingError }, |path| op(path, version)))
 }
 
-fn set_data(place: OpContext, reader: &mut Reader<'_>) -> Read<Op> {
+fn set_data(place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<Op> {
     let (path, data, version) = (reader.string()?, reader.buffer()?, reader.int()?);
     if path.is_none() && place == OpContext::InMulti {
         return Ok(Op::Refused { op: opcode::SET_DATA, error: ErrorCode::MarshallingError });
@@ -190,8 +190,8 @@ fn set_data(place: OpContext, reader: &mut Reader<'_>) -> Read<Op> {
     Ok(Op::SetData { path: path.unwrap_or_default(), data, version })
 }
 
-fn set_acl(reader: &mut Reader<'_>) -> Read<Op> {
-    let (path, acl, version) = (reader.text_or_null()?, AskedAcl::read(reader)?, reader.int()?);
+fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<Op> {
+    let (path, acl, version) = (reader.text_or_null()?, RequestedAcl::read(reader)?, reader.int()?);
     if acl.is_unreadable(opcode::SET_ACL, OpContext::Alone) {
         return Ok(Op::Refused { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
     }
@@ -199,22 +199,22 @@ fn set_acl(reader: &mut Reader<'_>) -> Read<Op> {
 }
 
 /// An access list that a client asks for. What is null in it is empty; kazoo sends the id of `auth` so.
-struct AskedAcl {
+struct RequestedAcl {
     entries: Vec<Acl>,
     is_null: bool,
     /// An entry names nobody, in a scheme that asks who it is.
     lacks_id: bool,
 }
 
-impl AskedAcl {
-    fn read(reader: &mut Reader<'_>) -> Read<AskedAcl> {
+impl RequestedAcl {
+    fn read(reader: &mut Reader<'_>) -> DecodeResult<RequestedAcl> {
         let mut lacks_id = false;
         let entries = reader.vector(|reader| {
             let (permissions, scheme, id) = (Permissions(reader.int()?), reader.text_or_null()?, reader.string()?);
             lacks_id |= id.is_none() && matches!(scheme.as_str(), "world" | "digest" | "ip");
             Ok(Acl { permissions, id: Id { scheme, id: id.unwrap_or_default() } })
         })?;
-        Ok(AskedAcl { is_null: entries.is_none(), entries: entries.unwrap_or_default(), lacks_id })
+        Ok(RequestedAcl { is_null: entries.is_none(), entries: entries.unwrap_or_default(), lacks_id })
     }
 
     /// Whether Java's server stumbles over it in this operation (`PrepRequestProcessor.fixupACL`, `CreateOptions`).

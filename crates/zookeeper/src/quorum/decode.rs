@@ -20,7 +20,7 @@ const IDS: usize = 1 << 20;
 
 /// A packet from the other side, and what the protocol's core leaves to whoever wants it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Received {
+pub struct ReceivedPacket {
     /// What it says.
     pub packet: Packet,
     /// What it says beside that.
@@ -50,16 +50,16 @@ pub enum PacketExtras {
 /// closed. `limit` is [`crate::jute::length_limit`].
 ///
 /// No more is taken than the packet itself: what follows SNAP is the snapshot.
-pub fn decode(buffer: &mut BytesMut, limit: usize) -> Result<Option<Received>, Malformed> {
+pub fn decode(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
     take(buffer, limit, limit)
 }
 
 /// [`decode`], for a learner: its leader's transactions may be longer, up to [`TXN_MAX`].
-pub fn decode_from_leader(buffer: &mut BytesMut, limit: usize) -> Result<Option<Received>, Malformed> {
+pub fn decode_from_leader(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
     take(buffer, limit, limit.max(TXN_MAX))
 }
 
-fn take(buffer: &mut BytesMut, limit: usize, txn_limit: usize) -> Result<Option<Received>, Malformed> {
+fn take(buffer: &mut BytesMut, limit: usize, txn_limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
     let limit = match buffer.first_chunk().map(|kind| i32::from_be_bytes(*kind)) {
         Some(number::PROPOSAL | number::INFORM) => txn_limit,
         _ => limit,
@@ -71,7 +71,7 @@ fn take(buffer: &mut BytesMut, limit: usize, txn_limit: usize) -> Result<Option<
 }
 
 /// Takes a packet of `length` bytes. Of those that every write brings, no more is split off than is kept.
-fn take_whole(buffer: &mut BytesMut, length: usize) -> Result<Received, Malformed> {
+fn take_whole(buffer: &mut BytesMut, length: usize) -> Result<ReceivedPacket, Malformed> {
     let zxid = i64::from_be_bytes(*buffer[4..].first_chunk().expect("a whole head"));
     let (packet, rest) = match int(buffer) {
         number::ACK => (Packet::Ack { position: position(zxid)? }, length),
@@ -84,7 +84,7 @@ fn take_whole(buffer: &mut BytesMut, length: usize) -> Result<Received, Malforme
         _ => return packet_of(&buffer.split_to(length).freeze()),
     };
     buffer.advance(rest);
-    Ok(Received { packet, also: PacketExtras::Nothing })
+    Ok(ReceivedPacket { packet, also: PacketExtras::Nothing })
 }
 
 /// How long the packet at the beginning of `buffer` is, as soon as that can be said.
@@ -122,14 +122,14 @@ fn int(bytes: &[u8]) -> i32 {
     i32::from_be_bytes(*bytes.first_chunk().expect("four bytes"))
 }
 
-fn packet_of(bytes: &Bytes) -> Result<Received, Malformed> {
+fn packet_of(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let mut reader = Reader::new(bytes, bytes.len());
     let (kind, zxid, data) = (reader.int()?, reader.long()?, reader.buffer()?.unwrap_or_default());
     let packet = match kind {
         number::FOLLOWER_INFO | number::OBSERVER_INFO => return learner_info(kind, zxid, &data),
         number::NEW_LEADER => {
             let packet = Packet::NewLeader { epoch: position(zxid)?.epoch };
-            return Ok(Received { packet, also: PacketExtras::Configuration(data) });
+            return Ok(ReceivedPacket { packet, also: PacketExtras::Configuration(data) });
         }
         number::LEADER_INFO => Packet::LeaderInfo { epoch: position(zxid)?.epoch },
         number::ACK_EPOCH => ack_epoch(zxid, &data)?,
@@ -149,11 +149,11 @@ fn packet_of(bytes: &Bytes) -> Result<Received, Malformed> {
         number::COMMIT_AND_ACTIVATE | number::INFORM_AND_ACTIVATE => return change(kind, zxid, &data),
         _ => return Err(Malformed::number(0, "the number of a packet", kind.into())),
     };
-    Ok(Received { packet, also: PacketExtras::Nothing })
+    Ok(ReceivedPacket { packet, also: PacketExtras::Nothing })
 }
 
 /// The commit of a change of the servers. What observers are told has the transaction behind it.
-fn change(kind: i32, zxid: i64, data: &Bytes) -> Result<Received, Malformed> {
+fn change(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let successor = Reader::new(data, data.len()).long()?;
     let Ok(successor) = u64::try_from(successor) else {
         return Err(Malformed::number(HEAD, "the id of the next leader", successor));
@@ -162,7 +162,7 @@ fn change(kind: i32, zxid: i64, data: &Bytes) -> Result<Received, Malformed> {
         number::INFORM_AND_ACTIVATE => Packet::Inform { entry: entry(zxid, data.slice(8..))? },
         _ => Packet::Activate { position: position(zxid)? },
     };
-    Ok(Received { packet, also: PacketExtras::Successor(NodeId(successor)) })
+    Ok(ReceivedPacket { packet, also: PacketExtras::Successor(NodeId(successor)) })
 }
 
 /// Where a zxid points. Negative ones stand for nothing where a position is needed.
@@ -180,7 +180,7 @@ fn entry(zxid: i64, data: Bytes) -> Result<Entry, Malformed> {
 }
 
 /// A learner's first word. Older learners say less (Java: `LearnerHandler.run`).
-fn learner_info(kind: i32, zxid: i64, data: &Bytes) -> Result<Received, Malformed> {
+fn learner_info(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let mut reader = Reader::new(data, data.len());
     let sid = if reader.remaining() >= 8 { Some(reader.long()?) } else { None };
     let protocol = if reader.remaining() >= 4 { reader.int()? } else { 0 };
@@ -192,7 +192,7 @@ fn learner_info(kind: i32, zxid: i64, data: &Bytes) -> Result<Received, Malforme
     // A Java server that does not trust its empty database has the zxid -1, and takes its epoch from that (`QuorumPeer.loadDataBase`).
     let accepted = if zxid == -1 << 32 { 0 } else { position(zxid)?.epoch };
     let packet = Packet::LearnerInfo { accepted, observer, config_version };
-    Ok(Received { packet, also: PacketExtras::Learner { sid, protocol } })
+    Ok(ReceivedPacket { packet, also: PacketExtras::Learner { sid, protocol } })
 }
 
 fn ack_epoch(zxid: i64, data: &Bytes) -> Result<Packet, Malformed> {

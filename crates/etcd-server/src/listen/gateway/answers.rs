@@ -91,7 +91,7 @@ pub(super) fn lines(
 
 /// What is said of a call that failed: twice, for clients of both forms.
 #[derive(Serialize)]
-struct Failure<'a> {
+struct ErrorJson<'a> {
     error: &'a str,
     code: i32,
     message: &'a str,
@@ -107,7 +107,7 @@ struct StreamFailure<'a> {
 
 /// The answer to a call that failed.
 pub(super) fn failure(status: &Status) -> Response<Body> {
-    let told = json::to_string(&Failure { error: status.message(), code: status.code().into(), message: status.message() });
+    let told = json::to_string(&ErrorJson { error: status.message(), code: status.code().into(), message: status.message() });
     let mut answer = Response::new(Body::new(Full::new(Bytes::from(told)).map_err(|never: Infallible| match never {})));
     *answer.status_mut() = http_status(status.code());
     answer.headers_mut().insert(CONTENT_TYPE, JSON);

@@ -1,6 +1,6 @@
 //! JSON on its way in: values, one after the other, each of which becomes a message.
 
-use super::super::metered::Metered;
+use super::super::metered::MeteredRequestBody;
 use super::MUCH_BYTES;
 use crate::workers::make;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -18,8 +18,8 @@ use tonic::body::Body;
 const STREAMED_BYTES_MAX: usize = 64 << 10;
 
 /// The body of a request.
-pub(super) struct Requests {
-    body: Metered,
+pub(super) struct JsonRequestReader {
+    body: MeteredRequestBody,
     /// How much of it is held at most.
     limit: usize,
     kind: &'static MessageType,
@@ -27,10 +27,10 @@ pub(super) struct Requests {
     ended: bool,
 }
 
-impl Requests {
+impl JsonRequestReader {
     /// `limit`: how long a request may be.
-    pub(super) fn new(body: Metered, kind: &'static MessageType, limit: usize) -> Requests {
-        Requests { body, limit, kind, unread: BytesMut::new(), ended: false }
+    pub(super) fn new(body: MeteredRequestBody, kind: &'static MessageType, limit: usize) -> JsonRequestReader {
+        JsonRequestReader { body, limit, kind, unread: BytesMut::new(), ended: false }
     }
 
     /// The only one, as the body of a call. Of nothing becomes a message with nothing in it.

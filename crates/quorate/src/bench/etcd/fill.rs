@@ -5,7 +5,7 @@ use super::servers::{Servers, whose};
 use crate::bench::measured::line;
 use crate::bench::usage::Usage;
 use crate::bench::{moving, progress};
-use crate::cli::etcd::Fill;
+use crate::cli::etcd::FillArgs;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;
@@ -24,7 +24,7 @@ const WRITERS: u32 = 8;
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// See what memory many keys take.
-pub(super) async fn measure(options: &Fill) -> Result<String, String> {
+pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     let servers = started(options).await?;
     let measured = with(options, &servers).await;
     servers.end().await;
@@ -32,7 +32,7 @@ pub(super) async fn measure(options: &Fill) -> Result<String, String> {
 }
 
 /// Only members that were started for it: what else is in others would count, too.
-pub(super) async fn started(options: &Fill) -> Result<Servers, String> {
+pub(super) async fn started(options: &FillArgs) -> Result<Servers, String> {
     if !options.servers.endpoints.is_empty() {
         return Err("this is measured only with members that are started for it; leave --endpoints away".to_owned());
     }
@@ -46,7 +46,7 @@ struct MemberMemory {
     filled: Usage,
 }
 
-async fn with(options: &Fill, servers: &Servers) -> Result<String, String> {
+async fn with(options: &FillArgs, servers: &Servers) -> Result<String, String> {
     let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
     let (empty, begin) = (usage(), Instant::now());
     write(options, servers).await?;
@@ -58,7 +58,7 @@ async fn with(options: &Fill, servers: &Servers) -> Result<String, String> {
     Ok(if options.servers.json { told_json(options, took, &held) } else { told(options, took, &held) })
 }
 
-fn told(options: &Fill, took: Duration, held: &[MemberMemory]) -> String {
+fn told(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
     let mut text = format!(
         "{} keys of {} bytes with values of {}, {} a transaction: {:.0} MB\n\n",
         options.keys,
@@ -78,7 +78,7 @@ fn told(options: &Fill, took: Duration, held: &[MemberMemory]) -> String {
     text
 }
 
-fn told_json(options: &Fill, took: Duration, held: &[MemberMemory]) -> String {
+fn told_json(options: &FillArgs, took: Duration, held: &[MemberMemory]) -> String {
     let server = |MemberMemory { server, empty, filled }: &MemberMemory| {
         json!({
             "server": server,
@@ -102,12 +102,12 @@ fn told_json(options: &Fill, took: Duration, held: &[MemberMemory]) -> String {
 }
 
 /// How much keys and values are, without what a store needs besides.
-pub(super) fn keyspace_bytes(options: &Fill) -> u64 {
+pub(super) fn keyspace_bytes(options: &FillArgs) -> u64 {
     options.keys * (u64::from(options.key_size) + options.value_size as u64)
 }
 
 /// Writes the keys into members that have none.
-pub(super) async fn write(options: &Fill, servers: &Servers) -> Result<(), String> {
+pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<(), String> {
     let connections = connect(&servers.members, WRITERS, None).await?;
     let value = Bytes::from(vec![b'x'; options.value_size]);
     let bar = progress(options.keys);

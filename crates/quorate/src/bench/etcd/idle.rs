@@ -4,7 +4,7 @@ use super::servers::{Servers, connect_all, whose};
 use super::streams::{Stream, dealt};
 use crate::bench::measured::line;
 use crate::bench::usage::Usage;
-use crate::cli::etcd::Idle;
+use crate::cli::etcd::IdleArgs;
 use bytes::Bytes;
 use load::etcd::keys::key;
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ struct IdleCost {
     cpu: Duration,
 }
 
-pub(super) async fn measure(options: &Idle) -> Result<String, String> {
+pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(options, &servers).await;
     servers.end().await;
@@ -30,7 +30,7 @@ pub(super) async fn measure(options: &Idle) -> Result<String, String> {
     Ok(if options.servers.json { told_json(options, &alone, &watched) } else { told(options, &alone, &watched) })
 }
 
-async fn with(options: &Idle, servers: &Servers) -> Result<(Vec<IdleCost>, Vec<IdleCost>), String> {
+async fn with(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleCost>, Vec<IdleCost>), String> {
     if servers.processes.is_empty() {
         return Err("none of the members runs on this machine, so what they cost cannot be seen".to_owned());
     }
@@ -49,7 +49,7 @@ async fn with(options: &Idle, servers: &Servers) -> Result<(Vec<IdleCost>, Vec<I
     Ok((alone, watched))
 }
 
-async fn look(options: &Idle, servers: &Servers) -> Vec<IdleCost> {
+async fn look(options: &IdleArgs, servers: &Servers) -> Vec<IdleCost> {
     let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
     tokio::time::sleep(SETTLE).await;
     let before = usage();
@@ -63,12 +63,12 @@ async fn look(options: &Idle, servers: &Servers) -> Vec<IdleCost> {
 }
 
 /// What one watcher costs all members together, in bytes.
-fn each(options: &Idle, alone: &[IdleCost], watched: &[IdleCost]) -> Option<f64> {
+fn each(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> Option<f64> {
     let sum = |rests: &[IdleCost]| rests.iter().map(|rest| rest.memory as f64).sum::<f64>();
     (!watched.is_empty()).then(|| (sum(watched) - sum(alone)) / f64::from(options.watchers))
 }
 
-fn told(options: &Idle, alone: &[IdleCost], watched: &[IdleCost]) -> String {
+fn told(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> String {
     let mut text = format!("{} s of nothing\n\n", options.seconds);
     let mut lines = |what: &str, rests: &[IdleCost]| {
         for IdleCost { server, memory, cpu } in rests {
@@ -84,7 +84,7 @@ fn told(options: &Idle, alone: &[IdleCost], watched: &[IdleCost]) -> String {
     text
 }
 
-fn told_json(options: &Idle, alone: &[IdleCost], watched: &[IdleCost]) -> String {
+fn told_json(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> String {
     let told = |rests: &[IdleCost]| -> Value {
         let rest = |rest: &IdleCost| json!({"server": rest.server, "bytes": rest.memory, "cpu_ms_per_second": rest.cpu.as_secs_f64() * 1e3});
         rests.iter().map(rest).collect::<Vec<Value>>().into()

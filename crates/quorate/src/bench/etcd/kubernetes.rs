@@ -10,9 +10,9 @@
 
 use super::servers::{Servers, connect_all, whose};
 use super::streams::Stream;
-use crate::bench::measured::{Measured, Meter};
+use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
-use crate::cli::etcd::Kubernetes;
+use crate::cli::etcd::KubernetesArgs;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -42,7 +42,7 @@ const EVENT_TTL: i64 = 3660;
 /// How long watchers may take for the last changes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-pub(super) async fn measure(options: &Kubernetes) -> Result<String, String> {
+pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> {
     if options.objects < options.clients {
         return Err(format!("each client needs an object of its own: give --objects {} or more", options.clients));
     }
@@ -55,7 +55,7 @@ pub(super) async fn measure(options: &Kubernetes) -> Result<String, String> {
         object.extend([("load".to_owned(), json!("kubernetes")), ("peer".to_owned(), json!(whose(&options.servers)))]);
         return Ok(format!("{}\n", Value::Object(object)));
     }
-    let Kubernetes { apiservers, clients, objects, .. } = options;
+    let KubernetesArgs { apiservers, clients, objects, .. } = options;
     let text = measured.text("request", "requests");
     Ok(format!(
         "{} requests by {clients} clients of {apiservers} apiservers, on {objects} objects\n\n{text}",
@@ -63,13 +63,13 @@ pub(super) async fn measure(options: &Kubernetes) -> Result<String, String> {
     ))
 }
 
-async fn with(options: &Kubernetes, servers: &Servers) -> Result<Measured, String> {
+async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<LoadResult, String> {
     let connections = connect_all(&servers.members, options.apiservers as usize).await?;
-    let shared = Rc::new(Shared {
+    let shared = Rc::new(SharedLoadState {
         value: vec![b'x'; 30 << 10].into(),
         // The history of members that run already is not ours to compact.
         compact_every: servers.cluster.is_some().then_some(options.compact_every),
-        ..Shared::default()
+        ..SharedLoadState::default()
     });
     let mut controllers = Vec::new();
     for index in 0..options.clients {
@@ -94,7 +94,7 @@ async fn with(options: &Kubernetes, servers: &Servers) -> Result<Measured, Strin
         });
     }
     let bar = progress(options.total);
-    let meter = Meter::start(&servers.processes);
+    let meter = UsageMeter::start(&servers.processes);
     let counts = drive(controllers, options.total, moving(&bar)).await?;
     let (owed, ended) = (shared.changes.get() * u64::from(options.apiservers), Instant::now());
     while shared.heard.get() < owed {
@@ -117,7 +117,7 @@ async fn with(options: &Kubernetes, servers: &Servers) -> Result<Measured, Strin
 
 /// What all clients know.
 #[derive(Default)]
-struct Shared {
+struct SharedLoadState {
     value: Bytes,
     compact_every: Option<u64>,
     /// The newest revision, and which that was at the last compaction.
@@ -151,7 +151,7 @@ struct Controller {
     kv: KvClient<Connection>,
     objects: Vec<Object>,
     next: usize,
-    shared: Rc<Shared>,
+    shared: Rc<SharedLoadState>,
 }
 
 impl LoadClient for Controller {

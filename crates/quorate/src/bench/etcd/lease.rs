@@ -2,9 +2,9 @@
 
 use super::requests::connect;
 use super::servers::{Servers, whose};
-use crate::bench::measured::Meter;
+use crate::bench::measured::UsageMeter;
 use crate::bench::{moving, progress};
-use crate::cli::etcd::Lease;
+use crate::cli::etcd::LeaseArgs;
 use etcd::grpc::Streaming;
 use etcd::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd::pb::etcdserverpb::{
@@ -22,14 +22,14 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 /// Longer than the bench.
 const TTL: i64 = 3600;
 
-pub(super) async fn measure(options: &Lease) -> Result<String, String> {
+pub(super) async fn measure(options: &LeaseArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let told = with(options, &servers).await;
     servers.end().await;
     told
 }
 
-async fn with(options: &Lease, servers: &Servers) -> Result<String, String> {
+async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
     let connections = connect(&servers.members, options.clients, options.connections).await?;
     let at = |index: usize| client(&connections[index % connections.len()]);
     let granted = Rc::new(RefCell::new(Vec::new()));
@@ -37,7 +37,7 @@ async fn with(options: &Lease, servers: &Servers) -> Result<String, String> {
     let granters: Vec<GrantClient> =
         clients.clone().map(|index| GrantClient { client: at(index), granted: Rc::clone(&granted) }).collect();
     let bar = progress(u64::from(options.leases));
-    let meter = Meter::start(&servers.processes);
+    let meter = UsageMeter::start(&servers.processes);
     let counts = drive(granters, u64::from(options.leases), moving(&bar)).await?;
     let grants = meter.stop(counts);
     bar.finish_and_clear();
@@ -48,7 +48,7 @@ async fn with(options: &Lease, servers: &Servers) -> Result<String, String> {
         keepers.push(KeepAliveClient::open(at(index), Rc::clone(&leases)).await.map_err(|status| status.message().to_owned())?);
     }
     let bar = progress(options.total);
-    let meter = Meter::start(&servers.processes);
+    let meter = UsageMeter::start(&servers.processes);
     let counts = drive(keepers, options.total, moving(&bar)).await?;
     let keep_alives = meter.stop(counts);
     bar.finish_and_clear();

@@ -4,13 +4,13 @@ use super::fill::fill;
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
 use super::unread::Writer;
-use crate::bench::measured::{Measured, Meter, line};
+use crate::bench::measured::{LoadResult, UsageMeter, line};
 use crate::bench::{moving, progress};
-use crate::cli::etcd::Lists;
+use crate::cli::etcd::ListArgs;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::RangeRequest;
 use load::etcd::keys::{self, clean, key};
-use load::etcd::{Listers, drive};
+use load::etcd::{ListClients, drive};
 use serde_json::{Value, json};
 
 /// What is listed has values of so many bytes, and is written so many to a transaction.
@@ -19,7 +19,7 @@ const BATCH: u16 = 100;
 /// So many other keys are written meanwhile.
 const WRITTEN_KEYS: u64 = 10_000;
 
-pub(super) async fn measure(options: &Lists) -> Result<String, String> {
+pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(options, &servers).await;
     servers.end().await;
@@ -50,7 +50,7 @@ pub(super) async fn measure(options: &Lists) -> Result<String, String> {
 }
 
 /// Without and with, and how many bytes were listed.
-async fn with(options: &Lists, servers: &Servers) -> Result<(Measured, Measured, u64), String> {
+async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadResult, u64), String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_BYTES as u64;
@@ -64,7 +64,7 @@ async fn with(options: &Lists, servers: &Servers) -> Result<(Measured, Measured,
             key_size: clients.key_size,
             value: value.clone(),
         };
-        let meter = Meter::start(&servers.processes);
+        let meter = UsageMeter::start(&servers.processes);
         let counts = drive((0..clients.clients as usize).map(writer).collect(), options.total, moving(&bar)).await;
         counts.map(|counts| meter.stop(counts))
     };
@@ -72,7 +72,7 @@ async fn with(options: &Lists, servers: &Servers) -> Result<(Measured, Measured,
     let range =
         RangeRequest { key: key(0, clients.key_size), range_end: key(listed_keys, clients.key_size), ..Default::default() };
     let members = servers.members.iter().cycle().take(options.lists.into());
-    let listers = Listers::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
+    let listers = ListClients::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
     let beside = put().await;
     let listed = listers.stop()?;
     bar.finish_and_clear();

@@ -2,9 +2,9 @@
 
 use super::fill::fill;
 use super::servers::{Servers, connect_all, whose};
-use crate::bench::measured::{Measured, Meter};
+use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
-use crate::cli::etcd::{Clients, Requests};
+use crate::cli::etcd::{ClientArgs, RequestArgs};
 use crate::client::Member;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::RangeRequest;
@@ -27,7 +27,7 @@ fn name(kind: Kind) -> &'static str {
     }
 }
 
-pub(super) async fn measure(kind: Kind, options: &Requests) -> Result<String, String> {
+pub(super) async fn measure(kind: Kind, options: &RequestArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(kind, options, &servers).await;
     servers.end().await;
@@ -35,7 +35,7 @@ pub(super) async fn measure(kind: Kind, options: &Requests) -> Result<String, St
     Ok(if options.servers.json { told_json(kind, options, &measured) } else { told(kind, options, &measured) })
 }
 
-async fn with(kind: Kind, options: &Requests, servers: &Servers) -> Result<Measured, String> {
+async fn with(kind: Kind, options: &RequestArgs, servers: &Servers) -> Result<LoadResult, String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
@@ -45,7 +45,7 @@ async fn with(kind: Kind, options: &Requests, servers: &Servers) -> Result<Measu
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
     let load = load::etcd::Requests { kind, clients: clients.clients, total, keys, key_size, value };
     let bar = progress(options.total);
-    let meter = Meter::start(&servers.processes);
+    let meter = UsageMeter::start(&servers.processes);
     let counts = load.run(&connections, moving(&bar)).await?;
     let measured = meter.stop(counts);
     bar.finish_and_clear();
@@ -66,7 +66,7 @@ pub(super) async fn connect(members: &[Member], clients: u32, connections: Optio
     Ok(connections)
 }
 
-fn told(kind: Kind, options: &Requests, measured: &Measured) -> String {
+fn told(kind: Kind, options: &RequestArgs, measured: &LoadResult) -> String {
     let clients = &options.clients;
     format!(
         "{} x {}: {}, {} bytes a value\n\n{}",
@@ -79,13 +79,13 @@ fn told(kind: Kind, options: &Requests, measured: &Measured) -> String {
 }
 
 /// "100 clients over 10 connections"
-pub(super) fn told_clients(clients: &Clients) -> String {
+pub(super) fn told_clients(clients: &ClientArgs) -> String {
     let connections = clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients);
     let plural = |count: u32, what: &str| if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") };
     format!("{} over {}", plural(clients.clients, "client"), plural(connections, "connection"))
 }
 
-fn told_json(kind: Kind, options: &Requests, measured: &Measured) -> String {
+fn told_json(kind: Kind, options: &RequestArgs, measured: &LoadResult) -> String {
     let mut object = measured.json();
     let clients = &options.clients;
     for (what, value) in [

@@ -2,7 +2,7 @@
 
 use crate::bench::cluster::{Cluster, Program};
 use crate::bench::usage::processes;
-use crate::cli::etcd::{Peer, Servers as Options};
+use crate::cli::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::client::Member;
 use load::etcd::Connection;
 
@@ -21,8 +21,8 @@ impl Servers {
     pub(super) async fn find(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
         let (members, cluster): (Vec<Member>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
-                Peer::Quorate => Program::quorate(options.binary.as_deref()),
-                Peer::Go => Program::go(options.binary.as_deref())?,
+                EtcdServerKind::Quorate => Program::quorate(options.binary.as_deref()),
+                EtcdServerKind::Go => Program::go(options.binary.as_deref())?,
             };
             let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
             let count = options.members.unwrap_or(count);
@@ -48,8 +48,8 @@ impl Servers {
 pub(super) fn whose(options: &Options) -> &'static str {
     match options.peer {
         _ if !options.endpoints.is_empty() => "unknown",
-        Peer::Quorate => "quorate",
-        Peer::Go => "go",
+        EtcdServerKind::Quorate => "quorate",
+        EtcdServerKind::Go => "go",
     }
 }
 

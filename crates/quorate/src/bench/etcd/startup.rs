@@ -4,7 +4,7 @@ use super::fill::{keyspace_bytes, started, write};
 use super::servers::{Servers, whose};
 use crate::bench::measured::line;
 use crate::bench::usage::{Usage, processes};
-use crate::cli::etcd::Fill;
+use crate::cli::etcd::FillArgs;
 use crate::client::Member;
 use etcd::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
@@ -19,7 +19,7 @@ const ASKED_EVERY: Duration = Duration::from_millis(5);
 const SERVES_WITHIN: Duration = Duration::from_secs(600);
 
 /// One start.
-struct Start {
+struct StartupResult {
     /// How it had ended.
     after: &'static str,
     /// From the start of the process until it reads the last key from what it has.
@@ -30,7 +30,7 @@ struct Start {
     memory: u64,
 }
 
-pub(super) async fn measure(options: &Fill) -> Result<String, String> {
+pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     let mut servers = started(options).await?;
     let starts = with(options, &mut servers).await;
     servers.end().await;
@@ -38,7 +38,7 @@ pub(super) async fn measure(options: &Fill) -> Result<String, String> {
     Ok(if options.servers.json { told_json(options, &starts) } else { told(options, &starts) })
 }
 
-async fn with(options: &Fill, servers: &mut Servers) -> Result<Vec<Start>, String> {
+async fn with(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupResult>, String> {
     write(options, servers).await?;
     let last = key(options.keys - 1, options.key_size);
     let member = servers.members[0].clone();
@@ -52,7 +52,7 @@ async fn with(options: &Fill, servers: &mut Servers) -> Result<Vec<Start>, Strin
         let reads = until(&member, &last, true, begin).await?;
         let serves = until(&member, &last, false, begin).await?;
         let pid = processes(std::slice::from_ref(&member.url)).first().map_or(0, |(_, pid)| *pid);
-        starts.push(Start { after, reads, serves, memory: Usage::of(pid).unwrap_or_default().memory });
+        starts.push(StartupResult { after, reads, serves, memory: Usage::of(pid).unwrap_or_default().memory });
     }
     Ok(starts)
 }
@@ -72,10 +72,10 @@ async fn until(member: &Member, last: &bytes::Bytes, serializable: bool, begin: 
     Err(format!("{member} does not serve within {} s", SERVES_WITHIN.as_secs()))
 }
 
-fn told(options: &Fill, starts: &[Start]) -> String {
+fn told(options: &FillArgs, starts: &[StartupResult]) -> String {
     let mut text = format!("a member with {} keys, {:.0} MB\n\n", options.keys, keyspace_bytes(options) as f64 / 1e6);
     for start in starts {
-        let Start { after, reads, serves, memory } = start;
+        let StartupResult { after, reads, serves, memory } = start;
         line(&mut text, &format!("{after}: reads what it has after, s"), format!("{:.2}", reads.as_secs_f64()));
         line(&mut text, &format!("{after}: serves after, s"), format!("{:.2}", serves.as_secs_f64()));
         line(&mut text, &format!("{after}: memory then, MB"), format!("{:.1}", *memory as f64 / 1e6));
@@ -83,8 +83,8 @@ fn told(options: &Fill, starts: &[Start]) -> String {
     text
 }
 
-fn told_json(options: &Fill, starts: &[Start]) -> String {
-    let start = |start: &Start| {
+fn told_json(options: &FillArgs, starts: &[StartupResult]) -> String {
+    let start = |start: &StartupResult| {
         json!({
             "after": start.after,
             "reads_s": start.reads.as_secs_f64(),

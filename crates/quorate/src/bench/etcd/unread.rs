@@ -5,9 +5,9 @@
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
 use super::streams::Stream;
-use crate::bench::measured::{Measured, Meter, line};
+use crate::bench::measured::{LoadResult, UsageMeter, line};
 use crate::bench::{moving, progress};
-use crate::cli::etcd::Watch;
+use crate::cli::etcd::WatchArgs;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::PutRequest;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -20,7 +20,7 @@ use tonic::Status;
 /// How often each is measured.
 const ROUNDS: u64 = 4;
 
-pub(super) async fn measure(options: &Watch) -> Result<String, String> {
+pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(options, &servers).await;
     servers.end().await;
@@ -50,7 +50,7 @@ pub(super) async fn measure(options: &Watch) -> Result<String, String> {
 }
 
 /// Without and with.
-async fn with(options: &Watch, servers: &Servers) -> Result<[Measured; 2], String> {
+async fn with(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2], String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
@@ -73,7 +73,7 @@ async fn with(options: &Watch, servers: &Servers) -> Result<[Measured; 2], Strin
             value: value.clone(),
         };
         let writers: Vec<Writer> = (0..clients.clients as usize).map(writer).collect();
-        let meter = Meter::start(&servers.processes);
+        let meter = UsageMeter::start(&servers.processes);
         let counts = drive(writers, share, moving(&indicatif::ProgressBar::hidden())).await?;
         let measured = meter.stop(counts);
         bar.inc(share);
@@ -87,10 +87,10 @@ async fn with(options: &Watch, servers: &Servers) -> Result<[Measured; 2], Strin
 }
 
 /// Several rounds as one.
-fn together(rounds: Vec<Measured>) -> Measured {
+fn together(rounds: Vec<LoadResult>) -> LoadResult {
     let mut rounds = rounds.into_iter();
     let first = rounds.next().expect("there are rounds");
-    rounds.fold(first, Measured::and)
+    rounds.fold(first, LoadResult::and)
 }
 
 /// Writes the keys with these numbers in turn, from the `first` of them on.

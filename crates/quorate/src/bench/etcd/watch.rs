@@ -3,13 +3,13 @@
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, connect_all, whose};
 use super::streams::{Stream, dealt};
-use crate::bench::measured::{Measured, Meter};
+use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
-use crate::cli::etcd::Watch;
+use crate::cli::etcd::WatchArgs;
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd::pb::etcdserverpb::PutRequest;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
-use load::Counts;
+use load::RequestStats;
 use load::etcd::Connection;
 use load::etcd::keys::{self, clean, key};
 use load::etcd::{LoadClient, drive};
@@ -25,18 +25,18 @@ const SILENCE: Duration = Duration::from_secs(10);
 /// How many connections the streams share at most.
 const CONNECTIONS_MAX: usize = 100;
 
-pub(super) async fn measure(options: &Watch) -> Result<String, String> {
+pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let told = with(options, &servers).await;
     servers.end().await;
     told
 }
 
-async fn with(options: &Watch, servers: &Servers) -> Result<String, String> {
+async fn with(options: &WatchArgs, servers: &Servers) -> Result<String, String> {
     let clients = &options.clients;
     let watching = connect_all(&servers.members, (options.streams as usize).min(CONNECTIONS_MAX)).await?;
     let begin = Instant::now();
-    let seen = Rc::new(WatchCounts { counts: RefCell::new(Counts::default()), news: Notify::new() });
+    let seen = Rc::new(WatchCounts { counts: RefCell::new(RequestStats::default()), news: Notify::new() });
     let mut readers = Vec::new();
     for (index, watchers) in dealt(options.watchers, options.streams).into_iter().enumerate() {
         let watched = watchers.iter().map(|watcher| (key(u64::from(*watcher) % options.keys, clients.key_size), Bytes::new()));
@@ -53,7 +53,7 @@ async fn with(options: &Watch, servers: &Servers) -> Result<String, String> {
     };
     let writers: Vec<Writer> = (0..clients.clients as usize).map(writer).collect();
     let bar = progress(options.total);
-    let (put_meter, event_meter) = (Meter::start(&servers.processes), Meter::start(&servers.processes));
+    let (put_meter, event_meter) = (UsageMeter::start(&servers.processes), UsageMeter::start(&servers.processes));
     let puts = put_meter.stop(drive(writers, options.total, moving(&bar)).await?);
     let expected = expected(options);
     while seen.received() < expected {
@@ -76,7 +76,7 @@ async fn with(options: &Watch, servers: &Servers) -> Result<String, String> {
 }
 
 /// How many events the watchers are to be told.
-fn expected(options: &Watch) -> u64 {
+fn expected(options: &WatchArgs) -> u64 {
     let (watchers, total) = (u64::from(options.watchers), options.total);
     let share = |count: u64, key: u64| count / options.keys + u64::from(key < count % options.keys);
     (0..options.keys.min(watchers)).map(|key| share(watchers, key) * share(total, key)).sum()
@@ -84,7 +84,7 @@ fn expected(options: &Watch) -> u64 {
 
 /// What all watchers have been told.
 struct WatchCounts {
-    counts: RefCell<Counts>,
+    counts: RefCell<RequestStats>,
     news: Notify,
 }
 
@@ -132,7 +132,7 @@ impl LoadClient for Writer {
     }
 }
 
-fn told(options: &Watch, puts: &Measured, events: &Measured, missing: u64) -> String {
+fn told(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missing: u64) -> String {
     let mut text = format!(
         "{} watchers on {} streams, {} keys; {} puts by {}\n\nputs\n{}\nevents, from the put's sending to the watcher\n{}",
         options.watchers,
@@ -149,7 +149,7 @@ fn told(options: &Watch, puts: &Measured, events: &Measured, missing: u64) -> St
     text
 }
 
-fn told_json(options: &Watch, puts: &Measured, events: &Measured, missing: u64) -> String {
+fn told_json(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missing: u64) -> String {
     let object = json!({
         "load": "watch",
         "peer": whose(&options.servers),
@@ -179,7 +179,7 @@ mod tests {
             ("--watchers 5 --keys 3 --total 4", 2 * 2 + 2 + 1),
         ] {
             let words = format!("quorate bench etcd watch {line}");
-            let Command::Bench { action: cli::Bench::Etcd { load: cli::etcd::Load::Watch(options) } } =
+            let Command::Bench { action: cli::BenchCommand::Etcd { load: cli::etcd::Load::Watch(options) } } =
                 Cli::parse_from(words.split(' ')).command
             else {
                 panic!("{line} is a watch");

@@ -5,7 +5,7 @@ use crate::cli::{ZooKeeperBench, ZooKeeperWorkload};
 use crate::zk::{ClientError, Connection, Encryption};
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use load::Counts;
+use load::RequestStats;
 use load::zookeeper::{Kind, Requests, create};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -47,9 +47,9 @@ pub(super) async fn run(
     options: &ZooKeeperBench,
     value: &Bytes,
     bar: &ProgressBar,
-) -> Result<(Vec<Connection>, Counts), String> {
+) -> Result<(Vec<Connection>, RequestStats), String> {
     let count = clients.len() as u64;
-    let counts = Rc::new(RefCell::new(Counts::default()));
+    let counts = Rc::new(RefCell::new(RequestStats::default()));
     let tasks = tokio::task::LocalSet::new();
     let mut running = Vec::new();
     let kind = match options.load {

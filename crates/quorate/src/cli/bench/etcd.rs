@@ -8,52 +8,52 @@ use std::path::PathBuf;
 pub(crate) enum Load {
     /// Write keys
     #[command(after_help = "Example: quorate bench etcd put --clients 1000 --peer go")]
-    Put(Requests),
+    Put(RequestArgs),
     /// Read keys, one a request
     #[command(after_help = "Example: quorate bench etcd range --consistency serializable")]
     Range {
         #[command(flatten)]
-        requests: Requests,
+        requests: RequestArgs,
         /// Whether a quorum has to confirm that nothing newer is there
         #[arg(long, default_value = "linearizable")]
         consistency: Consistency,
     },
     /// Compare a key with what its client wrote last, and write it, in one transaction
     #[command(after_help = "Example: quorate bench etcd txn --clients 10")]
-    Txn(Requests),
+    Txn(RequestArgs),
     /// Write keys that are watched, and see when the watchers are told
     #[command(after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  \
                             quorate bench etcd watch --never-read     puts beside a watcher that never reads, and without it")]
-    Watch(Watch),
+    Watch(WatchArgs),
     /// Write keys alone, and then beside clients that list much again and again
     #[command(after_help = "Example: quorate bench etcd lists --megabytes 1000 --clients 10")]
-    Lists(Lists),
+    Lists(ListArgs),
     /// Grant leases, and keep them alive
     #[command(after_help = "Example: quorate bench etcd lease --leases 100000 --total 500000")]
-    Lease(Lease),
+    Lease(LeaseArgs),
     /// Do what Kubernetes does: guarded writes of 1 to 30 KB, lists in pages, watches of whole kinds, leases, compactions
     #[command(after_help = "Example: quorate bench etcd kubernetes --objects 10000 --peer go")]
-    Kubernetes(Kubernetes),
+    Kubernetes(KubernetesArgs),
     /// Do nothing, or have watchers that are told nothing
     #[command(after_help = "Example: quorate bench etcd idle --watchers 10000 --streams 100")]
-    Idle(Idle),
+    Idle(IdleArgs),
     /// See what memory many keys take
     #[command(after_help = "Example: quorate bench etcd memory --keys 10000000")]
-    Memory(Fill),
+    Memory(FillArgs),
     /// See how long a member with many keys takes to start
     #[command(after_help = "Example, with a keyspace of 1 GiB: quorate bench etcd startup --keys 3835000")]
-    Startup(Fill),
+    Startup(FillArgs),
 }
 
 /// Whose members.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Servers {
+pub(crate) struct ServerArgs {
     /// Members that run already, apart by commas [default: some are started for it]
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["peer", "members", "dir", "binary"])]
     pub(crate) endpoints: Vec<String>,
     /// Whose members to start
     #[arg(long, default_value = "quorate")]
-    pub(crate) peer: Peer,
+    pub(crate) peer: EtcdServerKind,
     /// The path of another binary
     #[arg(long)]
     pub(crate) binary: Option<PathBuf>,
@@ -72,7 +72,7 @@ pub(crate) struct Servers {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum Peer {
+pub(crate) enum EtcdServerKind {
     /// This binary's
     Quorate,
     /// The Go etcd 3.5.16 that `cargo xtask peers` fetched
@@ -92,7 +92,7 @@ pub(crate) enum Consistency {
 
 /// Who asks, and what the keys are.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Clients {
+pub(crate) struct ClientArgs {
     /// How many clients, each with one request under way
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) clients: u32,
@@ -111,9 +111,9 @@ pub(crate) struct Clients {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Requests {
+pub(crate) struct RequestArgs {
     #[command(flatten)]
-    pub(crate) clients: Clients,
+    pub(crate) clients: ClientArgs,
     /// How many requests in all
     #[arg(long, default_value_t = 100_000)]
     pub(crate) total: u64,
@@ -121,11 +121,11 @@ pub(crate) struct Requests {
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Watch {
+pub(crate) struct WatchArgs {
     /// How many watchers, each of one key
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) watchers: u32,
@@ -142,13 +142,13 @@ pub(crate) struct Watch {
     #[arg(long)]
     pub(crate) never_read: bool,
     #[command(flatten)]
-    pub(crate) clients: Clients,
+    pub(crate) clients: ClientArgs,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Lists {
+pub(crate) struct ListArgs {
     /// How many clients list, spread over the members
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) lists: u16,
@@ -159,13 +159,13 @@ pub(crate) struct Lists {
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,
     #[command(flatten)]
-    pub(crate) clients: Clients,
+    pub(crate) clients: ClientArgs,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Lease {
+pub(crate) struct LeaseArgs {
     /// How many leases to grant
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(crate) leases: u32,
@@ -179,11 +179,11 @@ pub(crate) struct Lease {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: Option<u32>,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Kubernetes {
+pub(crate) struct KubernetesArgs {
     /// How many apiservers, each with one connection and a watch of all objects
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) apiservers: u32,
@@ -200,11 +200,11 @@ pub(crate) struct Kubernetes {
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1000..))]
     pub(crate) compact_every: u64,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Idle {
+pub(crate) struct IdleArgs {
     /// How long to look, in seconds
     #[arg(long, default_value_t = 10)]
     pub(crate) seconds: u64,
@@ -218,11 +218,11 @@ pub(crate) struct Idle {
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Fill {
+pub(crate) struct FillArgs {
     /// How many keys
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
@@ -236,5 +236,5 @@ pub(crate) struct Fill {
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) batch: u16,
     #[command(flatten)]
-    pub(crate) servers: Servers,
+    pub(crate) servers: ServerArgs,
 }

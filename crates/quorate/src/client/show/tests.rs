@@ -18,7 +18,7 @@ fn header() -> Option<ResponseHeader> {
     Some(ResponseHeader { cluster_id: 1, member_id: 0xab, revision: 3, raft_term: 2 })
 }
 
-fn options(line: &str) -> cli::Get {
+fn options(line: &str) -> cli::GetArgs {
     match Cli::parse_from(line.split_whitespace()).command {
         cli::Command::Get(options) => options,
         _ => panic!("{line} is a get"),

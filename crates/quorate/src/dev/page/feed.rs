@@ -1,10 +1,10 @@
 //! What the page shows: the members as they are, and who led and which writes waited in the last minutes.
 
 use super::super::board::{ClusterView, Member, State, wall_ms};
-use super::super::flavor::Flavor;
+use super::super::flavor::ClusterKind;
 use super::super::links::Links;
 use super::super::writer::FinishedWrite;
-use etcd_server::page::{self, Link, LinkState, Reigns, Sentence, View, Vote, vote_in};
+use etcd_server::page::{self, EventText, LeaderHistory, Link, LinkState, Vote, vote_in};
 use serde::Serialize;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const KEPT_MS: u64 = 120_000;
 /// Tells the page how the cluster is.
 pub(in super::super) struct Feed {
     view: watch::Sender<Arc<str>>,
-    reigns: Reigns,
+    reigns: LeaderHistory,
     writes: VecDeque<FinishedWrite>,
     /// When those began that have not ended.
     waiting: Vec<u64>,
@@ -31,7 +31,7 @@ pub(in super::super) struct Feed {
 #[derive(Serialize)]
 struct DevView<'a> {
     #[serde(flatten)]
-    view: View,
+    view: page::ClusterView,
     writes: &'a VecDeque<FinishedWrite>,
     waiting: &'a [u64],
     writes_steadily: bool,
@@ -42,7 +42,7 @@ impl Feed {
     pub(in super::super) fn new() -> Feed {
         Feed {
             view: watch::Sender::new("{}".into()),
-            reigns: Reigns::default(),
+            reigns: LeaderHistory::default(),
             writes: VecDeque::new(),
             waiting: Vec::new(),
             writes_steadily: false,
@@ -80,8 +80,8 @@ impl Feed {
         if self.view.receiver_count() < 2 {
             return;
         }
-        let story = board.story.iter().map(|sentence| Sentence { at: sentence.wall_ms, text: sentence.text.clone() });
-        let view = View {
+        let story = board.story.iter().map(|sentence| EventText { at: sentence.wall_ms, text: sentence.text.clone() });
+        let view = page::ClusterView {
             title: "quorate dev".to_owned(),
             now,
             era: board.flavor.era(),
@@ -97,7 +97,7 @@ impl Feed {
             writes: &self.writes,
             waiting: &self.waiting,
             writes_steadily: self.writes_steadily,
-            members_change: board.flavor == Flavor::Etcd,
+            members_change: board.flavor == ClusterKind::Etcd,
         };
         let view: Arc<str> = serde_json::to_string(&view).expect("names and numbers are JSON").into();
         self.view.send_replace(view);
@@ -113,8 +113,8 @@ impl Feed {
             State::Running { .. } => (None, None),
         };
         let numbers = report.map_or_else(Default::default, |report| match board.flavor {
-            Flavor::Etcd => [report.log.to_string(), report.commit.to_string()],
-            Flavor::Zookeeper => [report.logged.clone(), report.committed.clone()],
+            ClusterKind::Etcd => [report.log.to_string(), report.commit.to_string()],
+            ClusterKind::Zookeeper => [report.logged.clone(), report.committed.clone()],
         });
         let is_paused = member.pid().is_some_and(|pid| self.paused.contains(&pid));
         let leader = report.filter(|report| report.role != "leader").and_then(|report| board.name_of(report.leader.as_deref()?));

@@ -9,16 +9,16 @@ use ring::rand::{SecureRandom, SystemRandom};
 const KEY: &str = "x-quorate-key";
 
 /// The key of this start, and where the page is.
-pub(super) struct Guard {
+pub(super) struct PageAccess {
     port: u16,
     key: String,
 }
 
-impl Guard {
-    pub(super) fn new(port: u16) -> Result<Guard, String> {
+impl PageAccess {
+    pub(super) fn new(port: u16) -> Result<PageAccess, String> {
         let mut bytes = [0; 16];
         SystemRandom::new().fill(&mut bytes).map_err(|_| "this machine gives no random numbers".to_owned())?;
-        Ok(Guard { port, key: bytes.iter().map(|byte| format!("{byte:02x}")).collect() })
+        Ok(PageAccess { port, key: bytes.iter().map(|byte| format!("{byte:02x}")).collect() })
     }
 
     /// What a browser is given.
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn only_this_page_with_its_key_gives_orders() {
-        let guard = Guard::new(2378).expect("random numbers");
+        let guard = PageAccess::new(2378).expect("random numbers");
         let key = guard.key.as_str();
         assert_eq!(key.len(), 32);
         assert!(guard.is_addressed(&headers(&[("host", "localhost:2378")])));

@@ -4,7 +4,7 @@ use crate::processes::free_ports;
 use clap::Parser;
 use std::net::{Ipv4Addr, TcpListener};
 
-fn options(line: &str) -> cli::Dev {
+fn options(line: &str) -> cli::DevArgs {
     match Cli::parse_from(["quorate", "dev"].into_iter().chain(line.split_whitespace())).command {
         Command::Dev(options) => options,
         _ => unreachable!("it is a dev"),
@@ -78,7 +78,7 @@ fn a_cluster_keeps_its_shape_until_it_is_started_afresh() {
 #[test]
 fn a_member_can_be_started_by_hand_from_its_file() {
     let members = plan(&options("--members 2")).expect("it fits");
-    let text = Flavor::Etcd.configuration(&members[1], &members);
+    let text = ClusterKind::Etcd.configuration(&members[1], &members);
     assert!(text.contains("initial-cluster: m1=http://127.0.0.1:2380,m2=http://127.0.0.1:2480\n"), "{text}");
     assert!(text.contains("data-dir: \"quorate-dev/m2\"\n"), "{text}");
 }
@@ -101,9 +101,9 @@ fn an_ensemble_has_zookeepers_ports_and_its_observers_come_last() {
     assert_eq!(ports[0], (vec![2181, 2888, 3888, 2182], false));
     assert_eq!(ports[2], (vec![2381, 3088, 4088, 2382], false));
     assert_eq!(ports[3], (vec![2481, 3188, 4188, 2482], true));
-    let text = Flavor::Zookeeper.configuration(&members[3], &members);
+    let text = ClusterKind::Zookeeper.configuration(&members[3], &members);
     assert!(text.contains("server.4=127.0.0.1:3188:4188:observer\n") && text.contains("peerType=observer\n"), "{text}");
-    let text = Flavor::Zookeeper.configuration(&members[0], &members);
+    let text = ClusterKind::Zookeeper.configuration(&members[0], &members);
     assert!(text.contains("dataDir=quorate-dev-zookeeper/m1\n") && !text.contains("peerType"), "{text}");
 }
 

@@ -17,14 +17,14 @@ const GATES: [(&str, Option<&str>); 9] = [
 
 /// Which checks were switched.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Gates {
+pub(super) struct FeatureGates {
     pub(super) initial_corrupt_check: Option<bool>,
 }
 
-impl Gates {
+impl FeatureGates {
     /// Reads `name=true` and `name=false`; whatever does nothing is said in `warnings`.
-    pub(super) fn read(words: &[String], warnings: &mut Vec<String>) -> Result<Gates, ConfigFault> {
-        let mut gates = Gates::default();
+    pub(super) fn read(words: &[String], warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigFault> {
+        let mut gates = FeatureGates::default();
         for word in words {
             let (name, value) = word.split_once('=').unwrap_or((word, ""));
             let Ok(on) = value.trim().to_lowercase().parse::<bool>() else {
@@ -56,10 +56,10 @@ impl Gates {
 mod tests {
     use super::*;
 
-    fn read(words: &[&str]) -> (Result<Gates, ConfigFault>, Vec<String>) {
+    fn read(words: &[&str]) -> (Result<FeatureGates, ConfigFault>, Vec<String>) {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
         let mut warnings = Vec::new();
-        (Gates::read(&words, &mut warnings), warnings)
+        (FeatureGates::read(&words, &mut warnings), warnings)
     }
 
     #[test]
@@ -67,7 +67,7 @@ mod tests {
         let (gates, warnings) = read(&["InitialCorruptCheck=true", "CompactHashCheck=True"]);
         assert_eq!((gates.unwrap().initial_corrupt_check, warnings.len()), (Some(true), 0));
         let (gates, warnings) = read(&["LeaseCheckpoint=true", "CompactHashCheck=false"]);
-        assert_eq!((gates.unwrap(), warnings.len()), (Gates::default(), 2));
+        assert_eq!((gates.unwrap(), warnings.len()), (FeatureGates::default(), 2));
         for wrong in ["InitialCorruptCheck", "InitialCorruptCheck=maybe", "NoSuchGate=true"] {
             assert!(read(&[wrong]).0.unwrap_err().to_string().contains("--feature-gates"), "{wrong}");
         }

@@ -8,7 +8,7 @@ use tls::{AllowedNames, KeyPair, Protocol, Settings};
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Which flags say it.
-struct Flags {
+struct TlsFlagNames {
     certificate: &'static str,
     key: &'static str,
     certificate_to_servers: &'static str,
@@ -22,7 +22,7 @@ struct Flags {
     listen: &'static [&'static str],
 }
 
-const CLIENTS: Flags = Flags {
+const CLIENTS: TlsFlagNames = TlsFlagNames {
     certificate: "cert-file",
     key: "key-file",
     certificate_to_servers: "client-cert-file",
@@ -36,7 +36,7 @@ const CLIENTS: Flags = Flags {
     listen: &["listen-client-urls", "listen-client-http-urls"],
 };
 
-const PEERS: Flags = Flags {
+const PEERS: TlsFlagNames = TlsFlagNames {
     certificate: "peer-cert-file",
     key: "peer-key-file",
     certificate_to_servers: "peer-client-cert-file",
@@ -77,11 +77,11 @@ pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Tls
 
 fn side(
     given: &FlagValues,
-    flags: &Flags,
+    flags: &TlsFlagNames,
     protocol: &Protocol,
     warnings: &mut Vec<String>,
 ) -> Result<(Settings, Option<Duration>), ConfigFault> {
-    let Flags { certificate, key, authorities, require, revoked, common_names, hosts, auto, .. } = *flags;
+    let TlsFlagNames { certificate, key, authorities, require, revoked, common_names, hosts, auto, .. } = *flags;
     let own = pair(given, certificate, key)?;
     let settings = Settings {
         own_to_servers: pair(given, flags.certificate_to_servers, flags.key_to_servers)?,

@@ -1,8 +1,8 @@
 //! How members know again who has logged in: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
 
 use super::super::fault::ConfigFault;
-use super::super::flags::Kind;
-use super::super::given::FlagValues;
+use super::super::flags::FlagKind;
+use super::super::sources::FlagValues;
 use super::super::value::Value;
 use etcd_server::TokenKind;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use std::time::Duration;
 const COST: u32 = 10;
 
 /// What the flags come to.
-pub(super) struct Tokens {
+pub(super) struct TokenSettings {
     pub(super) kind: TokenKind,
     pub(super) ttl: Duration,
     pub(super) bcrypt_cost: u32,
 }
 
-pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Tokens, ConfigFault> {
-    let span = |text: &str| match Value::parse(Kind::Span, text) {
+pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<TokenSettings, ConfigFault> {
+    let span = |text: &str| match Value::parse(FlagKind::Span, text) {
         Ok(Value::Span(nanoseconds)) => u64::try_from(nanoseconds).ok().map(Duration::from_nanos),
         _ => None,
     };
@@ -33,5 +33,5 @@ pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Tok
         warnings.push(format!("--bcrypt-cost={cost} is not from 4 to 31; it is taken for {COST}"));
         COST
     });
-    Ok(Tokens { kind, ttl: Duration::from_secs(ttl), bcrypt_cost })
+    Ok(TokenSettings { kind, ttl: Duration::from_secs(ttl), bcrypt_cost })
 }

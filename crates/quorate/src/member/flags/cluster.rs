@@ -1,48 +1,56 @@
 //! How members find each other for the first time.
 
-use super::{Flag, Kind, flag};
+use super::{Flag, FlagKind, flag};
 
 const DISCOVERY: &str = "discovery is not built, so each member would start its own cluster";
 const DISCOVERY_PART: &str = "discovery is not built, and alone this flag does nothing in etcd either";
 
-const fn part(name: &'static str, kind: Kind, default: &'static str) -> Flag {
+const fn part(name: &'static str, kind: FlagKind, default: &'static str) -> Flag {
     flag(name, kind, default, "A detail of discovery.").new_in_36().not_in_file().warned(DISCOVERY_PART)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("initial-advertise-peer-urls", Kind::Urls, "http://localhost:2380", "The addresses that other members are told."),
-    flag("advertise-client-urls", Kind::Urls, "http://localhost:2379", "The addresses that clients are told."),
-    flag("initial-cluster", Kind::Text, "default=http://localhost:2380", "The first members: name=URL, apart by commas."),
-    flag("initial-cluster-state", Kind::OneOf(&["new", "existing"]), "new", "Whether the cluster is to be founded or joined."),
-    flag("initial-cluster-token", Kind::Text, "etcd-cluster", "Part of the cluster's identity, so that two cannot mix."),
-    flag("found-anew", Kind::Bool, "false", "Give up the data of a member that is back without a quorum.").ours(),
-    flag("strict-reconfig-check", Kind::Bool, "true", "Refuse changes of membership that would lose the quorum."),
-    flag("pre-vote", Kind::Bool, "true", "Ask before standing for election."),
-    flag("discovery", Kind::Text, "", "The URL of a discovery service.").refused(DISCOVERY),
-    flag("discovery-fallback", Kind::OneOf(&["proxy", "exit"]), "proxy", "What to do when the discovered cluster is full.")
+    flag("initial-advertise-peer-urls", FlagKind::Urls, "http://localhost:2380", "The addresses that other members are told."),
+    flag("advertise-client-urls", FlagKind::Urls, "http://localhost:2379", "The addresses that clients are told."),
+    flag("initial-cluster", FlagKind::Text, "default=http://localhost:2380", "The first members: name=URL, apart by commas."),
+    flag(
+        "initial-cluster-state",
+        FlagKind::OneOf(&["new", "existing"]),
+        "new",
+        "Whether the cluster is to be founded or joined.",
+    ),
+    flag("initial-cluster-token", FlagKind::Text, "etcd-cluster", "Part of the cluster's identity, so that two cannot mix."),
+    flag("found-anew", FlagKind::Bool, "false", "Give up the data of a member that is back without a quorum.").ours(),
+    flag("strict-reconfig-check", FlagKind::Bool, "true", "Refuse changes of membership that would lose the quorum."),
+    flag("pre-vote", FlagKind::Bool, "true", "Ask before standing for election."),
+    flag("discovery", FlagKind::Text, "", "The URL of a discovery service.").refused(DISCOVERY),
+    flag("discovery-fallback", FlagKind::OneOf(&["proxy", "exit"]), "proxy", "What to do when the discovered cluster is full.")
         .gone_in_36()
         .warned(DISCOVERY_PART),
-    flag("discovery-proxy", Kind::Text, "", "The HTTP proxy that leads to the discovery service.").warned(DISCOVERY_PART),
-    flag("discovery-srv", Kind::Text, "", "The DNS domain whose records name the members.").refused(DISCOVERY),
-    flag("discovery-srv-name", Kind::Text, "", "The service name that is asked for in DNS.").warned(DISCOVERY_PART),
-    flag("discovery-endpoints", Kind::Words, "", "The etcd cluster that serves discovery.")
+    flag("discovery-proxy", FlagKind::Text, "", "The HTTP proxy that leads to the discovery service.").warned(DISCOVERY_PART),
+    flag("discovery-srv", FlagKind::Text, "", "The DNS domain whose records name the members.").refused(DISCOVERY),
+    flag("discovery-srv-name", FlagKind::Text, "", "The service name that is asked for in DNS.").warned(DISCOVERY_PART),
+    flag("discovery-endpoints", FlagKind::Words, "", "The etcd cluster that serves discovery.")
         .new_in_36()
         .not_in_file()
         .refused(DISCOVERY),
-    flag("discovery-token", Kind::Text, "", "The name of the cluster to discover.").new_in_36().not_in_file().refused(DISCOVERY),
-    part("discovery-dial-timeout", Kind::Span, "2s"),
-    part("discovery-request-timeout", Kind::Span, "5s"),
-    part("discovery-keepalive-time", Kind::Span, "2s"),
-    part("discovery-keepalive-timeout", Kind::Span, "6s"),
-    part("discovery-insecure-transport", Kind::Bool, "true"),
-    part("discovery-insecure-skip-tls-verify", Kind::Bool, "false"),
-    part("discovery-cert", Kind::Text, ""),
-    part("discovery-key", Kind::Text, ""),
-    part("discovery-cacert", Kind::Text, ""),
-    part("discovery-user", Kind::Text, ""),
-    part("discovery-password", Kind::Text, ""),
-    flag("max-learners", Kind::Number(u32::MAX as u64), "1", "How many learners a cluster may have.")
+    flag("discovery-token", FlagKind::Text, "", "The name of the cluster to discover.")
+        .new_in_36()
+        .not_in_file()
+        .refused(DISCOVERY),
+    part("discovery-dial-timeout", FlagKind::Span, "2s"),
+    part("discovery-request-timeout", FlagKind::Span, "5s"),
+    part("discovery-keepalive-time", FlagKind::Span, "2s"),
+    part("discovery-keepalive-timeout", FlagKind::Span, "6s"),
+    part("discovery-insecure-transport", FlagKind::Bool, "true"),
+    part("discovery-insecure-skip-tls-verify", FlagKind::Bool, "false"),
+    part("discovery-cert", FlagKind::Text, ""),
+    part("discovery-key", FlagKind::Text, ""),
+    part("discovery-cacert", FlagKind::Text, ""),
+    part("discovery-user", FlagKind::Text, ""),
+    part("discovery-password", FlagKind::Text, ""),
+    flag("max-learners", FlagKind::Number(u32::MAX as u64), "1", "How many learners a cluster may have.")
         .new_in_36()
         .warned("a cluster has one learner at a time, as in etcd 3.5"),
-    flag("force-new-cluster", Kind::Bool, "false", "Go on with this member's data, and without the other members."),
+    flag("force-new-cluster", FlagKind::Bool, "false", "Go on with this member's data, and without the other members."),
 ];

@@ -1,37 +1,37 @@
 //! TLS and access.
 
-use super::{Flag, Kind, flag};
+use super::{Flag, FlagKind, flag};
 
 const OWN_PORT: &str = "a member does not call its own client port";
 
-const fn tls(name: &'static str, kind: Kind, default: &'static str, key: &'static str, help: &'static str) -> Flag {
+const fn tls(name: &'static str, kind: FlagKind, default: &'static str, key: &'static str, help: &'static str) -> Flag {
     flag(name, kind, default, help).key(key)
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    tls("cert-file", Kind::Text, "", "client-transport-security.cert-file", "The server's certificate for clients."),
-    tls("key-file", Kind::Text, "", "client-transport-security.key-file", "The key of that certificate."),
+    tls("cert-file", FlagKind::Text, "", "client-transport-security.cert-file", "The server's certificate for clients."),
+    tls("key-file", FlagKind::Text, "", "client-transport-security.key-file", "The key of that certificate."),
     tls(
         "client-cert-file",
-        Kind::Text,
+        FlagKind::Text,
         "",
         "client-transport-security.client-cert-file",
         "The certificate shown to one's own client port.",
     )
     .warned(OWN_PORT),
-    tls("client-key-file", Kind::Text, "", "client-transport-security.client-key-file", "The key of that certificate.")
+    tls("client-key-file", FlagKind::Text, "", "client-transport-security.client-key-file", "The key of that certificate.")
         .warned(OWN_PORT),
     tls(
         "client-cert-auth",
-        Kind::Bool,
+        FlagKind::Bool,
         "false",
         "client-transport-security.client-cert-auth",
         "Clients must show a certificate.",
     ),
-    flag("client-crl-file", Kind::Text, "", "Certificates of clients that were revoked.").not_in_file(),
+    flag("client-crl-file", FlagKind::Text, "", "Certificates of clients that were revoked.").not_in_file(),
     tls(
         "client-cert-allowed-hostname",
-        Kind::Words,
+        FlagKind::Words,
         "",
         "client-transport-security.allowed-hostname",
         "Names that clients' certificates may carry.",
@@ -39,64 +39,76 @@ pub(super) const FLAGS: &[Flag] = &[
     // etcd has it in its file alone.
     tls(
         "client-cert-allowed-cn",
-        Kind::Words,
+        FlagKind::Words,
         "",
         "client-transport-security.allowed-cn",
         "Common names that clients' certificates may carry.",
     )
     .ours(),
-    tls("trusted-ca-file", Kind::Text, "", "client-transport-security.trusted-ca-file", "Whose word is taken for clients."),
-    tls("auto-tls", Kind::Bool, "false", "client-transport-security.auto-tls", "Certificates of its own making for clients."),
-    tls("peer-cert-file", Kind::Text, "", "peer-transport-security.cert-file", "The certificate for other members."),
-    tls("peer-key-file", Kind::Text, "", "peer-transport-security.key-file", "The key of that certificate."),
+    tls("trusted-ca-file", FlagKind::Text, "", "client-transport-security.trusted-ca-file", "Whose word is taken for clients."),
+    tls("auto-tls", FlagKind::Bool, "false", "client-transport-security.auto-tls", "Certificates of its own making for clients."),
+    tls("peer-cert-file", FlagKind::Text, "", "peer-transport-security.cert-file", "The certificate for other members."),
+    tls("peer-key-file", FlagKind::Text, "", "peer-transport-security.key-file", "The key of that certificate."),
     tls(
         "peer-client-cert-file",
-        Kind::Text,
+        FlagKind::Text,
         "",
         "peer-transport-security.client-cert-file",
         "The certificate shown to other members.",
     ),
-    tls("peer-client-key-file", Kind::Text, "", "peer-transport-security.client-key-file", "The key of that certificate."),
+    tls("peer-client-key-file", FlagKind::Text, "", "peer-transport-security.client-key-file", "The key of that certificate."),
     tls(
         "peer-client-cert-auth",
-        Kind::Bool,
+        FlagKind::Bool,
         "false",
         "peer-transport-security.client-cert-auth",
         "Members must show a certificate.",
     ),
-    tls("peer-trusted-ca-file", Kind::Text, "", "peer-transport-security.trusted-ca-file", "Whose word is taken for members."),
-    tls("peer-auto-tls", Kind::Bool, "false", "peer-transport-security.auto-tls", "Certificates of its own making for members."),
-    flag("peer-crl-file", Kind::Text, "", "Certificates of members that were revoked.").not_in_file(),
+    tls(
+        "peer-trusted-ca-file",
+        FlagKind::Text,
+        "",
+        "peer-transport-security.trusted-ca-file",
+        "Whose word is taken for members.",
+    ),
+    tls(
+        "peer-auto-tls",
+        FlagKind::Bool,
+        "false",
+        "peer-transport-security.auto-tls",
+        "Certificates of its own making for members.",
+    ),
+    flag("peer-crl-file", FlagKind::Text, "", "Certificates of members that were revoked.").not_in_file(),
     tls(
         "peer-cert-allowed-cn",
-        Kind::Words,
+        FlagKind::Words,
         "",
         "peer-transport-security.allowed-cn",
         "Common names that members' certificates may carry.",
     ),
     tls(
         "peer-cert-allowed-hostname",
-        Kind::Words,
+        FlagKind::Words,
         "",
         "peer-transport-security.allowed-hostname",
         "Names that members' certificates may carry.",
     ),
-    flag("peer-skip-client-san-verification", Kind::Bool, "false", "Do not look at the names in members' certificates.")
+    flag("peer-skip-client-san-verification", FlagKind::Bool, "false", "Do not look at the names in members' certificates.")
         .key("peer-transport-security.skip-client-san-verification")
         .new_in_36(),
-    flag("experimental-peer-skip-client-san-verification", Kind::Bool, "false", "The same, by its older name.").not_in_file(),
+    flag("experimental-peer-skip-client-san-verification", FlagKind::Bool, "false", "The same, by its older name.").not_in_file(),
     flag(
         "self-signed-cert-validity",
-        Kind::Number(u32::MAX as u64),
+        FlagKind::Number(u32::MAX as u64),
         "1",
         "Years for which certificates of its own making are good.",
     ),
-    flag("cipher-suites", Kind::Words, "", "Ciphers that may be used."),
-    flag("tls-min-version", Kind::Text, "TLS1.2", "The oldest TLS that may be used."),
-    flag("tls-max-version", Kind::Text, "", "The newest TLS that may be used."),
-    flag("cors", Kind::Words, "*", "Origins whose pages may call this member."),
-    flag("host-whitelist", Kind::Words, "*", "Host names under which HTTP clients may call."),
-    flag("auth-token", Kind::Text, "simple", "How tokens are made: simple, or jwt with its options."),
-    flag("bcrypt-cost", Kind::Number(u32::MAX as u64), "10", "The cost of hashing passwords."),
-    flag("auth-token-ttl", Kind::Number(u32::MAX as u64), "300", "Seconds for which a simple token is good."),
+    flag("cipher-suites", FlagKind::Words, "", "Ciphers that may be used."),
+    flag("tls-min-version", FlagKind::Text, "TLS1.2", "The oldest TLS that may be used."),
+    flag("tls-max-version", FlagKind::Text, "", "The newest TLS that may be used."),
+    flag("cors", FlagKind::Words, "*", "Origins whose pages may call this member."),
+    flag("host-whitelist", FlagKind::Words, "*", "Host names under which HTTP clients may call."),
+    flag("auth-token", FlagKind::Text, "simple", "How tokens are made: simple, or jwt with its options."),
+    flag("bcrypt-cost", FlagKind::Number(u32::MAX as u64), "10", "The cost of hashing passwords."),
+    flag("auth-token-ttl", FlagKind::Number(u32::MAX as u64), "300", "Seconds for which a simple token is good."),
 ];

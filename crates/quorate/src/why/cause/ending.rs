@@ -1,7 +1,7 @@
 //! The end of a reign, and what was written about it.
 
 use super::super::journals::{Entry, Journals};
-use super::super::reign::Reign;
+use super::super::leader_period::LeaderPeriod;
 use super::super::span_of;
 use super::Cause;
 use jiff::{SignedDuration, Timestamp};
@@ -35,10 +35,10 @@ const GOES: [&str; 7] = [
 ];
 
 /// The end of a reign.
-pub(super) struct End<'a> {
+pub(super) struct LeadershipEnd<'a> {
     pub(super) journals: &'a Journals,
-    pub(super) ended: &'a Reign,
-    pub(super) next: Option<&'a Reign>,
+    pub(super) ended: &'a LeaderPeriod,
+    pub(super) next: Option<&'a LeaderPeriod>,
     /// The first sign of it …
     pub(super) begun: Timestamp,
     /// … and when somebody led again.
@@ -48,8 +48,12 @@ pub(super) struct End<'a> {
     pub(super) others: Vec<&'a Entry>,
 }
 
-impl<'a> End<'a> {
-    pub(super) fn find(journals: &'a Journals, ended: &'a Reign, next: Option<&'a Reign>) -> Option<End<'a>> {
+impl<'a> LeadershipEnd<'a> {
+    pub(super) fn find(
+        journals: &'a Journals,
+        ended: &'a LeaderPeriod,
+        next: Option<&'a LeaderPeriod>,
+    ) -> Option<LeadershipEnd<'a>> {
         let until = next.map_or(Timestamp::MAX, |next| next.at);
         let entries = || journals.between(ended.at, until).rev();
         let earliest =
@@ -62,7 +66,7 @@ impl<'a> End<'a> {
             .between(ended.at.max(begun - SOON), Timestamp::MAX)
             .partition::<Vec<_>, _>(|entry| entry.member == ended.leader);
         let others = others.into_iter().filter(|entry| entry.at <= until).collect();
-        Some(End { journals, ended, next, begun, until, own, others })
+        Some(LeadershipEnd { journals, ended, next, begun, until, own, others })
     }
 
     /// Whether the leader is gone though nobody followed it. One member that lost sight of it for a moment proves nothing.
@@ -137,7 +141,7 @@ impl<'a> End<'a> {
 }
 
 /// Whether somebody wrote this because a leader was to go.
-fn is_sign(entry: &Entry, ended: &Reign) -> bool {
+fn is_sign(entry: &Entry, ended: &LeaderPeriod) -> bool {
     if entry.member == ended.leader {
         return GOES.iter().any(|words| entry.text.starts_with(words));
     }

@@ -1,11 +1,11 @@
 use super::super::journals::{Journals, parse};
-use super::super::reign::{self, ReignEvidence};
+use super::super::leader_period::{self, LeaderEvidence};
 use super::*;
 
 /// A member, and what it wrote at which second. An empty text: its process began anew.
-type Told<'a> = (&'a str, &'a [(u32, &'a str)]);
+type MemberJournal<'a> = (&'a str, &'a [(u32, &'a str)]);
 
-fn journals(told: &[Told<'_>]) -> Journals {
+fn journals(told: &[MemberJournal<'_>]) -> Journals {
     let line = |member: &str, &(second, text): &(u32, &str)| match text {
         "" => "\n".to_owned(),
         text => format!("2026-12-22T05:00:{second:02}.5Z {member} {text}\n"),
@@ -19,9 +19,9 @@ fn journals(told: &[Told<'_>]) -> Journals {
 }
 
 /// What is found for the end of the last leader but one.
-fn cause(told: &[Told<'_>]) -> Cause {
+fn cause(told: &[MemberJournal<'_>]) -> Cause {
     let journals = journals(told);
-    let reigns = reign::all(&journals);
+    let reigns = leader_period::all(&journals);
     let [.., ended, next] = &reigns[..] else { panic!("nobody took over") };
     Cause::of(&journals, ended, Some(next)).expect("a cause")
 }
@@ -170,7 +170,7 @@ fn a_leader_that_went_without_another_is_noticed_and_one_that_stays_is_not() {
         (&[LED, STALL], &[(3, "voted for m1 in term 2")], None),
     ] {
         let journals = journals(&[("m1", m1), ("m2", m2)]);
-        let found = Cause::of(&journals, reign::all(&journals).last().expect("a leader"), None);
+        let found = Cause::of(&journals, leader_period::all(&journals).last().expect("a leader"), None);
         assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
         assert!(found.is_none_or(|found| found.sentence.contains(expected.unwrap_or_default())));
     }
@@ -199,7 +199,7 @@ fn zookeepers_servers_are_understood_as_well() {
 #[test]
 fn who_leads_is_known_from_others_where_a_journal_is_missing() {
     let voted = [(3, "voted for m1 in term 2"), (9, "voted for m4 in term 3")];
-    let reigns = reign::all(&journals(&[("m1", &[LED]), ("m2", &voted)]));
+    let reigns = leader_period::all(&journals(&[("m1", &[LED]), ("m2", &voted)]));
     let told: Vec<_> = reigns.iter().map(|reign| (reign.number, reign.leader.as_str(), reign.by)).collect();
-    assert_eq!(told, [(2, "m1", ReignEvidence::Leader), (3, "m4", ReignEvidence::Voter)]);
+    assert_eq!(told, [(2, "m1", LeaderEvidence::Leader), (3, "m4", LeaderEvidence::Voter)]);
 }

@@ -1,13 +1,13 @@
 //! Compares nodes of the source with the target's, many at a time, and makes these the same.
 
-use super::{Copier, Purpose};
+use super::{CompareMode, Copier};
 use crate::zk::access;
 use crate::zk::calls::STRANGE;
-use crate::zk::tree::{Refusal, Said, Tree};
+use crate::zk::tree::{Refusal, ServerReply, Tree};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;
-use znodes::{Acl, Answer, CreateMode, ErrorCode, Op, Owner, ReadOp, Stat};
+use znodes::{Acl, Answer, CreateMode, EphemeralOwner, ErrorCode, Op, ReadOp, Stat};
 use zookeeper::client::{Call, Reply};
 use zookeeper::opcode;
 
@@ -15,7 +15,7 @@ use zookeeper::opcode;
 const BYTES_MAX: i64 = 8 << 20;
 
 /// A node that is to be compared.
-pub(super) struct Visit {
+pub(super) struct NodeToCompare {
     /// Its path below the top of both trees.
     pub(super) path: String,
     /// Its parent was created a moment ago: the target does not have it.
@@ -23,7 +23,7 @@ pub(super) struct Visit {
 }
 
 /// A node whose children are still to be looked at.
-pub(super) struct Parent {
+pub(super) struct PendingParent {
     pub(super) path: String,
     /// How many children it has at the source.
     pub(super) children: i32,
@@ -33,14 +33,14 @@ pub(super) struct Parent {
 
 /// What came of comparing.
 #[derive(Default)]
-pub(super) struct Compared {
-    pub(super) parents: Vec<Parent>,
+pub(super) struct Comparison {
+    pub(super) parents: Vec<PendingParent>,
     /// Nodes of the target that the source does not have any more.
     pub(super) gone: Vec<String>,
 }
 
 /// A node of the source, and what the target has in its place.
-struct Pair {
+struct NodePair {
     path: String,
     source: Stat,
     target: Option<Stat>,
@@ -58,26 +58,26 @@ struct Write {
 }
 
 pub(super) fn is_ephemeral(stat: &Stat) -> bool {
-    matches!(Owner::of(stat.ephemeral_owner, true), Owner::Session(_))
+    matches!(EphemeralOwner::of(stat.ephemeral_owner, true), EphemeralOwner::Session(_))
 }
 
 impl Copier {
-    pub(super) async fn compare(&mut self, visits: Vec<Visit>) -> Result<Compared, String> {
+    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<Comparison, String> {
         let exists = |path| Call::read(0, ReadOp::Exists { path }, false);
         let mut here: Vec<Call> = visits.iter().map(|visit| exists(self.source.at(&visit.path))).collect();
         let old = visits.iter().filter(|visit| !visit.fresh);
         let mut there: Vec<Call> = old.map(|visit| exists(self.target.at(&visit.path))).collect();
         let (here, there) = try_join!(self.source.ask(&mut here), self.target.ask(&mut there))?;
         let mut there = there.into_iter();
-        let mut compared = Compared::default();
+        let mut compared = Comparison::default();
         let mut pairs = VecDeque::new();
-        for (Visit { path, fresh }, here) in visits.into_iter().zip(here) {
+        for (NodeToCompare { path, fresh }, here) in visits.into_iter().zip(here) {
             let there = if fresh { None } else { there.next() };
             let stats =
                 stat(here, "source").and_then(|source| Ok((source, there.map_or(Ok(None), |said| stat(said, "target"))?)));
             match stats {
                 Err(why) => self.tally.fail(&path, &why),
-                Ok((Some(source), target)) if !is_ephemeral(&source) => pairs.push_back(Pair { path, source, target }),
+                Ok((Some(source), target)) if !is_ephemeral(&source) => pairs.push_back(NodePair { path, source, target }),
                 Ok((source, target)) => {
                     self.tally.ephemeral += u64::from(source.is_some());
                     // In the place of an ephemeral node there may be one of the target's own.
@@ -100,7 +100,7 @@ impl Copier {
         Ok(compared)
     }
 
-    async fn compare_contents(&mut self, pairs: Vec<Pair>) -> Result<Vec<Parent>, String> {
+    async fn compare_contents(&mut self, pairs: Vec<NodePair>) -> Result<Vec<PendingParent>, String> {
         let mut here: Vec<Call> = pairs.iter().flat_map(|pair| read(&self.source, &pair.path)).collect();
         let old = pairs.iter().filter(|pair| pair.target.is_some());
         let mut there: Vec<Call> = old.flat_map(|pair| read(&self.target, &pair.path)).collect();
@@ -109,7 +109,7 @@ impl Copier {
         let mut parents = Vec::new();
         let mut writes = Vec::new();
         let mut behind = Vec::new();
-        for Pair { path, source, target } in pairs {
+        for NodePair { path, source, target } in pairs {
             let wanted = contents(here.next(), here.next());
             let found = target.map(|stat| (stat, contents(there.next(), there.next())));
             let wanted = match wanted {
@@ -129,7 +129,7 @@ impl Copier {
             match &found {
                 None => writes.push(self.creation(&path, &source, wanted)),
                 Some((stat, Ok(found))) => {
-                    if self.purpose != Purpose::Check {
+                    if self.purpose != CompareMode::Check {
                         self.tally.kind(&path, source.ephemeral_owner == stat.ephemeral_owner);
                         behind.extend(self.behind(&path, &source, stat));
                     }
@@ -143,8 +143,8 @@ impl Copier {
             let fresh = found.is_none();
             let children = found.map_or(0, |(stat, _)| stat.num_children);
             // What the target does not have at all does not differ.
-            if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == Purpose::Check) {
-                parents.push(Parent { path, children: source.num_children, fresh });
+            if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == CompareMode::Check) {
+                parents.push(PendingParent { path, children: source.num_children, fresh });
             }
         }
         let missing = self.write(writes).await?;
@@ -154,9 +154,9 @@ impl Copier {
     }
 
     fn creation(&self, path: &str, source: &Stat, wanted: Contents) -> Write {
-        let (mode, op) = match Owner::of(source.ephemeral_owner, true) {
-            Owner::Container => (CreateMode::Container, opcode::CREATE_CONTAINER),
-            Owner::Ttl(ttl) if !self.lacks_ttl => (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL),
+        let (mode, op) = match EphemeralOwner::of(source.ephemeral_owner, true) {
+            EphemeralOwner::Container => (CreateMode::Container, opcode::CREATE_CONTAINER),
+            EphemeralOwner::Ttl(ttl) if !self.lacks_ttl => (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL),
             _ => (CreateMode::Persistent { sequential: false }, opcode::CREATE),
         };
         let op = Op::Create { path: self.target.at(path), data: wanted.data, acl: wanted.acl, mode, op };
@@ -165,7 +165,7 @@ impl Copier {
 
     fn changes(&self, path: &str, target: &Stat, wanted: Contents, found: &Contents) -> Vec<Write> {
         // The root is always there. As long as nobody has written it, it may be written as if it were not.
-        if self.purpose == Purpose::Check && target.mzxid == 0 && target.aversion == 0 {
+        if self.purpose == CompareMode::Check && target.mzxid == 0 && target.aversion == 0 {
             return Vec::new();
         }
         let mut writes = Vec::new();
@@ -184,17 +184,17 @@ impl Copier {
     async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>, String> {
         let mut missing = Vec::new();
         match self.purpose {
-            Purpose::Check => {
+            CompareMode::Check => {
                 writes.iter().filter(|write| !is_creation(write)).for_each(|write| self.tally.differ(&write.path));
                 return Ok(missing);
             }
-            Purpose::Rehearse => {
+            CompareMode::Rehearse => {
                 for write in &writes {
                     self.tally.rehearse(&write.op)?;
                 }
                 return Ok(missing);
             }
-            Purpose::Copy => {}
+            CompareMode::Copy => {}
         }
         // A watch tells of a change before anybody reads it.
         self.listen();
@@ -244,7 +244,7 @@ impl Copier {
 }
 
 /// `None`: there is no such node.
-fn stat(said: Said, side: &str) -> Result<Option<Stat>, String> {
+fn stat(said: ServerReply, side: &str) -> Result<Option<Stat>, String> {
     match said {
         Ok(Reply::Answer(Answer::Stat(stat))) => Ok(Some(stat)),
         Ok(_) => Err(format!("the {side} says something else than was asked")),
@@ -257,7 +257,7 @@ fn unreadable(side: &str, refusal: &Refusal) -> String {
     format!("cannot be read at the {side}: {}", refusal.sentence())
 }
 
-fn size(pair: &Pair) -> i64 {
+fn size(pair: &NodePair) -> i64 {
     i64::from(pair.source.data_length) + pair.target.map_or(0, |target| i64::from(target.data_length))
 }
 
@@ -266,7 +266,7 @@ fn read(tree: &Tree, path: &str) -> [Call; 2] {
     [ReadOp::GetData { path: path.clone() }, ReadOp::GetAcl { path }].map(|op| Call::read(0, op, false))
 }
 
-fn contents(data: Option<Said>, acl: Option<Said>) -> Result<Contents, Refusal> {
+fn contents(data: Option<ServerReply>, acl: Option<ServerReply>) -> Result<Contents, Refusal> {
     let strange = || Refusal::Lost(STRANGE.to_owned());
     match (data.ok_or_else(strange)??, acl.ok_or_else(strange)??) {
         (Reply::Answer(Answer::Data { data, .. }), Reply::Answer(Answer::Acl { acl, .. })) => Ok(Contents { data, acl }),

@@ -68,7 +68,7 @@ fn creations(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
 
-fn refusal(said: &crate::zk::tree::Said) -> Option<String> {
+fn refusal(said: &crate::zk::tree::ServerReply) -> Option<String> {
     match said {
         Ok(Reply::Answer(Answer::Multi(answers))) => answers.iter().find_map(|answer| match answer {
             OpAnswer::Failed { code } if *code != 0 => Some(crate::zk::show::error(*code)),

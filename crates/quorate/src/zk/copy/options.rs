@@ -1,16 +1,16 @@
 //! The command line of `quorate zk copy`.
 
-use crate::zk::place::Place;
+use crate::zk::connect_string::ConnectString;
 use clap::{Args, ValueEnum};
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Copy {
+pub(crate) struct CopyArgs {
     /// The tree to copy: servers of an ensemble, and a node if it is not all: HOST:PORT[,HOST:PORT...][/PATH]
-    #[arg(value_parser = Place::parse)]
-    pub(crate) from: Place,
+    #[arg(value_parser = ConnectString::parse)]
+    pub(crate) from: ConnectString,
     /// Where it goes, likewise
-    #[arg(value_parser = Place::parse)]
-    pub(crate) to: Place,
+    #[arg(value_parser = ConnectString::parse)]
+    pub(crate) to: ConnectString,
     /// Replace nodes that are there already and differ
     #[arg(long)]
     pub(crate) overwrite: bool,
@@ -31,12 +31,12 @@ pub(crate) struct Copy {
     pub(crate) dry_run: bool,
     /// Speak no TLS to this side, only to the other one
     #[arg(long, value_name = "SIDE", help_heading = "TLS")]
-    pub(crate) plain: Option<Side>,
+    pub(crate) plain: Option<EnsembleArgs>,
 }
 
 /// One of the two ensembles.
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Side {
+pub(crate) enum EnsembleArgs {
     From,
     To,
 }

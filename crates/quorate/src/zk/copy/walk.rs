@@ -1,7 +1,7 @@
 //! The way through the source's tree: parents before their children, many nodes at a time, and never all of them in memory.
 
-use super::compare::{Parent, Visit, is_ephemeral};
-use super::{Copier, Purpose};
+use super::compare::{NodeToCompare, PendingParent, is_ephemeral};
+use super::{CompareMode, Copier};
 use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
@@ -16,9 +16,9 @@ const NAMES: usize = 20_000;
 const ROUNDS: usize = 10;
 
 /// What is still to be done, the next thing last.
-enum Step {
+enum WalkStep {
     /// Ask for the children of a node.
-    List(Parent),
+    List(PendingParent),
     /// Compare these children of a node.
     Compare { parent: String, names: vec::IntoIter<String>, fresh: bool },
 }
@@ -26,14 +26,14 @@ enum Step {
 impl Copier {
     /// Compares every node.
     pub(super) async fn walk(&mut self) -> Result<(), String> {
-        let top = self.compare(vec![Visit { path: String::new(), fresh: false }]).await?;
-        let mut steps: Vec<Step> = top.parents.into_iter().map(Step::List).collect();
+        let top = self.compare(vec![NodeToCompare { path: String::new(), fresh: false }]).await?;
+        let mut steps: Vec<WalkStep> = top.parents.into_iter().map(WalkStep::List).collect();
         while !steps.is_empty() {
             let parents = next_parents(&mut steps);
             if parents.is_empty() {
                 let visits = next_visits(&mut steps);
                 let compared = self.compare(visits).await?;
-                steps.extend(compared.parents.into_iter().map(Step::List));
+                steps.extend(compared.parents.into_iter().map(WalkStep::List));
             } else {
                 steps.extend(self.list(parents).await?);
             }
@@ -44,7 +44,7 @@ impl Copier {
     }
 
     /// The children of these nodes. What only the target has is dealt with at once.
-    async fn list(&mut self, parents: Vec<Parent>) -> Result<Vec<Step>, String> {
+    async fn list(&mut self, parents: Vec<PendingParent>) -> Result<Vec<WalkStep>, String> {
         let ask = |path| Call::read(0, ReadOp::GetChildren { path }, false);
         let mut here: Vec<Call> = parents.iter().map(|parent| ask(self.source.at(&parent.path))).collect();
         let old = parents.iter().filter(|parent| !parent.fresh);
@@ -54,7 +54,7 @@ impl Copier {
         let mut there = there.into_iter();
         let mut steps = Vec::new();
         let mut only_there = Vec::new();
-        for (Parent { path, fresh, .. }, here) in parents.into_iter().zip(here) {
+        for (PendingParent { path, fresh, .. }, here) in parents.into_iter().zip(here) {
             let found = if fresh { None } else { there.next() };
             let names = match here {
                 Ok(Reply::Answer(Answer::Children { children, .. })) => children,
@@ -70,7 +70,7 @@ impl Copier {
                 only_there.extend(others.filter(|path| !self.is_apart(path) && !self.changed.contains(path)));
             }
             let names: Vec<String> = names.into_iter().filter(|name| !self.is_apart(&format!("{path}/{name}"))).collect();
-            steps.push(Step::Compare { parent: path, names: names.into_iter(), fresh });
+            steps.push(WalkStep::Compare { parent: path, names: names.into_iter(), fresh });
         }
         self.attend(only_there).await?;
         Ok(steps)
@@ -83,7 +83,7 @@ impl Copier {
 
     /// Deletes or names nodes that only the target has. Ephemeral ones are its clients' own.
     async fn attend(&mut self, only_there: Vec<String>) -> Result<(), String> {
-        if self.purpose == Purpose::Check || only_there.is_empty() {
+        if self.purpose == CompareMode::Check || only_there.is_empty() {
             return Ok(());
         }
         let exists = |path| Call::read(0, ReadOp::Exists { path }, false);
@@ -110,7 +110,7 @@ impl Copier {
     async fn delete(&mut self, paths: Vec<String>, is_old: bool) -> Result<(), String> {
         for paths in paths.rchunks(NODES) {
             let ops: Vec<Op> = paths.iter().rev().map(|path| Op::Delete { path: path.clone(), version: -1 }).collect();
-            if self.purpose == Purpose::Rehearse {
+            if self.purpose == CompareMode::Rehearse {
                 ops.iter().try_for_each(|op| self.tally.rehearse(op))?;
                 continue;
             }
@@ -147,7 +147,8 @@ impl Copier {
             let mut paths = mem::take(&mut self.changed).into_iter();
             let mut gone = Vec::new();
             loop {
-                let visits: Vec<Visit> = paths.by_ref().take(NODES).map(|path| Visit { path, fresh: false }).collect();
+                let visits: Vec<NodeToCompare> =
+                    paths.by_ref().take(NODES).map(|path| NodeToCompare { path, fresh: false }).collect();
                 if visits.is_empty() {
                     break;
                 }
@@ -162,12 +163,12 @@ impl Copier {
 }
 
 /// Nodes whose children are to be listed next, if that is what comes next.
-fn next_parents(steps: &mut Vec<Step>) -> Vec<Parent> {
+fn next_parents(steps: &mut Vec<WalkStep>) -> Vec<PendingParent> {
     let mut parents = Vec::new();
     let mut names = 0;
     while parents.len() < NODES
         && names < NAMES
-        && let Some(Step::List(parent)) = steps.pop_if(|step| matches!(step, Step::List(_)))
+        && let Some(WalkStep::List(parent)) = steps.pop_if(|step| matches!(step, WalkStep::List(_)))
     {
         names += usize::try_from(parent.children).unwrap_or(0);
         parents.push(parent);
@@ -176,11 +177,11 @@ fn next_parents(steps: &mut Vec<Step>) -> Vec<Parent> {
 }
 
 /// Children that are to be compared next. There may be none, and still parents to be listed.
-fn next_visits(steps: &mut Vec<Step>) -> Vec<Visit> {
+fn next_visits(steps: &mut Vec<WalkStep>) -> Vec<NodeToCompare> {
     let mut visits = Vec::new();
-    while let Some(Step::Compare { parent, names, fresh }) = steps.last_mut() {
+    while let Some(WalkStep::Compare { parent, names, fresh }) = steps.last_mut() {
         let more = names.by_ref().take(NODES - visits.len());
-        visits.extend(more.map(|name| Visit { path: format!("{parent}/{name}"), fresh: *fresh }));
+        visits.extend(more.map(|name| NodeToCompare { path: format!("{parent}/{name}"), fresh: *fresh }));
         if visits.len() == NODES {
             break;
         }
@@ -195,15 +196,15 @@ mod tests {
 
     #[test]
     fn every_child_of_every_parent_comes_once() {
-        let parents = (0..200).map(|n| Parent { path: format!("/{n}"), children: 1000, fresh: true });
-        let mut steps: Vec<Step> = parents.map(Step::List).collect();
+        let parents = (0..200).map(|n| PendingParent { path: format!("/{n}"), children: 1000, fresh: true });
+        let mut steps: Vec<WalkStep> = parents.map(WalkStep::List).collect();
         let mut seen = HashSet::new();
         while !steps.is_empty() {
             let parents = next_parents(&mut steps);
             assert!(parents.len() <= NAMES / 1000, "{}", parents.len());
-            for Parent { path, fresh, .. } in parents {
+            for PendingParent { path, fresh, .. } in parents {
                 let names: Vec<String> = (0..1000).map(|n| n.to_string()).collect();
-                steps.push(Step::Compare { parent: path, names: names.into_iter(), fresh });
+                steps.push(WalkStep::Compare { parent: path, names: names.into_iter(), fresh });
             }
             let visits = next_visits(&mut steps);
             assert!(visits.len() <= NODES, "{}", visits.len());

@@ -2,10 +2,10 @@
 
 use super::watches::Watches;
 use super::{Failure, say, show};
-use crate::zk::connection::{ClientError, Connection, Happened, Session};
+use crate::zk::connect_string::ConnectString;
+use crate::zk::connection::{ClientError, Connection, Session, WatchNotification};
 use crate::zk::encryption::Encryption;
-use crate::zk::options::{Identity, Reach};
-use crate::zk::place::Place;
+use crate::zk::options::{ConnectionArgs, Identity};
 use crate::zk::{SESSION, connect, connect_after};
 use std::future::pending;
 use std::time::Duration;
@@ -19,8 +19,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const LOST: &str = "KeeperErrorCode = ConnectionLoss";
 
 pub(super) struct Client {
-    pub(super) place: Place,
-    reach: Reach,
+    pub(super) place: ConnectString,
+    reach: ConnectionArgs,
     connection: Option<Connection>,
     session: Session,
     seen: i64,
@@ -30,11 +30,11 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) fn new(place: Place) -> Client {
+    pub(super) fn new(place: ConnectString) -> Client {
         let servers = place.servers.clone();
         Client {
             place,
-            reach: Reach {
+            reach: ConnectionArgs {
                 servers,
                 digest: None,
                 auth: Vec::new(),
@@ -114,12 +114,12 @@ impl Client {
 
     /// Prints the events that came with an answer.
     pub(super) fn print_events(&mut self) -> Result<(), Failure> {
-        let events: Vec<Happened> =
+        let events: Vec<WatchNotification> =
             self.connection.as_mut().map(|connection| connection.events_at_hand().collect()).unwrap_or_default();
         events.iter().try_for_each(|event| self.print(event))
     }
 
-    fn print(&mut self, event: &Happened) -> Result<(), Failure> {
+    fn print(&mut self, event: &WatchNotification) -> Result<(), Failure> {
         self.watches.fire(event.event, &event.path);
         if self.prints_events { say(&show::event(event.event, self.seen_as(&event.path), event.zxid)) } else { Ok(()) }
     }

@@ -4,8 +4,8 @@ use super::client::Client;
 use super::command::Command;
 use super::{Failure, quotas, show};
 use crate::zk::actions::CONFIG;
-use crate::zk::place::Place;
-use crate::zk::reconfig::{Wanted, for_clients};
+use crate::zk::connect_string::ConnectString;
+use crate::zk::reconfig::{ReconfigRequest, for_clients};
 use crate::zk::{access, actions};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -56,7 +56,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             return Ok(CommandOutput::new(format!("printwatches is {}\n", if client.prints_events { "on" } else { "off" })));
         }
         "connect" => {
-            let place = command.words.first().map_or_else(|| Ok(client.place.clone()), |text| Place::parse(text));
+            let place = command.words.first().map_or_else(|| Ok(client.place.clone()), |text| ConnectString::parse(text));
             client.close().await;
             *client = Client::new(place.map_err(Failure::new)?);
             client.connection("/").await?;
@@ -250,6 +250,6 @@ fn change(command: &Command) -> Result<zookeeper::client::Reconfig, Failure> {
     if !why.is_empty() {
         return Err(Failure::new(why));
     }
-    let wanted = Wanted { add, remove, members, file: file.as_deref().map(Path::new), version: command.value("v") };
+    let wanted = ReconfigRequest { add, remove, members, file: file.as_deref().map(Path::new), version: command.value("v") };
     wanted.request().map_err(Failure::new)
 }

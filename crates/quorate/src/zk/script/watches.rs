@@ -1,7 +1,7 @@
 //! What this client watches (Java: `ZKWatchManager`).
 
 use std::collections::BTreeSet;
-use znodes::{AddMode, Renewal, WatchEvent, WatcherType};
+use znodes::{AddMode, SetWatches, WatchEvent, WatcherType};
 
 #[derive(Default)]
 pub(super) struct Watches {
@@ -65,9 +65,9 @@ impl Watches {
     }
 
     /// What the next server is to watch, if anything.
-    pub(super) fn renewal(&self, seen: i64) -> Option<Renewal> {
+    pub(super) fn renewal(&self, seen: i64) -> Option<SetWatches> {
         let list = |paths: &BTreeSet<String>| paths.iter().cloned().collect();
-        let renewal = Renewal {
+        let renewal = SetWatches {
             relative_zxid: seen,
             data: list(&self.data),
             exist: list(&self.exist),

@@ -14,7 +14,7 @@ pub(in super::super) const UNKNOWN: char = '\u{fffd}';
 type SourceChar = (char, usize);
 
 /// What scripts have set so far, above the environment.
-pub(super) struct Script<'a> {
+pub(super) struct ShellVariables<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
     /// `None`: it was taken away.
     variables: BTreeMap<String, Option<Vec<SourceChar>>>,
@@ -25,24 +25,24 @@ pub(super) struct Script<'a> {
 
 /// A word of a variable's value.
 #[derive(Debug)]
-pub(super) struct Word {
+pub(super) struct ShellWord {
     pub(super) text: String,
     pub(super) place: KeySource,
     pub(super) conditional: bool,
 }
 
-impl<'a> Script<'a> {
-    pub(super) fn new(environment: &'a dyn Fn(&str) -> Option<String>) -> Script<'a> {
-        Script { environment, variables: BTreeMap::new(), places: Vec::new(), warnings: Vec::new() }
+impl<'a> ShellVariables<'a> {
+    pub(super) fn new(environment: &'a dyn Fn(&str) -> Option<String>) -> ShellVariables<'a> {
+        ShellVariables { environment, variables: BTreeMap::new(), places: Vec::new(), warnings: Vec::new() }
     }
 
     /// The words of a variable, as an unquoted `$NAME` gives them.
-    pub(super) fn words(&mut self, name: &str) -> Vec<Word> {
+    pub(super) fn words(&mut self, name: &str) -> Vec<ShellWord> {
         let letters = self.value(name).unwrap_or_default();
         let words = letters.split(|(letter, _)| letter.is_ascii_whitespace()).filter(|word| !word.is_empty());
         let word = |letters: &[SourceChar]| {
             let (place, conditional) = self.places[letters[0].1].clone();
-            Word { text: letters.iter().map(|(letter, _)| letter).collect(), place, conditional }
+            ShellWord { text: letters.iter().map(|(letter, _)| letter).collect(), place, conditional }
         };
         words.map(word).collect()
     }
@@ -67,14 +67,15 @@ impl<'a> Script<'a> {
     /// Reads a script.
     pub(super) fn read(&mut self, path: &Path, text: &str) -> Result<(), Fault> {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-        let mut reading = Reading { script: self, path, rest: text.chars().collect(), at: 0, line: 1, depth: 0, doubtful: false };
+        let mut reading =
+            ScriptParser { script: self, path, rest: text.chars().collect(), at: 0, line: 1, depth: 0, doubtful: false };
         reading.run()
     }
 }
 
 /// How far a script was read.
-struct Reading<'r, 'a> {
-    script: &'r mut Script<'a>,
+struct ScriptParser<'r, 'a> {
+    script: &'r mut ShellVariables<'a>,
     path: &'r Path,
     rest: Vec<char>,
     at: usize,
@@ -85,7 +86,7 @@ struct Reading<'r, 'a> {
     doubtful: bool,
 }
 
-impl Reading<'_, '_> {
+impl ScriptParser<'_, '_> {
     fn run(&mut self) -> Result<(), Fault> {
         let mut command = Vec::new();
         while let Some(letter) = self.peek(0) {
@@ -320,7 +321,7 @@ impl Reading<'_, '_> {
         };
         let rest = other.chars().collect();
         let (path, depth, doubtful) = (self.path, self.depth, self.doubtful);
-        Reading { script: self.script, path, rest, at: 0, line, depth, doubtful }.word(true)
+        ScriptParser { script: self.script, path, rest, at: 0, line, depth, doubtful }.word(true)
     }
 }
 

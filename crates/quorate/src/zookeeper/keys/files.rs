@@ -1,6 +1,6 @@
 //! The log, snapshots, and what becomes of old ones.
 
-use super::super::value::{COUNT, Kind, LONG};
+use super::super::value::{COUNT, LONG, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
 const HISTORY: &str = "a follower that is behind gets the missing transactions from the log, however many they are; of those that are older than the leader's newest snapshot at its start, at least the last 16 MiB";
@@ -13,25 +13,25 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("txnLogSizeLimitInKb", LONG, "-1").warned("a new file of the log begins with each snapshot, as with -1"),
     file_key("autopurge.snapRetainCount", COUNT, "3"),
     file_key("autopurge.purgeInterval", UNLESS_HOURS, "0"),
-    key("forceSync", Kind::YesNo, "yes")
+    key("forceSync", ValueKind::YesNo, "yes")
         .warned("the log is always synced before anything is acknowledged, as with forceSync=yes"),
     key("fsync.warningthresholdms", COUNT, "1000").warned("the metric fsynctime shows how long syncs take"),
     key("flushDelay", LONG, "0").warned(GROUPED),
     key("maxWriteQueuePollTime", LONG, "0").warned(GROUPED),
     key("maxBatchSize", COUNT, "1000").warned(GROUPED),
-    key("db.autocreate", Kind::Bool, "true"),
-    key("datadir.autocreate", Kind::Bool, "true"),
-    key("snapshot.trust.empty", Kind::Bool, "false"),
-    key("snapshot.compression.method", Kind::Text, "")
+    key("db.autocreate", ValueKind::Bool, "true"),
+    key("datadir.autocreate", ValueKind::Bool, "true"),
+    key("snapshot.trust.empty", ValueKind::Bool, "false"),
+    key("snapshot.compression.method", ValueKind::Text, "")
         .warned("snapshots are written without compression, which every server reads"),
-    key("serializeLastProcessedZxid.enabled", Kind::Bool, "true")
+    key("serializeLastProcessedZxid.enabled", ValueKind::Bool, "true")
         .warned("snapshots always name their last transaction, and older versions pass over that"),
-    key("digest.enabled", Kind::Bool, "true"),
-    key("closeSessionTxn.enabled", Kind::Bool, "true"),
+    key("digest.enabled", ValueKind::Bool, "true"),
+    key("closeSessionTxn.enabled", ValueKind::Bool, "true"),
     key("commitLogCount", COUNT, "500").warned(HISTORY),
-    key("snapshotSizeFactor", Kind::Fraction, "0.33").warned(HISTORY),
-    key("forceSnapshotSync", Kind::Bool, "false").warned(HISTORY),
+    key("snapshotSizeFactor", ValueKind::Fraction, "0.33").warned(HISTORY),
+    key("forceSnapshotSync", ValueKind::Bool, "false").warned(HISTORY),
 ];
 
 /// Hours; below one: never.
-const UNLESS_HOURS: Kind = Kind::Number(i32::MIN as i64, i32::MAX as i64);
+const UNLESS_HOURS: ValueKind = ValueKind::Number(i32::MIN as i64, i32::MAX as i64);

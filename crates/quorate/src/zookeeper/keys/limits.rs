@@ -1,6 +1,6 @@
 //! Sessions, connections and requests.
 
-use super::super::value::{COUNT, Kind, LONG, SOME, UNLESS};
+use super::super::value::{COUNT, LONG, SOME, UNLESS, ValueKind};
 use super::{JavaSource, ZooCfgKey, file_key, key};
 
 const THROTTLE: &str = "requests are held back by globalOutstandingLimit, and by how much memory they take";
@@ -9,16 +9,16 @@ const CONNECTIONS: &str = "connections are let in as they come, up to maxClientC
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("minSessionTimeout", UNLESS, "-1"),
     file_key("maxSessionTimeout", UNLESS, "-1"),
-    file_key("localSessionsEnabled", Kind::Bool, "false"),
-    file_key("localSessionsUpgradingEnabled", Kind::Bool, "false"),
+    file_key("localSessionsEnabled", ValueKind::Bool, "false"),
+    file_key("localSessionsUpgradingEnabled", ValueKind::Bool, "false"),
     file_key("maxClientCnxns", UNLESS, "60"),
     key("maxCnxns", COUNT, "0"),
     key("globalOutstandingLimit", SOME, "1000"),
-    key("jute.maxbuffer", Kind::Number(1024, i32::MAX as i64), "1048575").at(JavaSource::FlagsOfAll),
+    key("jute.maxbuffer", ValueKind::Number(1024, i32::MAX as i64), "1048575").at(JavaSource::FlagsOfAll),
     key("jute.maxbuffer.extrasize", COUNT, ""),
-    key("enforceQuota", Kind::Bool, "false"),
-    key("extendedTypesEnabled", Kind::Bool, "false"),
-    key("emulate353TTLNodes", Kind::Bool, "false")
+    key("enforceQuota", ValueKind::Bool, "false"),
+    key("extendedTypesEnabled", ValueKind::Bool, "false"),
+    key("emulate353TTLNodes", ValueKind::Bool, "false")
         .refused("nodes with a time to live have the format of 3.5.4 here, and those of 3.5.3 would be misread"),
     key("znode.container.checkIntervalMs", SOME, "60000").at(JavaSource::Flags),
     key("znode.container.maxPerMinute", SOME, "10000").at(JavaSource::Flags),
@@ -27,11 +27,11 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("largeRequestThreshold", LONG, "-1").warned(THROTTLE),
     key("request_throttle_max_requests", COUNT, "0").warned(THROTTLE),
     key("request_throttle_stall_time", COUNT, "100").warned(THROTTLE),
-    key("request_throttle_drop_stale", Kind::Bool, "true").warned(THROTTLE),
-    key("request_stale_latency_check", Kind::Bool, "false").warned(THROTTLE),
-    key("request_stale_connection_check", Kind::Bool, "true").warned(THROTTLE),
+    key("request_throttle_drop_stale", ValueKind::Bool, "true").warned(THROTTLE),
+    key("request_stale_latency_check", ValueKind::Bool, "false").warned(THROTTLE),
+    key("request_stale_connection_check", ValueKind::Bool, "true").warned(THROTTLE),
     key("request_throttler.shutdownTimeout", COUNT, "10000").warned(THROTTLE),
     key("throttled_op_wait_time", COUNT, "0").warned(THROTTLE),
     key("request.timeout", LONG, "").warned("it is a setting of clients, which a server in Java does not read, either"),
-    key("connection_throttle_*", Kind::Text, "").warned(CONNECTIONS),
+    key("connection_throttle_*", ValueKind::Text, "").warned(CONNECTIONS),
 ];

@@ -1,6 +1,6 @@
 //! Who may do what, and which connections are encrypted.
 
-use super::super::value::Kind;
+use super::super::value::ValueKind;
 use super::{JavaSource, ZooCfgKey, file_key, key};
 
 const IN_KRB5_CONF: &str = "the realm and its KDCs are taken from krb5.conf";
@@ -19,44 +19,46 @@ pub(in crate::zookeeper) const BUILT_IN_PROVIDERS: [&str; 4] = [
 const DIGEST: &str = "the digests of clients would not match those in the access lists";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
-    key("skipACL", Kind::YesNo, "no"),
-    key("DigestAuthenticationProvider.superDigest", Kind::Text, ""),
-    key("DigestAuthenticationProvider.enabled", Kind::Bool, "true").refused("clients could still authenticate with a digest"),
-    key("DigestAuthenticationProvider.digestAlg", Kind::Text, "SHA1").refused(DIGEST),
-    key("IPAuthenticationProvider.usexforwardedfor", Kind::Bool, "false")
+    key("skipACL", ValueKind::YesNo, "no"),
+    key("DigestAuthenticationProvider.superDigest", ValueKind::Text, ""),
+    key("DigestAuthenticationProvider.enabled", ValueKind::Bool, "true")
+        .refused("clients could still authenticate with a digest"),
+    key("DigestAuthenticationProvider.digestAlg", ValueKind::Text, "SHA1").refused(DIGEST),
+    key("IPAuthenticationProvider.usexforwardedfor", ValueKind::Bool, "false")
         .refused("operators behind a proxy would be known by the proxy's address, and not by their own"),
-    key("authProvider.*", Kind::Text, "").refused(PROVIDER),
-    key("enforce.auth.enabled", Kind::Bool, "false"),
-    key("enforce.auth.schemes", Kind::Text, ""),
-    key("ensembleAuthName", Kind::Text, "").refused("clients that meant another ensemble would be served by this one"),
-    key("enableEagerACLCheck", Kind::Bool, "false").warned("the leader checks access lists, as it does in Java without this key"),
-    key("java.security.auth.login.config", Kind::Text, "").at(JavaSource::Flags),
-    key("sasl.serverconfig", Kind::Text, "Server"),
-    key("superUser", Kind::Text, ""),
-    key("superUser.*", Kind::Text, ""),
-    key("X509AuthenticationProvider.superUser", Kind::Text, ""),
-    key("sessionRequireClientSASLAuth", Kind::Bool, "false"),
-    key("allowSaslFailedClients", Kind::Bool, "false"),
-    key("letAnySaslUserDoX", Kind::Text, ""),
-    key("SASLAuthenticationProvider.superPassword", Kind::Text, ""),
-    key("sasl.*", Kind::Text, "").warned("it is a setting of Java's clients"),
-    key("java.security.krb5.conf", Kind::Text, "").at(JavaSource::Flags),
-    key("java.security.krb5.realm", Kind::Text, "").at(JavaSource::Flags).warned(IN_KRB5_CONF),
-    key("java.security.krb5.kdc", Kind::Text, "").at(JavaSource::Flags).warned(IN_KRB5_CONF),
-    key("kerberos.removeHostFromPrincipal", Kind::Bool, "false"),
-    key("kerberos.removeRealmFromPrincipal", Kind::Bool, "false"),
-    key("kerberos.*", Kind::Text, "")
+    key("authProvider.*", ValueKind::Text, "").refused(PROVIDER),
+    key("enforce.auth.enabled", ValueKind::Bool, "false"),
+    key("enforce.auth.schemes", ValueKind::Text, ""),
+    key("ensembleAuthName", ValueKind::Text, "").refused("clients that meant another ensemble would be served by this one"),
+    key("enableEagerACLCheck", ValueKind::Bool, "false")
+        .warned("the leader checks access lists, as it does in Java without this key"),
+    key("java.security.auth.login.config", ValueKind::Text, "").at(JavaSource::Flags),
+    key("sasl.serverconfig", ValueKind::Text, "Server"),
+    key("superUser", ValueKind::Text, ""),
+    key("superUser.*", ValueKind::Text, ""),
+    key("X509AuthenticationProvider.superUser", ValueKind::Text, ""),
+    key("sessionRequireClientSASLAuth", ValueKind::Bool, "false"),
+    key("allowSaslFailedClients", ValueKind::Bool, "false"),
+    key("letAnySaslUserDoX", ValueKind::Text, ""),
+    key("SASLAuthenticationProvider.superPassword", ValueKind::Text, ""),
+    key("sasl.*", ValueKind::Text, "").warned("it is a setting of Java's clients"),
+    key("java.security.krb5.conf", ValueKind::Text, "").at(JavaSource::Flags),
+    key("java.security.krb5.realm", ValueKind::Text, "").at(JavaSource::Flags).warned(IN_KRB5_CONF),
+    key("java.security.krb5.kdc", ValueKind::Text, "").at(JavaSource::Flags).warned(IN_KRB5_CONF),
+    key("kerberos.removeHostFromPrincipal", ValueKind::Bool, "false"),
+    key("kerberos.removeRealmFromPrincipal", ValueKind::Bool, "false"),
+    key("kerberos.*", ValueKind::Text, "")
         .warned("tickets are fetched when they are needed, by the system's library and without kinit"),
-    key("security.auth_to_local", Kind::Text, "DEFAULT"),
-    file_key("quorum.auth.enableSasl", Kind::Bool, "false"),
-    file_key("quorum.auth.learnerRequireSasl", Kind::Bool, "false"),
-    file_key("quorum.auth.serverRequireSasl", Kind::Bool, "false"),
-    file_key("quorum.auth.learner.saslLoginContext", Kind::Text, "QuorumLearner"),
-    file_key("quorum.auth.server.saslLoginContext", Kind::Text, "QuorumServer"),
-    file_key("quorum.auth.kerberos.servicePrincipal", Kind::Text, "zkquorum/localhost"),
-    file_key("sslQuorum", Kind::Bool, "false"),
-    file_key("portUnification", Kind::Bool, "false"),
-    file_key("sslQuorumReloadCertFiles", Kind::Bool, "false"),
-    key("client.certReload", Kind::Bool, "false"),
-    key("fips-mode", Kind::Bool, "true"),
+    key("security.auth_to_local", ValueKind::Text, "DEFAULT"),
+    file_key("quorum.auth.enableSasl", ValueKind::Bool, "false"),
+    file_key("quorum.auth.learnerRequireSasl", ValueKind::Bool, "false"),
+    file_key("quorum.auth.serverRequireSasl", ValueKind::Bool, "false"),
+    file_key("quorum.auth.learner.saslLoginContext", ValueKind::Text, "QuorumLearner"),
+    file_key("quorum.auth.server.saslLoginContext", ValueKind::Text, "QuorumServer"),
+    file_key("quorum.auth.kerberos.servicePrincipal", ValueKind::Text, "zkquorum/localhost"),
+    file_key("sslQuorum", ValueKind::Bool, "false"),
+    file_key("portUnification", ValueKind::Bool, "false"),
+    file_key("sslQuorumReloadCertFiles", ValueKind::Bool, "false"),
+    key("client.certReload", ValueKind::Bool, "false"),
+    key("fips-mode", ValueKind::Bool, "true"),
 ];

@@ -1,18 +1,18 @@
 //! What a server is and where its clients reach it.
 
-use super::super::value::{Kind, PORT, SOME, UNLESS};
+use super::super::value::{PORT, SOME, UNLESS, ValueKind};
 use super::{JavaSource, ZooCfgKey, file_key, key};
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
-    file_key("dataDir", Kind::Text, ""),
-    file_key("dataLogDir", Kind::Text, ""),
+    file_key("dataDir", ValueKind::Text, ""),
+    file_key("dataLogDir", ValueKind::Text, ""),
     file_key("clientPort", PORT, ""),
-    file_key("clientPortAddress", Kind::Text, ""),
+    file_key("clientPortAddress", ValueKind::Text, ""),
     file_key("clientPortListenBacklog", UNLESS, "-1"),
     file_key("secureClientPort", PORT, ""),
-    file_key("secureClientPortAddress", Kind::Text, ""),
-    key("client.portUnification", Kind::Bool, "false"),
+    file_key("secureClientPortAddress", ValueKind::Text, ""),
+    key("client.portUnification", ValueKind::Bool, "false"),
     file_key("tickTime", SOME, "3000"),
-    key("leaderServes", Kind::YesNo, "yes"),
-    key("readonlymode.enabled", Kind::Bool, "false").at(JavaSource::Flags),
+    key("leaderServes", ValueKind::YesNo, "yes"),
+    key("readonlymode.enabled", ValueKind::Bool, "false").at(JavaSource::Flags),
 ];

@@ -1,6 +1,6 @@
 //! TLS: the same keys for clients and between servers.
 
-use super::super::value::{Kind, SOME};
+use super::super::value::{SOME, ValueKind};
 use super::{ZooCfgKey, key};
 
 const SUPPLIER: &str = "certificates come from files here, and not from Java's classes";
@@ -12,25 +12,25 @@ const PATIENCE: &str = "ten seconds are waited for the first word";
 macro_rules! keys {
     ($prefix:literal, $more:expr) => {
         &[
-            key(concat!($prefix, "keyStore.location"), Kind::Text, ""),
-            key(concat!($prefix, "keyStore.password"), Kind::Text, ""),
-            key(concat!($prefix, "keyStore.passwordPath"), Kind::Text, ""),
-            key(concat!($prefix, "keyStore.type"), Kind::Text, ""),
-            key(concat!($prefix, "trustStore.location"), Kind::Text, ""),
-            key(concat!($prefix, "trustStore.password"), Kind::Text, ""),
-            key(concat!($prefix, "trustStore.passwordPath"), Kind::Text, ""),
-            key(concat!($prefix, "trustStore.type"), Kind::Text, ""),
-            key(concat!($prefix, "clientAuth"), Kind::Text, "need"),
-            key(concat!($prefix, "protocol"), Kind::Text, ""),
-            key(concat!($prefix, "enabledProtocols"), Kind::Text, ""),
-            key(concat!($prefix, "ciphersuites"), Kind::Text, ""),
-            key(concat!($prefix, "hostnameVerification"), Kind::Bool, "true"),
-            key(concat!($prefix, "clientHostnameVerification"), Kind::Bool, ""),
-            key(concat!($prefix, "allowReverseDnsLookup"), Kind::Bool, "false").warned("name servers are asked in any case"),
-            key(concat!($prefix, "context.supplier.class"), Kind::Text, "").refused(SUPPLIER),
-            key(concat!($prefix, "crl"), Kind::Bool, "false").partly(CRL),
-            key(concat!("quorate.", $prefix, "crl.file"), Kind::Text, ""),
-            key(concat!($prefix, "ocsp"), Kind::Bool, "false").refused(OCSP),
+            key(concat!($prefix, "keyStore.location"), ValueKind::Text, ""),
+            key(concat!($prefix, "keyStore.password"), ValueKind::Text, ""),
+            key(concat!($prefix, "keyStore.passwordPath"), ValueKind::Text, ""),
+            key(concat!($prefix, "keyStore.type"), ValueKind::Text, ""),
+            key(concat!($prefix, "trustStore.location"), ValueKind::Text, ""),
+            key(concat!($prefix, "trustStore.password"), ValueKind::Text, ""),
+            key(concat!($prefix, "trustStore.passwordPath"), ValueKind::Text, ""),
+            key(concat!($prefix, "trustStore.type"), ValueKind::Text, ""),
+            key(concat!($prefix, "clientAuth"), ValueKind::Text, "need"),
+            key(concat!($prefix, "protocol"), ValueKind::Text, ""),
+            key(concat!($prefix, "enabledProtocols"), ValueKind::Text, ""),
+            key(concat!($prefix, "ciphersuites"), ValueKind::Text, ""),
+            key(concat!($prefix, "hostnameVerification"), ValueKind::Bool, "true"),
+            key(concat!($prefix, "clientHostnameVerification"), ValueKind::Bool, ""),
+            key(concat!($prefix, "allowReverseDnsLookup"), ValueKind::Bool, "false").warned("name servers are asked in any case"),
+            key(concat!($prefix, "context.supplier.class"), ValueKind::Text, "").refused(SUPPLIER),
+            key(concat!($prefix, "crl"), ValueKind::Bool, "false").partly(CRL),
+            key(concat!("quorate.", $prefix, "crl.file"), ValueKind::Text, ""),
+            key(concat!($prefix, "ocsp"), ValueKind::Bool, "false").refused(OCSP),
             key(concat!($prefix, "handshakeDetectionTimeoutMillis"), SOME, "5000").warned(PATIENCE),
             $more,
         ]
@@ -39,8 +39,10 @@ macro_rules! keys {
 
 pub(super) const FOR_CLIENTS: &[ZooCfgKey] = keys!(
     "ssl.",
-    key("ssl.authProvider", Kind::Text, "x509")
+    key("ssl.authProvider", ValueKind::Text, "x509")
         .refused("clients are known by the subjects of their certificates, and by nothing else in them")
 );
-pub(super) const BETWEEN_SERVERS: &[ZooCfgKey] =
-    keys!("ssl.quorum.", key("ssl.*", Kind::Text, "").warned("Java's servers know no such key, either, or it is about Netty"));
+pub(super) const BETWEEN_SERVERS: &[ZooCfgKey] = keys!(
+    "ssl.quorum.",
+    key("ssl.*", ValueKind::Text, "").warned("Java's servers know no such key, either, or it is about Netty")
+);

@@ -65,7 +65,7 @@ export interface View {
   members_change?: boolean;
 }
 
-/** What `orders.rs` of `quorate dev` understands. */
+/** What `commands.rs` of `quorate dev` understands. */
 export type Order =
   | { kill: string } | { pause: string } | { continue: string } | { start: string }
   | { cut: [string, string] } | { heal: [string, string] }

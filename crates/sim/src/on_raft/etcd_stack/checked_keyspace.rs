@@ -5,7 +5,7 @@ use super::lease_audit::LeaseAudit;
 use crate::member_change::MemberChange;
 use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterAnswer, RegisterMachine, mix};
 use bytes::{BufMut, Bytes, BytesMut};
-use consensus::{Configuration, Instant, LongQuery, NodeId, Position, StateMachine, Wall};
+use consensus::{Configuration, Instant, LongQuery, NodeId, Position, StateMachine, WallTime};
 use etcd::request_id::RequestIds;
 use keyspace::{
     Answer, Command, Compare, DeleteRangeRequest, Member, MembersAnswer, Op, Operand, PutRequest, Query, RangeRequest,
@@ -288,9 +288,9 @@ impl StateMachine for CheckedKeyspace {
     type Query = Query;
     type Response = Response;
     type Event = Infallible;
-    type Cursor = keyspace::Cursor;
+    type Cursor = keyspace::SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, wall: Wall) {
+    fn tell_time(&mut self, now: Instant, wall: WallTime) {
         if let Some(what) = self.lease_audit.overdue(self.now) {
             self.with_chronicle(|keyspace_checker| keyspace_checker.violate_time(what));
         }
@@ -299,7 +299,7 @@ impl StateMachine for CheckedKeyspace {
         self.inner.tell_time(now, wall);
     }
 
-    fn prepare(&mut self, next: Position, wall: Wall, from: NodeId, request: KeyspaceRequest) -> KeyspaceRequest {
+    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: KeyspaceRequest) -> KeyspaceRequest {
         if let Command::LeaseRevoke { id } = request.command {
             self.lease_audit.revoking(id);
         }
@@ -423,15 +423,15 @@ impl StateMachine for CheckedKeyspace {
         asks
     }
 
-    fn begin_snapshot(&mut self) -> keyspace::Cursor {
+    fn begin_snapshot(&mut self) -> keyspace::SnapshotCursor {
         self.inner.begin_snapshot()
     }
 
-    fn snapshot_chunk(&self, cursor: &mut keyspace::Cursor, budget: usize) -> Option<Bytes> {
+    fn snapshot_chunk(&self, cursor: &mut keyspace::SnapshotCursor, budget: usize) -> Option<Bytes> {
         self.inner.snapshot_chunk(cursor, budget)
     }
 
-    fn end_snapshot(&mut self, cursor: keyspace::Cursor) {
+    fn end_snapshot(&mut self, cursor: keyspace::SnapshotCursor) {
         self.inner.end_snapshot(cursor);
     }
 }

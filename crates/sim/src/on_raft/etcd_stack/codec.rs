@@ -4,7 +4,7 @@ use super::checked_keyspace::{CheckedKeyspace, KeyspaceRequest, op_of};
 use bytes::Bytes;
 use consensus::{Entry, EntryKind};
 use etcd::codec;
-use replica::{Codec, Decoded, RequestId, Undecodable};
+use replica::{Codec, DecodedEntry, RequestId, Undecodable};
 
 /// Converts between commands and etcd's bytes.
 pub(crate) struct EtcdCodec;
@@ -35,9 +35,9 @@ impl Codec for EtcdCodec {
         request
     }
 
-    fn decode(&self, entry: &Entry) -> Result<Decoded<KeyspaceRequest>, Undecodable> {
+    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<KeyspaceRequest>, Undecodable> {
         let request = decode(entry.kind, &entry.data)?;
-        Ok(Decoded { id: request.as_ref().map(|request| RequestId(request.id.into())), command: request })
+        Ok(DecodedEntry { id: request.as_ref().map(|request| RequestId(request.id.into())), command: request })
     }
 }
 

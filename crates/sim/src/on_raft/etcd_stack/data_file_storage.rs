@@ -1,7 +1,7 @@
 //! Stores the keyspace in a data file that is flushed from time to time.
 
 use super::checked_keyspace::CheckedKeyspace;
-use crate::on_raft::machine_storage::{MachineStorage, Opened, OutgoingSnapshot, SnapshotMeta, StorageFailure};
+use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnapshot, SnapshotMeta, StorageFailure};
 use crate::on_raft::store::CLUSTER;
 use bytes::Bytes;
 use consensus::{NodeId, Position, Promise, Snapshot, StateMachine};
@@ -31,7 +31,12 @@ impl MachineStorage for DataFileStorage {
     type Writing = SealedData;
     type Sealed = SealedData;
 
-    fn open(disk: storage::Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<Opened<Self>>, OpenError> {
+    fn open(
+        disk: storage::Disk,
+        options: LogOptions,
+        id: NodeId,
+        may_create: bool,
+    ) -> Result<Option<OpenedFolder<Self>>, OpenError> {
         let store = match storage::open_keyspace(disk, options, SMALL_CACHES)? {
             OpenedKeyspace::Member(store) => *store,
             OpenedKeyspace::Blank(_) if !may_create => return Ok(None),
@@ -50,7 +55,7 @@ impl MachineStorage for DataFileStorage {
             file_number: 0,
             applied_at_open,
         };
-        Ok(Some(Opened { recovered, log, machine_storage, lock, configuration: None }))
+        Ok(Some(OpenedFolder { recovered, log, machine_storage, lock, configuration: None }))
     }
 
     fn machine(&mut self) -> Result<Option<CheckedKeyspace>, StorageFailure> {

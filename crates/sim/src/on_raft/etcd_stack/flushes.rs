@@ -6,7 +6,7 @@ use super::server::EtcdEvent;
 use crate::invariant::Invariant;
 use crate::member::Process;
 use consensus::{Snapshot, StateMachine};
-use etcd_member::File;
+use etcd_member::DataFileId;
 use keyspace::Flush;
 use replica::Event;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use storage::DataFile;
 
 /// A flush that has begun.
 pub(super) struct PendingFlush {
-    pub(super) file: File,
+    pub(super) file: DataFileId,
     pub(super) data: DataFile,
     pub(super) flush: Box<Flush>,
 }
@@ -68,7 +68,7 @@ impl EtcdWorld {
         processes.any(|other| other.replica.machine().applied().index > applied.index)
     }
 
-    fn end_flush(&mut self, member: usize, file: File, data: &DataFile, flush: Flush) {
+    fn end_flush(&mut self, member: usize, file: DataFileId, data: &DataFile, flush: Flush) {
         let position = flush.applied;
         let current = file.0 == self.clients.servers[member].file_number;
         let synced = {

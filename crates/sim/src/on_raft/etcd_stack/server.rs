@@ -9,8 +9,8 @@ use crate::member::{LogJob, Process};
 use crate::on_raft::Raft;
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
-use etcd_member::{Driver, File, HashJob, Housekeeping, Options, Publisher, Task};
-use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchNews, WatchOptions, WatchResponse, Watches};
+use etcd_member::{DataFileId, Driver, HashJob, Housekeeping, HousekeepingTask, Options, Publisher};
+use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchOptions, WatchPayload, WatchResponse, Watches};
 use replica::Token;
 use std::time::Duration;
 use storage::{DataFile, DurablePosition};
@@ -30,13 +30,13 @@ pub(super) enum EtcdEvent {
     /// The same, at a deadline.
     Tick { at: usize, incarnation: u64, when: Instant },
     /// A page of old values is read for watches.
-    ReadPage { at: usize, incarnation: u64, file: File, want: PageRequest },
+    ReadPage { at: usize, incarnation: u64, file: DataFileId, want: PageRequest },
     /// The page is delivered to the housekeeping.
-    SupplyPage { at: usize, incarnation: u64, file: File, page: Page },
+    SupplyPage { at: usize, incarnation: u64, file: DataFileId, page: Page },
     /// A reader reads its view.
     ReadView { at: usize, incarnation: u64, read: Box<ViewRead> },
     /// A checksum is taken of a view.
-    Hash { at: usize, incarnation: u64, file: File, job: Box<HashJob>, view: View },
+    Hash { at: usize, incarnation: u64, file: DataFileId, job: Box<HashJob>, view: View },
     /// Changes are flushed to the data file.
     Flush { at: usize, incarnation: u64, pending: PendingFlush },
     /// A response reaches a watch client.
@@ -130,13 +130,13 @@ impl SimEtcdServer {
 /// Collects the tasks of the housekeeping.
 struct TaskCollector {
     steps: usize,
-    tasks: Vec<Task>,
+    tasks: Vec<HousekeepingTask>,
     /// One of them came from a machine whose data file cannot be read.
     unreadable: bool,
 }
 
 impl<V: Values> Driver<V> for TaskCollector {
-    fn carry_out(&mut self, machine: &Keyspace<V>, task: Task) {
+    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingTask) {
         self.unreadable |= !machine.values().is_whole();
         self.tasks.push(task);
     }
@@ -251,27 +251,29 @@ impl EtcdWorld {
         }
     }
 
-    fn carry_out_task(&mut self, member: usize, task: Task, data: &DataFile, were_synced: bool) {
+    fn carry_out_task(&mut self, member: usize, task: HousekeepingTask, data: &DataFile, were_synced: bool) {
         let incarnation = self.members[member].incarnation;
         match task {
-            Task::Reply(_, None) => {}
-            Task::Reply(stream, Some(response)) | Task::Tell(stream, response) => {
-                if were_synced && matches!(response.what, WatchNews::Compacted { .. }) {
+            HousekeepingTask::Reply(_, None) => {}
+            HousekeepingTask::Reply(stream, Some(response)) | HousekeepingTask::Tell(stream, response) => {
+                if were_synced && matches!(response.what, WatchPayload::Compacted { .. }) {
                     let what = format!("member {} lets go of a watcher that had been told everything: {response:?}", member + 1);
                     self.violate(Invariant::WatchesHearOfCompaction, what);
                 }
                 self.send_response(member, stream, response);
             }
-            Task::Read(file, want) => {
+            HousekeepingTask::Read(file, want) => {
                 let pause = self.read_latency(5);
                 self.schedule(pause, EtcdEvent::ReadPage { at: member, incarnation, file, want });
             }
-            Task::Flush(file, flush) => self.begin_flush(member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) }),
-            Task::Hash(file, job) => {
+            HousekeepingTask::Flush(file, flush) => {
+                self.begin_flush(member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
+            }
+            HousekeepingTask::Hash(file, job) => {
                 let (pause, view) = (self.read_latency(50), self.process(member).replica.machine().inner.read_view().into());
                 self.schedule(pause, EtcdEvent::Hash { at: member, incarnation, file, job: Box::new(job), view });
             }
-            Task::Answer(..) => unreachable!("the simulator sends no requests to the housekeeping"),
+            HousekeepingTask::Answer(..) => unreachable!("the simulator sends no requests to the housekeeping"),
         }
     }
 
@@ -388,7 +390,7 @@ impl EtcdWorld {
         self.clients.chance.between(Duration::from_micros(20), most)
     }
 
-    fn read_page(&mut self, member: usize, file: File, want: PageRequest) {
+    fn read_page(&mut self, member: usize, file: DataFileId, want: PageRequest) {
         match self.process(member).replica.machine().inner.values().pages().read(want) {
             Ok(page) => {
                 self.clients.keyspace_checker.borrow_mut().count("pages read");
@@ -400,7 +402,7 @@ impl EtcdWorld {
         }
     }
 
-    fn on_page_read(&mut self, member: usize, file: File, page: Page) {
+    fn on_page_read(&mut self, member: usize, file: DataFileId, page: Page) {
         self.update_server(member);
         self.clients.servers[member].housekeeping.on_page(file, page);
         self.turn(member);

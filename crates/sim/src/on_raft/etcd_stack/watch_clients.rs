@@ -12,7 +12,7 @@ use crate::invariant::Invariant;
 use bytes::Bytes;
 use consensus::{Chance, Instant};
 use etcd_member::WatchStreamRequest;
-use keyspace::{Change, Revision, StreamId, WatchEvent, WatchNews, WatchRequest, WatchResponse};
+use keyspace::{Change, Revision, StreamId, WatchEvent, WatchPayload, WatchRequest, WatchResponse};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -237,7 +237,7 @@ impl EtcdWorld {
 
     fn read_response(&mut self, client: usize, response: WatchResponse) {
         let WatchResponse { watch_id, revision, what } = response;
-        if let (-1, WatchNews::Progress) = (watch_id, &what) {
+        if let (-1, WatchPayload::Progress) = (watch_id, &what) {
             let count = self.clients.watch_clients[client].watches.len();
             return (0..count).for_each(|which| self.on_progress(client, which, revision));
         }
@@ -245,7 +245,7 @@ impl EtcdWorld {
         // A watch that was just cancelled may still get events.
         let Some(which) = watches.iter().position(|watch| watch.request.watch_id == watch_id) else { return };
         match what {
-            WatchNews::Created => {
+            WatchPayload::Created => {
                 let watch = &mut watches[which];
                 watch.created = true;
                 if watch.next.is_none() {
@@ -253,14 +253,14 @@ impl EtcdWorld {
                     watch.next = Some(if start == 0 { revision + 1 } else { start });
                 }
             }
-            WatchNews::Refused(why) => {
+            WatchPayload::Refused(why) => {
                 let what = format!("viewer {client} may not watch: {}", why.reason());
                 self.violate(Invariant::WatchesAreReliable, what);
             }
-            WatchNews::Canceled => {}
-            WatchNews::Compacted { compact_revision } => self.on_compaction(client, which, compact_revision),
-            WatchNews::Events { events, .. } => self.on_events(client, which, revision, &events),
-            WatchNews::Progress => self.on_progress(client, which, revision),
+            WatchPayload::Canceled => {}
+            WatchPayload::Compacted { compact_revision } => self.on_compaction(client, which, compact_revision),
+            WatchPayload::Events { events, .. } => self.on_events(client, which, revision, &events),
+            WatchPayload::Progress => self.on_progress(client, which, revision),
         }
     }
 

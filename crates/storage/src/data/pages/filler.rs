@@ -1,7 +1,7 @@
 //! Blocks of zeros that redb writes into free pages while space is released. They are noted, and do not reach the disk.
 
 use super::super::release::{BLOCK_HEAD, BLOCKS};
-use super::{GROUP, PAGE, Pages, offset_of, place};
+use super::{CheckedPages, GROUP, PAGE, offset_of, place};
 use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
@@ -15,7 +15,7 @@ pub(in super::super) struct Filler {
     last: u64,
 }
 
-impl Pages {
+impl CheckedPages {
     /// The length that redb has set.
     pub(in super::super) fn length(&self) -> u64 {
         self.state().length

@@ -6,7 +6,7 @@
 use super::mark::{self, MARK, SECTOR};
 use super::record::{HEAD, OVERHEAD, RECORD_HEAD, encode, head};
 use crate::disk::{Disk, File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::zookeeper::folder::{create_anew, log_path, sync_folder};
 use crate::zookeeper::store::Options;
 use consensus::{Entry, Position};
@@ -28,7 +28,7 @@ pub(super) struct Appender {
     written: u64,
     /// Records on their way, which go there.
     buffer: Vec<u8>,
-    pending: Vec<Written>,
+    pending: Vec<WrittenRecord>,
     /// Up to where everything is durable.
     synced: u64,
     /// The file's length, and up to where its zeros were really written.
@@ -40,7 +40,7 @@ pub(super) struct Appender {
 
 /// A record that was written.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Written {
+pub(super) struct WrittenRecord {
     pub(super) position: Position,
     pub(super) offset: u64,
     pub(super) end: u64,
@@ -53,7 +53,7 @@ impl Appender {
         let path = log_path(number);
         // One of that name may be left that was cut off before its first record.
         let file = create_anew(disk, &path)?;
-        file.write_at(0, &head()).map_err(fault(disk, Action::Write, &path))?;
+        file.write_at(0, &head()).map_err(fault(disk, DiskOperation::Write, &path))?;
         let mut appender = Appender {
             disk: disk.clone(),
             options,
@@ -68,7 +68,7 @@ impl Appender {
             marked: 0,
         };
         appender.lengthen(HEAD)?;
-        appender.file.sync().map_err(fault(disk, Action::Sync, &path))?;
+        appender.file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
         sync_folder(disk)?;
         Ok(appender)
     }
@@ -91,11 +91,11 @@ impl Appender {
     pub(super) fn add(&mut self, entry: &Entry) {
         let offset = self.end();
         encode(&mut self.buffer, &entry.data);
-        self.pending.push(Written { position: entry.position, offset, end: self.end() });
+        self.pending.push(WrittenRecord { position: entry.position, offset, end: self.end() });
     }
 
     /// Writes the records on their way, all at once, and says which.
-    pub(super) fn flush(&mut self) -> Result<Vec<Written>, Fault> {
+    pub(super) fn flush(&mut self) -> Result<Vec<WrittenRecord>, Fault> {
         if self.pending.is_empty() {
             return Ok(Vec::new());
         }
@@ -110,7 +110,11 @@ impl Appender {
             zeros = self.marked;
         }
         self.buffer.resize((zeros - self.written) as usize, 0);
-        self.file.write_at(self.written, &self.buffer).map_err(fault(&self.disk, Action::Write, &log_path(self.number)))?;
+        self.file.write_at(self.written, &self.buffer).map_err(fault(
+            &self.disk,
+            DiskOperation::Write,
+            &log_path(self.number),
+        ))?;
         self.zeroed = self.zeroed.max(zeros);
         self.length = self.length.max(zeros);
         self.written = end;
@@ -130,7 +134,7 @@ impl Appender {
         let place = mark::place(self.written);
         let mark = mark::encode(self.number, self.written);
         self.marked = place + MARK as u64;
-        self.file.write_at(place, &mark).map_err(fault(&self.disk, Action::Write, &log_path(self.number)))
+        self.file.write_at(place, &mark).map_err(fault(&self.disk, DiskOperation::Write, &log_path(self.number)))
     }
 
     /// No more records follow. What was written is durable by now; this makes the mark so, too.
@@ -139,7 +143,7 @@ impl Appender {
     }
 
     fn sync_file(&self) -> Result<(), Fault> {
-        self.file.sync().map_err(fault(&self.disk, Action::Sync, &log_path(self.number)))
+        self.file.sync().map_err(fault(&self.disk, DiskOperation::Sync, &log_path(self.number)))
     }
 
     fn end(&self) -> u64 {
@@ -150,7 +154,7 @@ impl Appender {
     fn lengthen(&mut self, end: u64) -> Result<(), Fault> {
         let length = padded(end, self.length, self.options.preallocate_bytes);
         if length > self.length {
-            self.file.write_at(length - 1, &[0]).map_err(fault(&self.disk, Action::Write, &log_path(self.number)))?;
+            self.file.write_at(length - 1, &[0]).map_err(fault(&self.disk, DiskOperation::Write, &log_path(self.number)))?;
             self.length = length;
         }
         Ok(())

@@ -7,26 +7,26 @@
 use super::record::{self, HEAD};
 use super::{LogFile, mark};
 use crate::disk::{Disk, File, fault};
-use crate::fault::{Action, Fault};
-use crate::log::window::Window;
+use crate::fault::{DiskOperation, Fault};
+use crate::log::window::ReadBuffer;
 use crate::zookeeper::folder::{create_anew, log_path, sync_folder, unfinished};
 use consensus::Position;
 use std::io;
 use std::sync::Arc;
 
 /// Where a file is to end, and its last record then.
-pub(super) struct Cut {
+pub(super) struct TruncationPoint {
     pub(super) end: u64,
     pub(super) last: Position,
 }
 
 /// Finds the end of the last record at or before `after`. The file holds one.
-pub(super) fn place(disk: &Disk, file: &LogFile, after: Position) -> Result<Cut, Fault> {
+pub(super) fn place(disk: &Disk, file: &LogFile, after: Position) -> Result<TruncationPoint, Fault> {
     let path = log_path(file.number);
-    let failed = |error: io::Error| fault(disk, Action::Read, &path)(error);
+    let failed = |error: io::Error| fault(disk, DiskOperation::Read, &path)(error);
     let length = file.file.len().map_err(failed)?;
-    let mut window = Window::new(&file.file, length);
-    let mut cut = Cut { end: HEAD, last: Position::ZERO };
+    let mut window = ReadBuffer::new(&file.file, length);
+    let mut cut = TruncationPoint { end: HEAD, last: Position::ZERO };
     while let Some(record) = record::at(&mut window, cut.end, length, Position::ZERO).map_err(failed)? {
         if record.position > after {
             break;
@@ -45,16 +45,17 @@ pub(super) fn rewrite(disk: &Disk, file: &LogFile, end: u64) -> Result<Arc<File>
     let mut offset = 0;
     while offset < end {
         let want = usize::try_from(end - offset).map_or(buffer.len(), |left| left.min(buffer.len()));
-        let count = file.file.read_at(offset, &mut buffer[..want]).map_err(fault(disk, Action::Read, &log_path(file.number)))?;
+        let count =
+            file.file.read_at(offset, &mut buffer[..want]).map_err(fault(disk, DiskOperation::Read, &log_path(file.number)))?;
         if count == 0 {
-            return Err(fault(disk, Action::Read, &log_path(file.number))(io::ErrorKind::UnexpectedEof.into()));
+            return Err(fault(disk, DiskOperation::Read, &log_path(file.number))(io::ErrorKind::UnexpectedEof.into()));
         }
-        copy.write_at(offset, &buffer[..count]).map_err(fault(disk, Action::Write, &aside))?;
+        copy.write_at(offset, &buffer[..count]).map_err(fault(disk, DiskOperation::Write, &aside))?;
         offset += count as u64;
     }
-    copy.write_at(mark::place(end), &mark::encode(file.number, end)).map_err(fault(disk, Action::Write, &aside))?;
-    copy.sync().map_err(fault(disk, Action::Sync, &aside))?;
-    disk.rename(&aside, &log_path(file.number)).map_err(fault(disk, Action::Rename, &aside))?;
+    copy.write_at(mark::place(end), &mark::encode(file.number, end)).map_err(fault(disk, DiskOperation::Write, &aside))?;
+    copy.sync().map_err(fault(disk, DiskOperation::Sync, &aside))?;
+    disk.rename(&aside, &log_path(file.number)).map_err(fault(disk, DiskOperation::Rename, &aside))?;
     sync_folder(disk)?;
     Ok(Arc::new(copy))
 }

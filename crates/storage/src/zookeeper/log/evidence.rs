@@ -3,7 +3,7 @@
 use super::mark::{self, SECTOR};
 use super::record;
 use crate::disk::File;
-use crate::log::window::Window;
+use crate::log::window::ReadBuffer;
 use consensus::Position;
 use std::io;
 
@@ -16,7 +16,7 @@ static ZEROS: [u8; STRIDE] = [0; STRIDE];
 
 /// What was found behind a place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Evidence {
+pub(super) struct TailScan {
     /// The highest offset up to which a mark says that the file was durable; 0 if there is none.
     pub(super) marked: u64,
     /// Where the last of the whole records begins that stand behind the place; 0 if there is none.
@@ -27,9 +27,9 @@ pub(super) struct Evidence {
 
 /// Searches the bytes of file `number` from `from` on for marks, and for records after `floor`. Stops early at a record that begins
 /// at or behind `far`: more need not be known. What was never written is not read: of the 64 MiB that each file reserves ahead that is nearly all.
-pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Position, far: u64) -> io::Result<Evidence> {
-    let mut evidence = Evidence { dirty: from, ..Evidence::default() };
-    let (mut strides, mut records) = (Window::of(file, WINDOW), Window::of(file, STRIDE));
+pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Position, far: u64) -> io::Result<TailScan> {
+    let mut evidence = TailScan { dirty: from, ..TailScan::default() };
+    let (mut strides, mut records) = (ReadBuffer::of(file, WINDOW), ReadBuffer::of(file, STRIDE));
     let (mut at, mut written) = (from, from..from);
     while at < length {
         if at >= written.end {

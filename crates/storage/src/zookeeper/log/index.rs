@@ -11,7 +11,7 @@ pub(super) const POINT_BYTES: u64 = 16 << 10;
 
 /// A record at a known place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Point {
+pub(super) struct IndexPoint {
     pub(super) position: Position,
     /// The file, by the zxid in its name.
     pub(super) file: u64,
@@ -27,7 +27,7 @@ struct IndexedFile<F> {
 
 /// Records to read: all between two places of a file.
 #[derive(Debug)]
-pub(super) struct Stretch<F = File> {
+pub(super) struct RecordSpan<F = File> {
     pub(super) number: u64,
     pub(super) file: Arc<F>,
     pub(super) offset: u64,
@@ -40,7 +40,7 @@ pub(super) struct Index<F = File> {
     /// What the log begins after. Nothing tells whether anything is missing before it: each epoch counts from 1.
     base: Position,
     files: SmallMap<u64, IndexedFile<F>>,
-    points: VecDeque<Point>,
+    points: VecDeque<IndexPoint>,
 }
 
 impl<F> Index<F> {
@@ -61,9 +61,9 @@ impl<F> Index<F> {
 
     /// A record was written to the last file.
     pub(super) fn append(&mut self, position: Position, file: u64, offset: u64, end: u64) {
-        let near = |point: &Point| point.file == file && offset - point.offset < POINT_BYTES;
+        let near = |point: &IndexPoint| point.file == file && offset - point.offset < POINT_BYTES;
         if !self.points.back().is_some_and(near) {
-            self.points.push_back(Point { position, file, offset });
+            self.points.push_back(IndexPoint { position, file, offset });
         }
         self.extend(file, end);
     }
@@ -99,18 +99,18 @@ impl<F> Index<F> {
     }
 
     /// The last point at or before `position`; the first of all if there is none.
-    pub(super) fn before(&self, position: Position) -> Option<Point> {
+    pub(super) fn before(&self, position: Position) -> Option<IndexPoint> {
         let after = self.points.partition_point(|point| point.position <= position);
         self.points.get(after.saturating_sub(1)).copied()
     }
 
     /// What to read to find the transactions from the last one at or before `first` on. Nothing, if the log begins later: whoever asks
     /// takes what comes for what follows.
-    pub(super) fn plan(&self, first: Position) -> Vec<Stretch<F>> {
+    pub(super) fn plan(&self, first: Position) -> Vec<RecordSpan<F>> {
         let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
         let stretch = |(&number, held): (&u64, &IndexedFile<F>)| {
             let offset = if number == start.file { start.offset } else { HEAD };
-            Stretch { number, file: Arc::clone(&held.file), offset, end: held.end }
+            RecordSpan { number, file: Arc::clone(&held.file), offset, end: held.end }
         };
         self.files.range(start.file..).map(stretch).collect()
     }

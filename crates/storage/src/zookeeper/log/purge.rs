@@ -6,7 +6,7 @@
 
 use super::{Log, LogFile, numbers};
 use crate::disk::{Disk, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::zookeeper::folder::{log_path, sync_folder};
 use consensus::Position;
 use std::io;
@@ -47,7 +47,7 @@ impl Log {
         match disk.remove(path) {
             // ZooKeeper's zkCleanup.sh was faster.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed.map_err(fault(disk, Action::Remove, path))?,
+            removed => removed.map_err(fault(disk, DiskOperation::Remove, path))?,
         }
         self.unless_failed(|_| sync_folder(disk))?;
         Ok(disk.describe(path))

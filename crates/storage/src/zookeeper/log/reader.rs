@@ -1,10 +1,10 @@
 //! Transactions, read back from the log.
 
-use super::index::{Index, POINT_BYTES, Stretch};
+use super::index::{Index, POINT_BYTES, RecordSpan};
 use super::record;
 use crate::disk::Disk;
-use crate::fault::{Action, Fault};
-use crate::log::window::Window;
+use crate::fault::{DiskOperation, Fault};
+use crate::log::window::ReadBuffer;
 use crate::zookeeper::folder::log_path;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
@@ -56,7 +56,7 @@ impl LogReader {
         for stretch in &plan {
             found.read(stretch).map_err(|source| {
                 let path = self.disk.describe(&log_path(stretch.number));
-                Fault { action: Action::Read, path, source }
+                Fault { action: DiskOperation::Read, path, source }
             })?;
             if found.full {
                 break;
@@ -80,8 +80,8 @@ struct ReadEntries {
 }
 
 impl ReadEntries {
-    fn read(&mut self, stretch: &Stretch) -> io::Result<()> {
-        let mut window = Window::of(&stretch.file, WINDOW);
+    fn read(&mut self, stretch: &RecordSpan) -> io::Result<()> {
+        let mut window = ReadBuffer::of(&stretch.file, WINDOW);
         let mut offset = stretch.offset;
         while offset < stretch.end && !self.full {
             let record = record::at(&mut window, offset, stretch.end, Position::ZERO)?;

@@ -12,7 +12,7 @@
 //! of Quorate's say whose they are there, because a start has to know who left a tail as it is ([`super::recovery`]).
 
 use crate::disk::File;
-use crate::log::window::Window;
+use crate::log::window::ReadBuffer;
 use consensus::Position;
 use simd_adler32::adler32;
 use std::io;
@@ -46,7 +46,7 @@ const OURS: [u8; 8] = *b"Quorate\0";
 
 /// Who wrote a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Author {
+pub(super) enum WrittenBy {
     /// Quorate, which never leaves more than a batch unsynced.
     Quorate,
     /// Java, or somebody else.
@@ -62,9 +62,9 @@ pub(super) fn head() -> [u8; HEAD as usize] {
 }
 
 /// Who wrote a file that begins with these bytes; `None` if it is no log.
-pub(super) fn author(head: &[u8]) -> Option<Author> {
+pub(super) fn author(head: &[u8]) -> Option<WrittenBy> {
     let dbid = head.strip_prefix(&MAGIC)?.get(..8)?;
-    Some(if dbid == OURS { Author::Quorate } else { Author::Other })
+    Some(if dbid == OURS { WrittenBy::Quorate } else { WrittenBy::Other })
 }
 
 /// The version that the head of a log names, if it is another than the one we read. Zero is what a torn head names.
@@ -114,7 +114,12 @@ impl Record<'_> {
 
 /// The record at `offset`, if there is a whole one that ends at or before `length`. Only those after `floor` count: where nothing is
 /// known of what stands there, that spares reading what can be none.
-pub(super) fn at<'a>(window: &'a mut Window<'_>, offset: u64, length: u64, floor: Position) -> io::Result<Option<Record<'a>>> {
+pub(super) fn at<'a>(
+    window: &'a mut ReadBuffer<'_>,
+    offset: u64,
+    length: u64,
+    floor: Position,
+) -> io::Result<Option<Record<'a>>> {
     let head = window.at(offset, UPTO_ZXID)?;
     let Some(size) = plausible(head, floor).filter(|&size| offset + size <= length) else { return Ok(None) };
     // A mark looks like the beginning of a record of 5 MB. The end tells, and spares reading the rest.
@@ -137,7 +142,7 @@ pub(super) fn at<'a>(window: &'a mut Window<'_>, offset: u64, length: u64, floor
 /// Whether what begins at `offset` has a length and, behind so many bytes, the end of a record. If it is not [whole](at) all the same, Java takes
 /// it for damage, and a record without its end for one that was being written (`FileTxnIterator.next`).
 pub(super) fn has_end(file: &File, offset: u64, length: u64) -> io::Result<bool> {
-    let mut window = Window::of(file, RECORD_HEAD);
+    let mut window = ReadBuffer::of(file, RECORD_HEAD);
     let payload = window.at(offset, RECORD_HEAD)?.get(8..).and_then(|bytes| bytes.try_into().ok()).map_or(0, i32::from_be_bytes);
     let end = offset + RECORD_HEAD as u64 + u64::try_from(payload).unwrap_or(0);
     Ok(payload > 0 && end < length && window.byte(end)? == Some(END))
@@ -157,8 +162,8 @@ mod tests {
 
     #[test]
     fn the_head_is_javas_but_for_the_dbid() {
-        assert_eq!(author(&head()), Some(Author::Quorate));
-        assert_eq!(author(b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0"), Some(Author::Other));
+        assert_eq!(author(&head()), Some(WrittenBy::Quorate));
+        assert_eq!(author(b"ZKLG\0\0\0\x02\0\0\0\0\0\0\0\0"), Some(WrittenBy::Other));
         assert_eq!(author(b"ZKSN\0\0\0\x02\0\0\0\0\0\0\0\0"), None);
         assert_eq!(author(b"ZKLG\0\0\0\x02\0\0\0"), None);
     }

@@ -33,16 +33,16 @@
 //!
 //! [`Options::batch_bytes`]: crate::zookeeper::Options::batch_bytes
 
-use super::aside::set_unread_aside;
-use super::evidence::{Evidence, search};
+use super::evidence::{TailScan, search};
 use super::index::Index;
 use super::mark::{self, MARK};
 use super::reader::{LogReader, entry};
-use super::record::{self, Author, HEAD};
+use super::record::{self, HEAD, WrittenBy};
+use super::set_aside::set_unread_aside;
 use super::{LogError, LogFile};
 use crate::disk::{Disk, File, fault, write_again, write_zeros};
-use crate::fault::{Action, Fault};
-use crate::log::window::Window;
+use crate::fault::{DiskOperation, Fault};
+use crate::log::window::ReadBuffer;
 use crate::zookeeper::folder::{self, FOLDER, log_path};
 use crate::zookeeper::store::Warning;
 use consensus::{Entry, Position};
@@ -54,7 +54,7 @@ use std::sync::{Arc, Mutex};
 const WINDOW: usize = 256 << 10;
 
 /// A log as it was read: durable.
-pub(super) struct Recovery {
+pub(super) struct RecoveredLog {
     /// Those that hold what follows `base`.
     pub(super) files: Vec<LogFile>,
     pub(super) index: Arc<Mutex<Index>>,
@@ -73,15 +73,15 @@ struct FoundSegment {
     number: u64,
     file: Arc<File>,
     length: u64,
-    author: Option<Author>,
+    author: Option<WrittenBy>,
     /// The version that its head names, if it is not ours.
     version: Option<i32>,
 }
 
 /// Where the records of a file end, and what stands behind that.
-struct End {
+struct EndOfRecords {
     offset: u64,
-    evidence: Evidence,
+    evidence: TailScan,
 }
 
 /// Whether there are log files at all.
@@ -96,10 +96,10 @@ pub(super) fn recover(
     newest: Position,
     batch_bytes: u64,
     tail_bytes: usize,
-) -> Result<Recovery, LogError> {
+) -> Result<RecoveredLog, LogError> {
     let listed = list(disk)?;
     let first = first_read(disk, &listed, newest, tail_bytes as u64)?;
-    let mut walk = Walk::new(disk, snapshots, newest, tail_bytes);
+    let mut walk = LogScanner::new(disk, snapshots, newest, tail_bytes);
     let (mut ends, mut warnings) = (Vec::new(), Vec::new());
     ends.resize_with(first, || None);
     for (number, file) in listed.iter().enumerate().skip(first) {
@@ -119,8 +119,8 @@ pub(super) fn recover(
     }
     walk.finish();
     mend(disk, &listed, &ends, &mut warnings)?;
-    let Walk { files, index, base, last, before, tail, .. } = walk;
-    Ok(Recovery { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), warnings })
+    let LogScanner { files, index, base, last, before, tail, .. } = walk;
+    Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), warnings })
 }
 
 /// Which file is the first to be read. The newest snapshot holds all that is in those before one that begins with what follows it at the latest.
@@ -135,7 +135,7 @@ fn first_read(disk: &Disk, listed: &[FoundSegment], newest: Position, bytes: u64
     while first > 0 && older < bytes {
         first -= 1;
         let FoundSegment { number, file, .. } = &listed[first];
-        older += written(file).map_err(fault(disk, Action::Read, &log_path(*number)))?;
+        older += written(file).map_err(fault(disk, DiskOperation::Read, &log_path(*number)))?;
     }
     Ok(first)
 }
@@ -154,33 +154,38 @@ fn written(file: &File) -> io::Result<u64> {
 }
 
 /// Reads a file, and looks at what stands behind its records. `later` are those after it.
-fn read(walk: &mut Walk<'_>, file: &FoundSegment, later: &[FoundSegment], batch_bytes: u64) -> Result<End, LogError> {
+fn read(
+    walk: &mut LogScanner<'_>,
+    file: &FoundSegment,
+    later: &[FoundSegment],
+    batch_bytes: u64,
+) -> Result<EndOfRecords, LogError> {
     let disk = walk.disk;
     if let Some(version) = file.version {
         return Err(LogError::Version { file: disk.describe(&log_path(file.number)), version });
     }
     let offset = walk.read(file)?;
-    let far = if file.author == Some(Author::Quorate) { offset + batch_bytes } else { offset };
+    let far = if file.author == Some(WrittenBy::Quorate) { offset + batch_bytes } else { offset };
     let floor = walk.last.unwrap_or_default();
     let evidence = search(&file.file, file.number, offset, file.length, floor, far);
-    let evidence = evidence.map_err(fault(disk, Action::Read, &log_path(file.number)))?;
-    let is_javas = file.author == Some(Author::Other);
+    let evidence = evidence.map_err(fault(disk, DiskOperation::Read, &log_path(file.number)))?;
+    let is_javas = file.author == Some(WrittenBy::Other);
     let has_end = is_javas
-        && record::has_end(&file.file, offset, file.length).map_err(fault(disk, Action::Read, &log_path(file.number)))?;
+        && record::has_end(&file.file, offset, file.length).map_err(fault(disk, DiskOperation::Read, &log_path(file.number)))?;
     let durable = was_durable(file, offset, far, &evidence, walk.last, first_of(disk, later)?) || has_end;
     if durable {
         return Err(LogError::Damaged { file: disk.describe(&log_path(file.number)), offset });
     }
-    Ok(End { offset, evidence })
+    Ok(EndOfRecords { offset, evidence })
 }
 
 fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
     let look = |number: u64| {
         let path = log_path(number);
-        let file = disk.open(&path).map_err(fault(disk, Action::Open, &path))?;
-        let length = file.len().map_err(fault(disk, Action::Read, &path))?;
+        let file = disk.open(&path).map_err(fault(disk, DiskOperation::Open, &path))?;
+        let length = file.len().map_err(fault(disk, DiskOperation::Read, &path))?;
         let mut head = [0; HEAD as usize];
-        let count = file.read_at(0, &mut head).map_err(fault(disk, Action::Read, &path))?;
+        let count = file.read_at(0, &mut head).map_err(fault(disk, DiskOperation::Read, &path))?;
         let (author, version) = (record::author(&head[..count]), record::foreign_version(&head[..count]));
         Ok(FoundSegment { number, file: Arc::new(file), length, author, version })
     };
@@ -189,7 +194,7 @@ fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
 
 /// The numbers of all log files, ascending, whether they count or not.
 pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, Fault> {
-    let names = disk.list(FOLDER).map_err(fault(disk, Action::List, FOLDER))?;
+    let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
     let mut numbers: Vec<u64> = names
         .iter()
         .filter_map(|name| folder::log_zxid(name).filter(|number| folder::path(name) == log_path(*number)))
@@ -203,9 +208,9 @@ pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, Fault> {
 fn first_of(disk: &Disk, files: &[FoundSegment]) -> Result<Option<Position>, Fault> {
     for FoundSegment { number, file, length, author, .. } in files {
         if author.is_some() {
-            let mut window = Window::of(file, 1 << 10);
+            let mut window = ReadBuffer::of(file, 1 << 10);
             let first = record::at(&mut window, HEAD, *length, Position::ZERO);
-            if let Some(first) = first.map_err(fault(disk, Action::Read, &log_path(*number)))? {
+            if let Some(first) = first.map_err(fault(disk, DiskOperation::Read, &log_path(*number)))? {
                 return Ok(Some(first.position));
             }
         }
@@ -218,7 +223,7 @@ fn was_durable(
     file: &FoundSegment,
     end: u64,
     far: u64,
-    evidence: &Evidence,
+    evidence: &TailScan,
     last: Option<Position>,
     next: Option<Position>,
 ) -> bool {
@@ -236,7 +241,7 @@ fn was_durable(
 }
 
 /// A walk through the log, record by record.
-struct Walk<'a> {
+struct LogScanner<'a> {
     disk: &'a Disk,
     /// Those that there are, whole or not, ascending.
     snapshots: &'a [Position],
@@ -253,9 +258,9 @@ struct Walk<'a> {
     bytes: usize,
 }
 
-impl<'a> Walk<'a> {
-    fn new(disk: &'a Disk, snapshots: &'a [Position], newest: Position, tail_bytes: usize) -> Walk<'a> {
-        Walk {
+impl<'a> LogScanner<'a> {
+    fn new(disk: &'a Disk, snapshots: &'a [Position], newest: Position, tail_bytes: usize) -> LogScanner<'a> {
+        LogScanner {
             disk,
             snapshots,
             newest,
@@ -277,10 +282,10 @@ impl<'a> Walk<'a> {
             return Ok(0);
         }
         let path = log_path(*number);
-        let mut window = Window::of(file, WINDOW);
+        let mut window = ReadBuffer::of(file, WINDOW);
         let mut offset = HEAD;
         while let Some(record) =
-            record::at(&mut window, offset, *length, Position::ZERO).map_err(fault(self.disk, Action::Read, &path))?
+            record::at(&mut window, offset, *length, Position::ZERO).map_err(fault(self.disk, DiskOperation::Read, &path))?
         {
             let end = offset + record.size();
             self.take(record.position, record.payload, listed, offset, end)?;
@@ -387,7 +392,7 @@ impl<'a> Walk<'a> {
 }
 
 /// Makes what was read durable, and makes sure that nothing else can ever be read.
-fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<End>], warnings: &mut Vec<Warning>) -> Result<(), Fault> {
+fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], warnings: &mut Vec<Warning>) -> Result<(), Fault> {
     // What a crash left of a file that was about to begin. From the last to the first: never is there a file behind a gap.
     // But one behind a file that was passed over stays: it tells that nobody needs that.
     let mut count = listed.len();
@@ -408,30 +413,30 @@ fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<End>], warnings: &m
         });
     }
     let last = count.checked_sub(1).map(|last| (&listed[last], &ends[last]));
-    let Some((FoundSegment { number, file, length, .. }, Some(End { offset, evidence }))) = last else { return Ok(()) };
+    let Some((FoundSegment { number, file, length, .. }, Some(EndOfRecords { offset, evidence }))) = last else { return Ok(()) };
     let path = log_path(*number);
     let place = mark::place(*offset);
     let at_rest = evidence.marked == *offset
         && evidence.dirty <= place + MARK as u64
-        && is_blank(file, *offset, place).map_err(fault(disk, Action::Read, &path))?;
+        && is_blank(file, *offset, place).map_err(fault(disk, DiskOperation::Read, &path))?;
     if !at_rest {
         // The mark of an earlier end may stand there, too, and is no transaction.
-        let begins = !is_blank(file, *offset, offset + 12).map_err(fault(disk, Action::Read, &path))?;
+        let begins = !is_blank(file, *offset, offset + 12).map_err(fault(disk, DiskOperation::Read, &path))?;
         if begins && evidence.dirty > offset + MARK as u64 {
             let (file, bytes) = (disk.describe(&path), evidence.dirty - offset);
             warnings.push(Warning::LogCut { file, offset: *offset, bytes });
         }
         // A process that died, or was told of a failed sync, may have left records in the page cache only, marked clean: only
         // writing them again makes the next sync take them along.
-        write_again(file, evidence.marked, *offset).map_err(fault(disk, Action::Write, &path))?;
-        write_zeros(file, *offset, evidence.dirty).map_err(fault(disk, Action::Write, &path))?;
+        write_again(file, evidence.marked, *offset).map_err(fault(disk, DiskOperation::Write, &path))?;
+        write_zeros(file, *offset, evidence.dirty).map_err(fault(disk, DiskOperation::Write, &path))?;
     }
-    file.sync().map_err(fault(disk, Action::Sync, &path))?;
+    file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
     folder::sync_folder(disk)?;
     if !at_rest && place + MARK as u64 <= *length {
-        file.write_at(place, &mark::encode(*number, *offset)).map_err(fault(disk, Action::Write, &path))?;
+        file.write_at(place, &mark::encode(*number, *offset)).map_err(fault(disk, DiskOperation::Write, &path))?;
         // The next file may begin at once, and then this is what tells where the records of this one end.
-        file.sync().map_err(fault(disk, Action::Sync, &path))?;
+        file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
     }
     Ok(())
 }

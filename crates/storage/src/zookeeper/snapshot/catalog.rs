@@ -8,10 +8,10 @@
 
 use super::reader::ReadPurpose;
 use super::seal::SEAL_END;
-use super::{Receiving, SnapshotError, SnapshotReader, SnapshotWriter};
+use super::{SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter};
 use crate::disk::{Disk, fault};
-use crate::fault::{Action, Fault};
-use crate::zookeeper::folder::{self, FOLDER, Packing};
+use crate::fault::{DiskOperation, Fault};
+use crate::zookeeper::folder::{self, FOLDER, SnapshotCompression};
 use consensus::{NodeId, Position};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,8 +50,8 @@ impl Snapshots {
     }
 
     /// Begins to receive the snapshot that a leader sends after SNAP, whose zxid is `position`.
-    pub fn receive(&self, from: NodeId, position: Position) -> Result<Receiving, Fault> {
-        Receiving::create(self.begin(&format!("from-{from}"), position))
+    pub fn receive(&self, from: NodeId, position: Position) -> Result<SnapshotReceiver, Fault> {
+        SnapshotReceiver::create(self.begin(&format!("from-{from}"), position))
     }
 
     /// The newest snapshot that is whole. Reads all of it.
@@ -122,7 +122,7 @@ impl Snapshots {
     pub(super) fn begin(&self, name: &str, position: Position) -> CatalogEntry {
         let number = self.begun.fetch_add(1, Ordering::Relaxed);
         let path = folder::unfinished(&format!("{name}-{number}"));
-        CatalogEntry { disk: self.disk.clone(), path, packing: Packing::Plain, position }
+        CatalogEntry { disk: self.disk.clone(), path, packing: SnapshotCompression::Plain, position }
     }
 
     /// What snapshots there are, whole or not, oldest first.
@@ -132,7 +132,7 @@ impl Snapshots {
 
     /// All snapshots, newest first.
     fn list(&self) -> Result<Vec<CatalogEntry>, Fault> {
-        let names = self.disk.list(FOLDER).map_err(fault(&self.disk, Action::List, FOLDER))?;
+        let names = self.disk.list(FOLDER).map_err(fault(&self.disk, DiskOperation::List, FOLDER))?;
         let named = |name: &String| {
             let (zxid, packing) = folder::snapshot_zxid(name)?;
             Some(CatalogEntry { disk: self.disk.clone(), path: folder::path(name), packing, position: Position::from_zxid(zxid) })
@@ -152,7 +152,7 @@ fn check(named: CatalogEntry) -> Result<(), SnapshotError> {
 
 /// Whether a snapshot can be read and ends as one should (FileSnap.findNValidSnapshots). Of packed ones nothing is looked at.
 fn looks_whole(named: &CatalogEntry) -> bool {
-    if named.packing != Packing::Plain {
+    if named.packing != SnapshotCompression::Plain {
         return true;
     }
     let CatalogEntry { disk, path, .. } = named;
@@ -169,7 +169,7 @@ fn looks_whole(named: &CatalogEntry) -> bool {
 pub(super) struct CatalogEntry {
     pub(super) disk: Disk,
     pub(super) path: String,
-    pub(super) packing: Packing,
+    pub(super) packing: SnapshotCompression,
     pub(super) position: Position,
 }
 
@@ -204,7 +204,7 @@ impl SealedSnapshot {
     pub fn publish(self) -> Result<DurableSnapshot, Fault> {
         let CatalogEntry { disk, path, position, .. } = &self.named;
         let name = folder::snapshot_path(position.zxid());
-        disk.rename(path, &name).map_err(fault(disk, Action::Rename, path))?;
+        disk.rename(path, &name).map_err(fault(disk, DiskOperation::Rename, path))?;
         folder::sync_folder(disk)?;
         Ok(DurableSnapshot { named: CatalogEntry { path: name, ..self.named } })
     }

@@ -5,7 +5,7 @@ use super::reader::ReadPurpose;
 use super::writer::SYNC_BYTES;
 use super::{SnapshotError, SnapshotReader, Snapshots};
 use crate::disk::{File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 use crate::zookeeper::folder;
 use bytes::Bytes;
 
@@ -24,8 +24,8 @@ impl DurableSnapshot {
     /// Opens its file.
     pub fn open(&self) -> Result<SnapshotFile, Fault> {
         let named = self.named().clone();
-        let file = named.disk.open(&named.path).map_err(fault(&named.disk, Action::Open, &named.path))?;
-        let length = file.len().map_err(fault(&named.disk, Action::Read, &named.path))?;
+        let file = named.disk.open(&named.path).map_err(fault(&named.disk, DiskOperation::Open, &named.path))?;
+        let length = file.len().map_err(fault(&named.disk, DiskOperation::Read, &named.path))?;
         Ok(SnapshotFile { named, file, length, offset: 0 })
     }
 }
@@ -40,7 +40,7 @@ impl SnapshotFile {
     pub fn next_piece(&mut self) -> Result<Option<Bytes>, Fault> {
         let CatalogEntry { disk, path, .. } = &self.named;
         let mut piece = vec![0; PIECE];
-        let count = self.file.read_at(self.offset, &mut piece).map_err(fault(disk, Action::Read, path))?;
+        let count = self.file.read_at(self.offset, &mut piece).map_err(fault(disk, DiskOperation::Read, path))?;
         piece.truncate(count);
         self.offset += count as u64;
         Ok((count > 0).then(|| piece.into()))
@@ -59,7 +59,7 @@ impl Snapshots {
     pub fn upload(&self) -> Result<UploadedSnapshot, Fault> {
         folder::make_if_gone(self.disk())?;
         let named = self.begin("uploaded", consensus::Position::ZERO);
-        let file = named.disk.create(&named.path).map_err(fault(&named.disk, Action::Create, &named.path))?;
+        let file = named.disk.create(&named.path).map_err(fault(&named.disk, DiskOperation::Create, &named.path))?;
         Ok(UploadedSnapshot { named, file, length: 0 })
     }
 }
@@ -68,11 +68,11 @@ impl UploadedSnapshot {
     /// Appends the next bytes.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         let CatalogEntry { disk, path, .. } = &self.named;
-        self.file.write_at(self.length, bytes).map_err(fault(disk, Action::Write, path))?;
+        self.file.write_at(self.length, bytes).map_err(fault(disk, DiskOperation::Write, path))?;
         let before = self.length;
         self.length += bytes.len() as u64;
         if self.length / SYNC_BYTES > before / SYNC_BYTES {
-            self.file.sync().map_err(fault(disk, Action::Sync, path))?;
+            self.file.sync().map_err(fault(disk, DiskOperation::Sync, path))?;
         }
         Ok(())
     }

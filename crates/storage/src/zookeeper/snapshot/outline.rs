@@ -21,7 +21,7 @@ pub(super) struct FormatError {
 
 /// What comes next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Next {
+enum NextField {
     SessionCount,
     AclCount,
     AclKey,
@@ -35,13 +35,13 @@ enum Next {
     End,
 }
 
-impl Next {
+impl NextField {
     /// How many bytes are to be looked at.
     fn size(self) -> usize {
         match self {
-            Next::AclKey => 8,
-            Next::ShortPath => 1,
-            Next::End => 0,
+            NextField::AclKey => 8,
+            NextField::ShortPath => 1,
+            NextField::End => 0,
             _ => 4,
         }
     }
@@ -51,8 +51,8 @@ impl Next {
 const NODE_REST: u64 = 8 + 60;
 
 /// Finds the end of a body whose bytes arrive in pieces.
-pub(super) struct Outline {
-    next: Next,
+pub(super) struct BodyScanner {
+    next: NextField,
     /// Bytes to pass over first.
     skip: u64,
     /// The beginning of a number whose rest has not arrived.
@@ -64,14 +64,14 @@ pub(super) struct Outline {
     offset: u64,
 }
 
-impl Outline {
-    pub(super) fn new() -> Outline {
-        Outline { next: Next::SessionCount, skip: 0, field: [0; 8], have: 0, lists: 0, acls: 0, offset: 0 }
+impl BodyScanner {
+    pub(super) fn new() -> BodyScanner {
+        BodyScanner { next: NextField::SessionCount, skip: 0, field: [0; 8], have: 0, lists: 0, acls: 0, offset: 0 }
     }
 
     /// Whether the end was seen.
     pub(super) fn whole(&self) -> bool {
-        self.next == Next::End
+        self.next == NextField::End
     }
 
     /// Looks at the next bytes: how many of them belong to the body. All do, unless it ends among them.
@@ -105,61 +105,61 @@ impl Outline {
         // None counts as empty.
         let length = if number == -1 { Some(0) } else { count.map(u64::from) };
         self.next = match self.next {
-            Next::SessionCount => {
+            NextField::SessionCount => {
                 self.skip = 12 * u64::from(count.ok_or("the number of sessions")?);
-                Next::AclCount
+                NextField::AclCount
             }
-            Next::AclCount => {
+            NextField::AclCount => {
                 self.lists = count.ok_or("the number of ACL lists")?;
                 self.list()
             }
-            Next::AclKey => Next::AclLength,
-            Next::AclLength => {
+            NextField::AclKey => NextField::AclLength,
+            NextField::AclLength => {
                 self.acls = count.ok_or("the number of ACLs")?;
                 self.acl()
             }
-            Next::Permissions => Next::Scheme,
-            Next::Scheme => {
+            NextField::Permissions => NextField::Scheme,
+            NextField::Scheme => {
                 self.skip = length.ok_or("the length of an ACL's scheme")?;
-                Next::Id
+                NextField::Id
             }
-            Next::Id => {
+            NextField::Id => {
                 self.skip = length.ok_or("the length of an ACL's id")?;
                 self.acl()
             }
-            Next::PathLength => match count.ok_or("the length of a path")? {
-                1 => Next::ShortPath,
+            NextField::PathLength => match count.ok_or("the length of a path")? {
+                1 => NextField::ShortPath,
                 length => {
                     self.skip = u64::from(length);
-                    Next::Data
+                    NextField::Data
                 }
             },
-            Next::ShortPath if self.field[0] == b'/' => Next::End,
-            Next::ShortPath => return Err("a path"),
-            Next::Data => {
+            NextField::ShortPath if self.field[0] == b'/' => NextField::End,
+            NextField::ShortPath => return Err("a path"),
+            NextField::Data => {
                 self.skip = NODE_REST + length.ok_or("the length of a node's data")?;
-                Next::PathLength
+                NextField::PathLength
             }
-            Next::End => Next::End,
+            NextField::End => NextField::End,
         };
         Ok(())
     }
 
-    fn list(&mut self) -> Next {
+    fn list(&mut self) -> NextField {
         match self.lists.checked_sub(1) {
             Some(left) => {
                 self.lists = left;
-                Next::AclKey
+                NextField::AclKey
             }
-            None => Next::PathLength,
+            None => NextField::PathLength,
         }
     }
 
-    fn acl(&mut self) -> Next {
+    fn acl(&mut self) -> NextField {
         match self.acls.checked_sub(1) {
             Some(left) => {
                 self.acls = left;
-                Next::Permissions
+                NextField::Permissions
             }
             None => self.list(),
         }
@@ -203,7 +203,7 @@ mod tests {
         let mut followed = body.clone();
         followed.extend(b"what follows");
         for size in 1..=followed.len() {
-            let mut outline = Outline::new();
+            let mut outline = BodyScanner::new();
             let mut taken = 0;
             for piece in followed.chunks(size) {
                 taken += outline.take(piece).unwrap();
@@ -211,7 +211,7 @@ mod tests {
             assert!(outline.whole());
             assert_eq!(taken, body.len(), "pieces of {size} bytes");
         }
-        let mut outline = Outline::new();
+        let mut outline = BodyScanner::new();
         assert_eq!(outline.take(&body[..body.len() - 1]).unwrap(), body.len() - 1);
         assert!(!outline.whole());
     }
@@ -221,10 +221,10 @@ mod tests {
         let mut body = body();
         let place = body.len() - 5 - 68 - 4;
         body[place] = 0x80;
-        let wrong = Outline::new().take(&body).unwrap_err();
+        let wrong = BodyScanner::new().take(&body).unwrap_err();
         assert_eq!(wrong, FormatError { offset: place as u64, expected: "the length of a node's data" });
         // However the bytes arrive.
-        let mut outline = Outline::new();
+        let mut outline = BodyScanner::new();
         let again = body.chunks(1).find_map(|piece| outline.take(piece).err());
         assert_eq!(again, Some(wrong));
     }

@@ -2,11 +2,11 @@
 
 use super::SnapshotError;
 use super::catalog::CatalogEntry;
-use super::outline::Outline;
-use super::seal::{DIGEST, HEAD, Sum, TAIL_MAX};
+use super::outline::BodyScanner;
+use super::seal::{DIGEST, HEAD, RunningChecksum, TAIL_MAX};
 use super::source::{Source, nonsense};
 use crate::disk::fault;
-use crate::fault::Action;
+use crate::fault::DiskOperation;
 use bytes::Bytes;
 use std::io;
 
@@ -29,8 +29,8 @@ pub struct SnapshotReader {
     source: Source,
     /// What was read of the file so far, uncompressed.
     offset: u64,
-    sum: Sum,
-    outline: Outline,
+    sum: RunningChecksum,
+    outline: BodyScanner,
     state: State,
 }
 
@@ -46,10 +46,18 @@ impl SnapshotReader {
         let CatalogEntry { disk, path, packing, position } = &named;
         let file = match disk.open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(SnapshotError::NoSuch { position: *position }),
-            opened => opened.map_err(fault(disk, Action::Open, path))?,
+            opened => opened.map_err(fault(disk, DiskOperation::Open, path))?,
         };
         let source = Source::new(file, *packing);
-        Ok(SnapshotReader { named, reader, source, offset: 0, sum: Sum::new(), outline: Outline::new(), state: State::Head })
+        Ok(SnapshotReader {
+            named,
+            reader,
+            source,
+            offset: 0,
+            sum: RunningChecksum::new(),
+            outline: BodyScanner::new(),
+            state: State::Head,
+        })
     }
 
     /// The next piece; `None` after the last, once all checksums have been compared.
@@ -91,7 +99,7 @@ impl SnapshotReader {
         if self.outline.whole() {
             let mut tail = piece.split_off(taken);
             tail.extend(self.fill(TAIL_MAX)?);
-            let sum = std::mem::replace(&mut self.sum, Sum::new());
+            let sum = std::mem::replace(&mut self.sum, RunningChecksum::new());
             let digest = sum.check(&tail).map_err(|(offset, expected)| self.damaged(self.offset + offset, expected))?;
             self.state = match digest {
                 Some(digest) if self.reader == ReadPurpose::Machine => State::Digest(digest),
@@ -110,7 +118,7 @@ impl SnapshotReader {
                 Ok(buffer)
             }
             Err(error) if nonsense(&error) => Err(self.damaged(self.offset, "packed bytes that can be unpacked")),
-            Err(error) => Err(fault(&self.named.disk, Action::Read, &self.named.path)(error).into()),
+            Err(error) => Err(fault(&self.named.disk, DiskOperation::Read, &self.named.path)(error).into()),
         }
     }
 

@@ -32,11 +32,11 @@ pub(super) const TAIL_MAX: usize = 1 << 10;
 pub(super) const SEAL_END: [u8; 5] = *b"\0\0\0\x01/";
 
 /// The checksum of everything so far.
-pub(super) struct Sum(Adler32);
+pub(super) struct RunningChecksum(Adler32);
 
-impl Sum {
-    pub(super) fn new() -> Sum {
-        Sum(Adler32::new())
+impl RunningChecksum {
+    pub(super) fn new() -> RunningChecksum {
+        RunningChecksum(Adler32::new())
     }
 
     pub(super) fn add(&mut self, bytes: &[u8]) {
@@ -119,8 +119,8 @@ fn understood(part: &[u8]) -> Option<[u8; DIGEST]> {
 mod tests {
     use super::*;
 
-    fn sum() -> Sum {
-        let mut sum = Sum::new();
+    fn sum() -> RunningChecksum {
+        let mut sum = RunningChecksum::new();
         sum.add(b"head and body");
         sum
     }

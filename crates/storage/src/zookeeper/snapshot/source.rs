@@ -1,6 +1,6 @@
 //! The bytes of a snapshot, whether Java packed them or not.
 
-use super::super::folder::Packing;
+use super::super::folder::SnapshotCompression;
 use crate::disk::File;
 use flate2::read::MultiGzDecoder;
 use std::io::{self, BufReader, Read};
@@ -20,12 +20,14 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub(super) fn new(file: File, packing: Packing) -> Source {
+    pub(super) fn new(file: File, packing: SnapshotCompression) -> Source {
         let file = FileReader { file, offset: 0 };
         match packing {
-            Packing::Plain => Source::Plain(file),
-            Packing::Gzip => Source::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file)))),
-            Packing::Snappy => Source::Snappy(Snappy { inner: BufReader::new(file), begun: false, block: Vec::new(), at: 0 }),
+            SnapshotCompression::Plain => Source::Plain(file),
+            SnapshotCompression::Gzip => Source::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file)))),
+            SnapshotCompression::Snappy => {
+                Source::Snappy(Snappy { inner: BufReader::new(file), begun: false, block: Vec::new(), at: 0 })
+            }
         }
     }
 

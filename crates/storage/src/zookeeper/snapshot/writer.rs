@@ -1,11 +1,11 @@
 //! Writes a snapshot: this server's own, or a leader's as it arrives.
 
 use super::catalog::{CatalogEntry, SealedSnapshot};
-use super::outline::Outline;
-use super::seal::{DIGEST, HEAD, Sum};
+use super::outline::BodyScanner;
+use super::seal::{DIGEST, HEAD, RunningChecksum};
 use super::{Progress, SnapshotError};
 use crate::disk::{File, fault};
-use crate::fault::{Action, Fault};
+use crate::fault::{DiskOperation, Fault};
 
 /// After so many bytes, what was written is synced: a sync of gigabytes at the end would hold up the log's.
 pub(super) const SYNC_BYTES: u64 = 8 << 20;
@@ -20,15 +20,23 @@ struct Sink {
     buffer: Vec<u8>,
     offset: u64,
     synced: u64,
-    sum: Sum,
-    outline: Outline,
+    sum: RunningChecksum,
+    outline: BodyScanner,
 }
 
 impl Sink {
     fn create(named: CatalogEntry) -> Result<Sink, Fault> {
         let CatalogEntry { disk, path, .. } = &named;
-        let file = disk.create(path).map_err(fault(disk, Action::Create, path))?;
-        let mut sink = Sink { named, file, buffer: Vec::new(), offset: 0, synced: 0, sum: Sum::new(), outline: Outline::new() };
+        let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
+        let mut sink = Sink {
+            named,
+            file,
+            buffer: Vec::new(),
+            offset: 0,
+            synced: 0,
+            sum: RunningChecksum::new(),
+            outline: BodyScanner::new(),
+        };
         sink.add(&HEAD)?;
         Ok(sink)
     }
@@ -47,7 +55,7 @@ impl Sink {
 
     fn seal(mut self, digest: Option<&[u8; DIGEST]>) -> Result<SealedSnapshot, Fault> {
         assert!(self.outline.whole(), "a snapshot is sealed once it is whole");
-        let sum = std::mem::replace(&mut self.sum, Sum::new());
+        let sum = std::mem::replace(&mut self.sum, RunningChecksum::new());
         let tail = sum.tail(digest, self.named.position.zxid());
         self.buffer.extend_from_slice(&tail);
         self.flush()?;
@@ -57,7 +65,7 @@ impl Sink {
 
     fn flush(&mut self) -> Result<(), Fault> {
         let CatalogEntry { disk, path, .. } = &self.named;
-        self.file.write_at(self.offset, &self.buffer).map_err(fault(disk, Action::Write, path))?;
+        self.file.write_at(self.offset, &self.buffer).map_err(fault(disk, DiskOperation::Write, path))?;
         self.offset += self.buffer.len() as u64;
         self.buffer.clear();
         Ok(())
@@ -65,7 +73,7 @@ impl Sink {
 
     fn sync(&mut self) -> Result<(), Fault> {
         let CatalogEntry { disk, path, .. } = &self.named;
-        self.file.sync().map_err(fault(disk, Action::Sync, path))?;
+        self.file.sync().map_err(fault(disk, DiskOperation::Sync, path))?;
         self.synced = self.offset;
         Ok(())
     }
@@ -117,13 +125,13 @@ impl SnapshotWriter {
 }
 
 /// Receives a leader's snapshot, under a name that nobody looks at. Dropping it leaves the file there until the next start.
-pub struct Receiving {
+pub struct SnapshotReceiver {
     sink: Sink,
 }
 
-impl Receiving {
-    pub(super) fn create(named: CatalogEntry) -> Result<Receiving, Fault> {
-        Ok(Receiving { sink: Sink::create(named)? })
+impl SnapshotReceiver {
+    pub(super) fn create(named: CatalogEntry) -> Result<SnapshotReceiver, Fault> {
+        Ok(SnapshotReceiver { sink: Sink::create(named)? })
     }
 
     /// Takes the next bytes from the connection. The snapshot says itself where it ends; what follows it is left.

@@ -1,0 +1,104 @@
+//! What a member writes down: for whoever asks it, in its log, and in its journal for the morning after.
+//!
+//! Beside the protocol's decisions that is what befell the member: who led, that it was told to stop, that its clock jumped, how a leader
+//! was found that said nothing.
+
+use super::disk::DataCommand;
+use super::peer::Transport;
+use super::status::StatusBoard;
+use consensus::NodeId;
+use raft::{CampaignReason, Decision};
+use server::clock::wall;
+use server::journal_queue::{JournalNote, JournalQueue};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::Sender;
+use std::time::Duration;
+use tracing::info;
+
+/// Writes decisions to the log, the journal and the status. Clones write to the same.
+#[derive(Clone)]
+pub(crate) struct DecisionLog {
+    me: NodeId,
+    notes: Arc<JournalQueue>,
+    board: StatusBoard,
+    transport: Arc<Transport>,
+    data: Sender<DataCommand>,
+    /// Whether this member has read of itself in the log.
+    belongs: Arc<AtomicBool>,
+}
+
+impl DecisionLog {
+    pub(crate) fn new(me: NodeId, board: StatusBoard, transport: Arc<Transport>, data: Sender<DataCommand>) -> DecisionLog {
+        DecisionLog { me, notes: Arc::new(JournalQueue::new()), board, transport, data, belongs: Arc::default() }
+    }
+
+    /// What each file of the journal is to begin with: of which cluster it tells.
+    pub(crate) fn begin(&self, cluster: u64, election_timeout: Duration) {
+        let text = format!("began in cluster {cluster:x}, with an election timeout of {} ms", election_timeout.as_millis());
+        let wall = wall().0;
+        self.board.note_decision(wall, text.clone());
+        self.put(self.notes.heading(wall, || self.in_names(&text)));
+    }
+
+    /// The protocol has decided something.
+    pub(crate) fn explain(&self, decision: &Decision) {
+        if let Decision::MembersChanged { configuration, old } = decision {
+            let belongs = configuration.contains(self.me) || old.contains(&self.me);
+            if !self.belongs.fetch_or(belongs, Ordering::Relaxed) && !belongs {
+                // It is new, and reads how the members changed before it was one of them.
+                return;
+            }
+        }
+        let text = decision.to_string();
+        info!("{text}");
+        if tells_who_leads(decision) {
+            self.write(text);
+        } else if let Some(text) = self.notes.worth(&text) {
+            self.write(text);
+        }
+    }
+
+    /// Something happened that happens rarely.
+    pub(crate) fn tell(&self, text: String) {
+        info!("{text}");
+        self.write(text);
+    }
+
+    /// Something happened that may happen over and over.
+    pub(crate) fn tell_now_and_then(&self, text: &str) {
+        info!("{text}");
+        if let Some(text) = self.notes.worth(text) {
+            self.write(text);
+        }
+    }
+
+    fn write(&self, text: String) {
+        let wall = wall().0;
+        let note = self.notes.note(wall, || self.in_names(&text));
+        self.board.note_decision(wall, text);
+        self.put(note);
+    }
+
+    /// For whoever reads it in the morning.
+    fn in_names(&self, text: &str) -> String {
+        self.transport.shared.known_members.in_names(&format!("{} {text}", self.me))
+    }
+
+    fn put(&self, note: Option<JournalNote>) {
+        if let Some(note) = note {
+            // A disk thread that is gone has said why, or is about to.
+            let _ = self.data.send(DataCommand::Note(note));
+        }
+    }
+}
+
+/// Without these nobody can say later who led, however often that changed.
+fn tells_who_leads(decision: &Decision) -> bool {
+    let stood_for_transfer = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
+    let changes = matches!(
+        decision,
+        Decision::Won { .. } | Decision::SteppedDown { .. } | Decision::HandsOver { .. } | Decision::Transfers { .. }
+    );
+    changes || stood_for_transfer
+}

@@ -1,0 +1,161 @@
+//! How whoever comes to a port speaks: in the clear, with TLS, or as it likes.
+
+use super::super::config::Config;
+use super::super::error::StartError;
+use super::caller::ConnectionUser;
+use etcd::url::{Address, Url};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tls::{Acceptor, CertificateRequest, Connector, HandshakeThread, Settings, Socket, Stream, keep_self_signed};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tracing::{debug, warn};
+
+/// The first byte of a TLS handshake (RFC 8446 §5.1). No request in the clear begins with it.
+const HANDSHAKE: u8 = 0x16;
+/// Between two lines of the log about who was refused; and before the same is said again.
+const PAUSE: Duration = Duration::from_millis(100);
+const REPEAT: Duration = Duration::from_secs(10);
+
+/// What is spoken on a port.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Schemes {
+    plain: bool,
+    secure: bool,
+}
+
+impl Schemes {
+    pub(crate) fn of(url: &Url) -> Schemes {
+        Schemes { plain: !url.is_secure(), secure: url.is_secure() }
+    }
+
+    /// The same port was given once more, with another scheme.
+    pub(crate) fn and(self, other: Schemes) -> Schemes {
+        Schemes { plain: self.plain || other.plain, secure: self.secure || other.secure }
+    }
+}
+
+/// The way in for clients or for peers.
+#[derive(Clone)]
+pub(crate) struct PortAcceptor {
+    acceptor: Option<Acceptor>,
+    /// What the log says when somebody is refused: the words are etcd's.
+    refusal: &'static str,
+    told: Arc<Mutex<Option<(Instant, String)>>>,
+}
+
+/// All that a member needs to speak TLS.
+pub(crate) struct TlsEndpoints {
+    pub(crate) clients: PortAcceptor,
+    pub(crate) peers: PortAcceptor,
+    /// The way to other members.
+    pub(crate) connector: Connector,
+}
+
+impl TlsEndpoints {
+    /// Reads all certificates; makes those that the member is to make itself.
+    pub(crate) fn open(config: &Config) -> Result<TlsEndpoints, StartError> {
+        let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
+        let own = |name: &str, urls: &[&Vec<Url>], good_for: Option<Duration>, given: &Settings| {
+            let Some(good_for) = good_for.filter(|_| given.own.is_none()) else { return Ok(given.clone()) };
+            let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
+            let folder = config.data_dir.join("fixtures").join(name);
+            let own = keep_self_signed(&folder, CertificateRequest { common_name: "", hosts: &hosts, good_for })?;
+            // Nobody stands behind such certificates, so whoever calls the others takes any.
+            Ok::<_, StartError>(Settings { own: Some(own), trust_any_server: true, ..given.clone() })
+        };
+        let clients = own("client", &clients, config.client_auto_tls, &config.client_tls)?;
+        let peers = own("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
+        // Each has its own: when thousands of clients come back at once, the members have to find each other first.
+        let thread = |settings: &Settings, kind: &str| {
+            let thread = settings.own.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
+            thread.transpose().map_err(StartError::Thread)
+        };
+        let (clients_thread, peers_thread) = (thread(&clients, "tls")?, thread(&peers, "peer tls")?);
+        let acceptor = |settings: &Settings, thread: &Option<HandshakeThread>, protocols: &'static [&'static str]| {
+            let Some(thread) = thread.clone() else { return Ok(None) };
+            Acceptor::new(Settings { application_protocols: protocols, ..settings.clone() }, thread).map(Some)
+        };
+        let entrance = |acceptor, refusal| PortAcceptor { acceptor, refusal, told: Arc::default() };
+        Ok(TlsEndpoints {
+            clients: entrance(
+                acceptor(&clients, &clients_thread, &["h2", "http/1.1"])?,
+                "rejected connection on client endpoint",
+            ),
+            peers: entrance(acceptor(&peers, &peers_thread, &["http/1.1"])?, "rejected connection on peer endpoint"),
+            connector: Connector::new(peers, peers_thread.or(clients_thread))?,
+        })
+    }
+}
+
+impl PortAcceptor {
+    /// Whether TLS can be spoken here.
+    pub(crate) fn is_secure(&self) -> bool {
+        self.acceptor.is_some()
+    }
+
+    /// Lets somebody in who speaks as is spoken here; within `patience` it must begin. Its bytes travel on what `carry` makes of the socket.
+    pub(crate) async fn enter<S: Socket + 'static>(
+        &self,
+        (socket, from): (TcpStream, SocketAddr),
+        speech: Schemes,
+        patience: Duration,
+        carry: impl FnOnce(TcpStream) -> S,
+    ) -> Option<(Stream, Option<ConnectionUser>)> {
+        let mut first = [0];
+        match timeout(patience, socket.peek(&mut first)).await {
+            Ok(Ok(1..)) => {}
+            // Whoever only looks whether somebody listens leaves without a word.
+            ended => {
+                debug!(%from, ?ended, "somebody came and said nothing");
+                return None;
+            }
+        }
+        let secure = first[0] == HANDSHAKE;
+        match &self.acceptor {
+            _ if !secure && speech.plain => Some((Stream::plain(carry(socket)), None)),
+            Some(acceptor) if secure && speech.secure => match acceptor.accept(socket, from.ip(), carry).await {
+                Ok((stream, caller)) => Some((stream, caller.common_name.map(|name| ConnectionUser(name.into())))),
+                Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
+                    self.tell(from, "it left during the handshake: it may not trust the certificate that is shown here");
+                    None
+                }
+                Err(error) => {
+                    self.tell(from, &error.to_string());
+                    None
+                }
+            },
+            _ => {
+                let why = if secure {
+                    "it speaks TLS, and this port is for http://"
+                } else {
+                    "it does not speak TLS, and this port is for https://"
+                };
+                self.tell(from, why);
+                // A connection that is closed with words in it that nobody read ends with an error at the other end.
+                let _ = socket.try_read(&mut [0; 4096]);
+                None
+            }
+        }
+    }
+
+    /// Says who was refused, not too often.
+    fn tell(&self, from: SocketAddr, why: &str) {
+        let mut told = self.told.lock().expect("nobody panics while holding it");
+        let same = format!("{} {why}", from.ip());
+        let too_soon = |(when, what): &(Instant, String)| when.elapsed() < if *what == same { REPEAT } else { PAUSE };
+        if !told.as_ref().is_some_and(too_soon) {
+            *told = Some((Instant::now(), same));
+            warn!(remote_addr = %from, error = why, "{}", self.refusal);
+        }
+    }
+}
+
+fn host(url: &Url) -> Option<String> {
+    match url.address() {
+        Address::Tcp { host, .. } if !host.is_empty() => Some(host.clone()),
+        _ => None,
+    }
+}

@@ -1,0 +1,54 @@
+//! A look at a leader that says nothing: whether its process is gone, stands still, or cannot be reached.
+//!
+//! Nothing is decided by it. It is written down for people, who may not have the leader's own journal.
+
+use super::super::address::resolve;
+use super::Transport;
+use super::inbox::PeerEvent;
+use consensus::NodeId;
+use etcd::peer::http::PROBING;
+use etcd::url::Url;
+use server::leader_probe::ProbeResult;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::timeout;
+
+/// How long a connection may take, and then an answer.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Looks at `peer` and tells of it.
+pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: UnboundedSender<PeerEvent>) {
+    let Some(urls) = transport.peer(peer).map(|peer| peer.urls.all()) else { return };
+    let mut sight = None;
+    for url in &urls {
+        let found = look_at(&transport, url).await;
+        // Any address at which it answers says more than one at which it does not.
+        let is_more = |known: ProbeResult| matches!(found, ProbeResult::Answers(_)) || known == ProbeResult::Gone;
+        if sight.is_none_or(is_more) {
+            sight = Some(found);
+        }
+    }
+    if let Some(sight) = sight {
+        // A replica that is gone writes nothing down.
+        let _ = events.send(PeerEvent::Seen { peer, sight });
+    }
+}
+
+async fn look_at(transport: &Transport, url: &Url) -> ProbeResult {
+    let begun = Instant::now();
+    let Ok(Ok(endpoints)) = timeout(PATIENCE, resolve(url)).await else { return ProbeResult::Unreachable };
+    let mut sight = ProbeResult::Gone;
+    for endpoint in endpoints {
+        match timeout(PATIENCE, endpoint.connect()).await {
+            Ok(Ok(_)) => {
+                let answer = transport.shared.client.get(url, PROBING, PATIENCE).await;
+                return if answer.is_ok() { ProbeResult::Answers(begun.elapsed()) } else { ProbeResult::StandsStill };
+            }
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
+            _ => sight = ProbeResult::Unreachable,
+        }
+    }
+    sight
+}

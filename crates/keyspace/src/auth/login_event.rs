@@ -1,0 +1,56 @@
+//! Who has logged in, for whoever keeps the tokens.
+
+use super::Auth;
+use crate::{Keyspace, Values};
+use alloc::vec::Vec;
+use bytes::Bytes;
+
+/// Something that happened to log-ins. It is the same on every member, so that a token is good at all of them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LoginEvent {
+    /// Somebody has logged in.
+    In {
+        /// Who.
+        user: Bytes,
+        /// What his token begins with.
+        token: Bytes,
+    },
+    /// Somebody is gone, or has another password: his tokens are no good any more.
+    Out {
+        /// Who.
+        user: Bytes,
+    },
+    /// Rights are not judged any more: no token is good any more.
+    AllOut,
+}
+
+/// What happened since it was last asked for.
+#[derive(Debug, Default)]
+pub(crate) struct LoginAccount {
+    /// Nobody asks before somebody has asked for the first time.
+    is_kept: bool,
+    news: Vec<LoginEvent>,
+}
+
+impl LoginAccount {
+    pub(super) fn note(&mut self, news: LoginEvent) {
+        if self.is_kept {
+            self.news.push(news);
+        }
+    }
+}
+
+impl Auth {
+    /// Goes on with the account of the machine that this one replaces.
+    pub(crate) fn succeed(&mut self, before: &Auth) {
+        self.account.is_kept = before.account.is_kept;
+    }
+}
+
+impl<V: Values> Keyspace<V> {
+    /// What happened to log-ins since this was last called. From the first call on an account is kept, so it is to be called again and again.
+    pub fn take_login_news(&mut self) -> Vec<LoginEvent> {
+        self.auth.account.is_kept = true;
+        core::mem::take(&mut self.auth.account.news)
+    }
+}

@@ -1,0 +1,174 @@
+//! Who may ask for a range that ends before it begins.
+//!
+//! It holds no key, but whether it is permitted decides whether the rest of its transaction is carried out, and all members have to decide alike. etcd looks for
+//! a permission that covers the first key, in a tree that is made for ranges which end behind it (pkg/adt/interval_tree.go): of such a range it passes
+//! over parts of the tree. So the answer depends on the tree's shape, and here it has the same: red and black (Cormen, Introduction to Algorithms,
+//! chapter 13), by first keys, filled in the order of the roles' names and of their permissions.
+
+use super::Permission;
+use super::spans::{SpanEnd, end};
+use alloc::vec::Vec;
+use bytes::Bytes;
+
+/// The place of a node that is not there. It is black.
+const NONE: usize = 0;
+
+/// Permissions by their first keys.
+pub(super) struct PermissionTree {
+    nodes: Vec<Node>,
+    root: usize,
+}
+
+struct Node {
+    /// No key at all comes behind all others, as in etcd.
+    first: SpanEnd,
+    end: SpanEnd,
+    parent: usize,
+    /// What begins before it, and what does not.
+    children: [usize; 2],
+    is_red: bool,
+}
+
+impl PermissionTree {
+    pub(super) fn of<'a>(permissions: impl Iterator<Item = &'a Permission>) -> PermissionTree {
+        let none = Node { first: SpanEnd::Nowhere, end: SpanEnd::Nowhere, parent: NONE, children: [NONE; 2], is_red: false };
+        let mut tree = PermissionTree { nodes: Vec::from([none]), root: NONE };
+        permissions.for_each(|permission| tree.insert(place(&permission.key), end(permission)));
+        tree
+    }
+
+    /// Whether etcd finds a permission that covers `key`, asked for a range that ends at `range_end`, which is not behind it.
+    pub(super) fn covers(&self, key: &Bytes, range_end: &Bytes) -> bool {
+        self.covers_below(self.root, &place(key), &place(range_end))
+    }
+
+    fn covers_below(&self, at: usize, key: &SpanEnd, range_end: &SpanEnd) -> bool {
+        if at == NONE {
+            return false;
+        }
+        let Node { first, end, children: [before, behind], .. } = &self.nodes[at];
+        if key < first {
+            return self.covers_below(*before, key, range_end);
+        }
+        // What is below is passed over if this one begins behind the end that was asked for.
+        key < end
+            || first < range_end && (self.covers_below(*before, key, range_end) || self.covers_below(*behind, key, range_end))
+    }
+
+    fn insert(&mut self, first: SpanEnd, end: SpanEnd) {
+        let (mut parent, mut side, mut at) = (NONE, 0, self.root);
+        while at != NONE {
+            side = usize::from(first >= self.nodes[at].first);
+            (parent, at) = (at, self.nodes[at].children[side]);
+        }
+        let new = self.nodes.len();
+        self.nodes.push(Node { first, end, parent, children: [NONE; 2], is_red: true });
+        if parent == NONE {
+            self.root = new;
+        } else {
+            self.nodes[parent].children[side] = new;
+        }
+        self.balance(new);
+    }
+
+    /// No red node has a red parent.
+    fn balance(&mut self, mut at: usize) {
+        while self.nodes[self.nodes[at].parent].is_red {
+            let parent = self.nodes[at].parent;
+            let above = self.nodes[parent].parent;
+            let side = usize::from(self.nodes[above].children[1] == parent);
+            let beside = self.nodes[above].children[1 - side];
+            if self.nodes[beside].is_red {
+                (self.nodes[beside].is_red, self.nodes[parent].is_red, self.nodes[above].is_red) = (false, false, true);
+                at = above;
+                continue;
+            }
+            if self.nodes[parent].children[1 - side] == at {
+                at = parent;
+                self.rotate(at, side);
+            }
+            let parent = self.nodes[at].parent;
+            (self.nodes[parent].is_red, self.nodes[above].is_red) = (false, true);
+            self.rotate(above, 1 - side);
+        }
+        let root = self.root;
+        self.nodes[root].is_red = false;
+    }
+
+    /// Moves a node down to this side; its child of the other side takes its place.
+    fn rotate(&mut self, at: usize, side: usize) {
+        let child = self.nodes[at].children[1 - side];
+        let (inner, parent) = (self.nodes[child].children[side], self.nodes[at].parent);
+        self.nodes[at].children[1 - side] = inner;
+        if inner != NONE {
+            self.nodes[inner].parent = at;
+        }
+        self.nodes[child].parent = parent;
+        if parent == NONE {
+            self.root = child;
+        } else {
+            let side = usize::from(self.nodes[parent].children[1] == at);
+            self.nodes[parent].children[side] = child;
+        }
+        self.nodes[child].children[side] = at;
+        self.nodes[at].parent = child;
+    }
+}
+
+fn place(key: &Bytes) -> SpanEnd {
+    if key.is_empty() { SpanEnd::Nowhere } else { SpanEnd::Before(key.clone()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::PermissionKind;
+    use super::*;
+
+    fn covers(ranges: &[(&'static str, &'static str)], key: &'static str, range_end: &'static str) -> bool {
+        let permission = |&(key, range_end): &(&'static str, &'static str)| Permission {
+            kind: PermissionKind::Read,
+            key: key.into(),
+            range_end: range_end.into(),
+        };
+        let permissions: Vec<Permission> = ranges.iter().map(permission).collect();
+        PermissionTree::of(permissions.iter()).covers(&key.into(), &range_end.into())
+    }
+
+    /// What Go etcd 3.5.16 says.
+    #[test]
+    fn what_begins_behind_the_end_hides_what_is_below_it() {
+        let three = [("a", "b"), ("c", "d"), ("e", "f")];
+        assert!(!covers(&three, "e", "b") && covers(&three, "e", "d") && covers(&three, "a", "a") && covers(&three, "c", "a"));
+        let two = [("a", "c"), ("d", "f")];
+        assert!(!covers(&two, "d", "a") && covers(&two, "d", "b") && covers(&two, "b", "a"));
+        assert!(!covers(&two, "c", "a") && !covers(&[], "b", "a"));
+    }
+
+    #[test]
+    fn the_tree_is_in_order_and_even() {
+        for count in 0..200_u8 {
+            let key = |n: u8| Bytes::copy_from_slice(&[n.wrapping_mul(37).max(1)]);
+            let permissions: Vec<Permission> =
+                (0..count).map(|n| Permission { kind: PermissionKind::Read, key: key(n), range_end: Bytes::new() }).collect();
+            let tree = PermissionTree::of(permissions.iter());
+            let mut found = Vec::new();
+            tree.look(tree.root, &mut found);
+            assert!(found.len() == usize::from(count) && found.is_sorted());
+        }
+    }
+
+    impl PermissionTree {
+        /// Puts all first keys into `found`; returns how many black nodes are on each way down.
+        fn look(&self, at: usize, found: &mut Vec<SpanEnd>) -> usize {
+            if at == NONE {
+                return 1;
+            }
+            let Node { first, children, is_red, .. } = &self.nodes[at];
+            assert!(!is_red || children.iter().all(|&child| !self.nodes[child].is_red));
+            let before = self.look(children[0], found);
+            found.push(first.clone());
+            assert_eq!(self.look(children[1], found), before);
+            before + usize::from(!is_red)
+        }
+    }
+}

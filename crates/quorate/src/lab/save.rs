@@ -1,0 +1,112 @@
+//! A film as one file, which plays anywhere without a server and without a network.
+
+use super::browser;
+use super::recording::Recording;
+use serde::{Deserialize, Serialize};
+
+/// What is kept: a film, and the place in it where somebody was.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SavedRecording {
+    pub(crate) film: Recording,
+    pub(crate) title: Title,
+    pub(crate) take: usize,
+    /// `None`: where the film ended early.
+    pub(crate) step: Option<usize>,
+    #[serde(default)]
+    pub(crate) moment: Option<usize>,
+    pub(crate) lang: Language,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Title {
+    pub(crate) en: String,
+    pub(crate) zh: String,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Language {
+    En,
+    Zh,
+}
+
+/// Nothing comes from elsewhere, and nothing goes there.
+const POLICY: &str = "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src data:; \
+                      base-uri 'none'; form-action 'none'\">";
+const STYLE: &str = "<link rel=\"stylesheet\" href=\"/page.css\">";
+const MODULE: &str = "<script type=\"module\" src=\"/main.js\"></script>";
+
+/// The page with everything that it needs inside.
+pub(crate) fn page(kept: &SavedRecording) -> String {
+    let film = serde_json::to_string(kept).expect("texts and numbers are JSON");
+    // As far as HTML is concerned a script ends at `</script>`, whatever the text around it means. JSON can say it without the `<`.
+    let film = film.replace('<', "\\u003c");
+    let file = |name: &str| browser::FILES.iter().find(|(file, _)| *file == name).map_or("", |(_, text)| text);
+    let index = file("index.html");
+    let (before, rest) = index.split_once(STYLE).expect("the page has its style");
+    let (between, after) = rest.split_once(MODULE).expect("and its module");
+    let style = file("page.css");
+    let script = joined();
+    format!(
+        "{before}{POLICY}\n<style>\n{style}</style>{between}<script type=\"application/json\" id=\"kept\">{film}</script>\n<script type=\"module\">\n{script}</script>{after}"
+    )
+}
+
+/// All modules as one, in the order in which they are listed: nobody is needed before its turn, and no two have the same name for something.
+fn joined() -> String {
+    let mut script = String::new();
+    for (_, text) in browser::FILES.iter().filter(|(name, _)| name.ends_with(".js")) {
+        let mut imports = false;
+        for line in text.lines() {
+            imports |= line.starts_with("import ");
+            if !imports {
+                script += line.strip_prefix("export ").unwrap_or(line);
+                script.push('\n');
+            }
+            imports &= !line.ends_with("\";");
+        }
+    }
+    script
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kept(text: &str) -> SavedRecording {
+        let film = format!(
+            r#"{{"protocol":"raft","era":"term","takes":[],"fault":{{"take":0,"step":0,"broken":false,"text":{text:?}}}}}"#
+        );
+        let kept = format!(r#"{{"film":{film},"title":{{"en":{text:?},"zh":""}},"take":0,"step":null,"lang":"en"}}"#);
+        serde_json::from_str(&kept).expect("it is one")
+    }
+
+    #[test]
+    fn what_people_typed_stays_text() {
+        let plain = page(&kept("x"));
+        for typed in ["</script><script>alert(1)</script>", "<!--<script>", "</SCRIPT >", "<img src=x onerror=alert(1)>"] {
+            let page = page(&kept(typed));
+            assert_eq!(page.matches('<').count(), plain.matches('<').count(), "{typed} adds no tag");
+            let begin = page.find("id=\"kept\">").expect("the film") + "id=\"kept\">".len();
+            let film = &page[begin..begin + page[begin..].find("</script>").expect("its end")];
+            let read: SavedRecording = serde_json::from_str(film).expect("still JSON");
+            assert_eq!((read.title.en.as_str(), read.film.fault.expect("a fault").text.as_str()), (typed, typed));
+        }
+    }
+
+    #[test]
+    fn a_kept_file_needs_nothing_else() {
+        let page = page(&kept("x"));
+        assert!(!page.contains("src=\"/") && !page.contains("href=\"/"), "it loads nothing");
+        assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")), "all modules are one");
+        for (place, (name, text)) in browser::FILES.iter().enumerate() {
+            for imported in text.split(" from \"./").skip(1).filter_map(|rest| rest.split('"').next()) {
+                assert!(browser::FILES[..place].iter().any(|(file, _)| *file == imported), "{name} stands behind {imported}");
+            }
+            assert!(
+                !name.ends_with(".js") || !text.to_lowercase().contains("</script"),
+                "{name} would end the script that it is in"
+            );
+        }
+    }
+}

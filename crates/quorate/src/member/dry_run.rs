@@ -1,0 +1,156 @@
+//! What a member would do with what it is given.
+
+use super::fault::ConfigFault;
+use super::folder::{self, FolderContents, contents};
+use super::sources::{self, CommandLine, FlagValues};
+use crate::check::{CheckReport, Refusal, folders, ports};
+use etcd::url::{Address, Url};
+use etcd_server::{ClusterState, Config};
+use std::fs;
+use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::path::Path;
+use tls::{Acceptor, HandshakeThread, Settings};
+
+/// Looks at flags and variables, and at the data folder that they name.
+pub(crate) fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Result<CheckReport, Refusal> {
+    let refusal = |fault: ConfigFault| Refusal { why: fault.to_string(), code: fault.exit_code() };
+    match sources::read(arguments, environment.into_iter()).map_err(refusal)? {
+        CommandLine::Member(given) => of_member(given).map_err(refusal),
+        CommandLine::Help | CommandLine::Version => {
+            Err(Refusal { why: "the flags ask for help or for the version, not for a member".to_owned(), code: 2 })
+        }
+    }
+}
+
+fn of_member(mut given: FlagValues) -> Result<CheckReport, ConfigFault> {
+    let mut warnings = std::mem::take(&mut given.warnings);
+    let config = super::config::config(&given, &mut warnings)?;
+    folder::check(&config.data_dir)?;
+    for (whose, settings, listens, is_auto) in [
+        ("clients", &config.client_tls, &config.listen_client_urls, config.client_auto_tls.is_some()),
+        ("members", &config.peer_tls, &config.listen_peer_urls, config.peer_auto_tls.is_some()),
+    ] {
+        if settings.own.is_none() && !is_auto && listens.iter().any(Url::is_secure) {
+            return Err(ConfigFault::Rule(format!(
+                "TLS for {whose}: an address begins with https://, and no certificate is given"
+            )));
+        }
+        check_certificates(settings).map_err(|why| ConfigFault::Rule(format!("TLS for {whose}: {why}")))?;
+    }
+    let is_first = matches!(contents(&config.data_dir), FolderContents::Nothing | FolderContents::Others(_));
+    let mut facts = vec![("etcd member", config.name.clone()), ("data", data(&config, is_first))];
+    warnings.extend(folders::warnings(&config.data_dir, LOCK));
+    if let Some(log) = &config.wal_dir {
+        facts.push(("log", log.display().to_string()));
+        warnings.extend(folders::warnings(log, LOCK));
+    }
+    if let Some(other) = last_name(&config.data_dir).filter(|name| *name != config.name) {
+        let (folder, name) = (config.data_dir.display(), &config.name);
+        warnings.push(format!("{folder} is that of the member {other}, and this one is called {name}: is it the right folder?"));
+    }
+    warnings.extend(ports::warnings(listens(&config)));
+    if is_first || config.force_new_cluster {
+        facts.push(("cluster", cluster(&config)));
+    }
+    let advertised = |listens: &[Url], advertised: &[Url]| format!("{}, advertised as {}", list(listens), list(advertised));
+    facts.push(("clients", advertised(&config.listen_client_urls, &config.advertise_client_urls)));
+    facts.push(("members", advertised(&config.listen_peer_urls, &config.initial_advertise_peer_urls)));
+    if !config.listen_metrics_urls.is_empty() {
+        facts.push(("metrics", list(&config.listen_metrics_urls)));
+    }
+    let (heartbeat, election) = (config.heartbeat_interval.as_millis(), config.election_timeout.as_millis());
+    facts.push(("election", format!("after {election} ms without a leader, who is heard every {heartbeat} ms")));
+    Ok(CheckReport { facts, warnings })
+}
+
+/// The file that a running member has locked.
+const LOCK: &str = "lock";
+
+/// The name of the member that last wrote into a folder, by its journal: when, who, an address in brackets, and what it did.
+fn last_name(folder: &Path) -> Option<String> {
+    let journal = fs::read(folder.join("journal")).ok()?;
+    let journal = String::from_utf8_lossy(&journal);
+    // A power failure may have torn the last line.
+    journal.lines().rev().find_map(|line| Some(line.split_once(' ')?.1.split_once(" (")?.0.to_owned()))
+}
+
+/// Where it will listen, as far as that has an address now.
+fn listens(config: &Config) -> Vec<SocketAddr> {
+    let lists =
+        [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_peer_urls, &config.listen_metrics_urls];
+    let addresses = |url: &Url| match url.address() {
+        Address::Tcp { host, port } if host.is_empty() => vec![SocketAddr::from((Ipv6Addr::UNSPECIFIED, *port))],
+        Address::Tcp { host, port } => (host.as_str(), *port).to_socket_addrs().map(Iterator::collect).unwrap_or_default(),
+        Address::Unix(_) => Vec::new(),
+    };
+    lists.into_iter().flatten().flat_map(addresses).collect()
+}
+
+fn data(config: &Config, is_first: bool) -> String {
+    let folder = config.data_dir.display();
+    if config.data_dir.join("member/snap/db").is_file() {
+        format!("{folder}: a Go etcd member's, which Quorate takes over and goes on as")
+    } else if is_first {
+        format!("{folder}: nothing yet")
+    } else {
+        format!("{folder}: a member's, which goes on; what --initial-cluster and the like say counts no more")
+    }
+}
+
+fn cluster(config: &Config) -> String {
+    let names: Vec<&str> = config.initial_cluster.iter().map(|member| member.name.as_str()).collect();
+    let names = names.join(", ");
+    match config.initial_cluster_state {
+        _ if config.force_new_cluster => "a new one of this member alone, with what its folder holds".to_owned(),
+        ClusterState::Existing => format!("joins that of {names}, which has to know it (member add)"),
+        ClusterState::New => format!("a new one of {names}, called {}", config.initial_cluster_token),
+    }
+}
+
+fn list(urls: &[Url]) -> String {
+    let urls: Vec<String> = urls.iter().map(ToString::to_string).collect();
+    if urls.is_empty() { "nowhere".to_owned() } else { urls.join(", ") }
+}
+
+/// Reads certificates and keys as a start would.
+fn check_certificates(settings: &Settings) -> Result<(), String> {
+    if settings.own.is_none() {
+        return Ok(());
+    }
+    let thread = HandshakeThread::start("tls").map_err(|error| error.to_string())?;
+    Acceptor::new(settings.clone(), thread).map(|_| ()).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    fn fact(outlook: &CheckReport, wanted: &str) -> String {
+        outlook.facts.iter().find(|(name, _)| *name == wanted).map(|(_, fact)| fact.clone()).unwrap_or_default()
+    }
+
+    #[test]
+    fn says_what_becomes_of_an_empty_folder_and_of_a_full_one() {
+        let root = tempfile::tempdir().expect("the temporary folder can be written");
+        let look = |folder: &Path, more: &[&str]| {
+            let flags = ["--name=m1", "--initial-advertise-peer-urls=http://127.0.0.1:2380"].map(str::to_owned);
+            let flags = flags.into_iter().chain(["--initial-cluster=m1=http://127.0.0.1:2380".to_owned()]);
+            let flags = flags.chain([format!("--data-dir={}", folder.display())]).chain(more.iter().map(|&flag| flag.to_owned()));
+            dry_run(&flags.collect::<Vec<_>>(), Vec::new())
+        };
+        let empty = look(&root.path().join("m1"), &[]).unwrap_or_else(|refusal| panic!("{}", refusal.why));
+        assert_eq!(fact(&empty, "cluster"), "a new one of m1, called etcd-cluster");
+        assert!(!root.path().join("m1").exists(), "nothing is written");
+        let joins = look(&root.path().join("m1"), &["--initial-cluster-state=existing"]).ok().expect("it would start");
+        assert!(fact(&joins, "cluster").starts_with("joins that of m1"));
+        std::fs::create_dir_all(root.path().join("m2/log")).expect("the temporary folder can be written");
+        let full = look(&root.path().join("m2"), &[]).ok().expect("it would start");
+        assert!(fact(&full, "data").contains("goes on") && fact(&full, "cluster").is_empty());
+        std::fs::create_dir_all(root.path().join("m3/version-2")).expect("the temporary folder can be written");
+        let refusal = look(&root.path().join("m3"), &[]).err().expect("it would not start");
+        assert!(refusal.why.contains("a ZooKeeper's data"), "{}", refusal.why);
+        let refusal = look(&root.path().join("m1"), &["--cert-file=/absent.pem", "--key-file=/absent.key"]).err();
+        assert!(refusal.is_some_and(|refusal| refusal.why.contains("/absent.")));
+    }
+}

@@ -1,0 +1,80 @@
+//! Where a tree is: `host:port[,host:port…][/path]`, as ZooKeeper's clients take it.
+
+use std::fmt;
+
+/// Where a server listens whose port is not named.
+const PORT: &str = "2181";
+
+/// Servers, and the node below which a client sees the tree.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ConnectString {
+    pub(super) servers: Vec<String>,
+    /// Empty, or a path.
+    pub(super) chroot: String,
+}
+
+impl ConnectString {
+    /// What the text says. Without a server it says nothing.
+    pub(super) fn parse(text: &str) -> Result<ConnectString, String> {
+        let (hosts, chroot) = text.find('/').map_or((text, ""), |at| text.split_at(at));
+        let has_port =
+            |host: &str| host.rsplit_once(':').is_some_and(|(before, _)| !before.contains(':') || before.ends_with(']'));
+        let server = |host: &str| if has_port(host) { host.to_owned() } else { format!("{host}:{PORT}") };
+        let servers: Vec<String> = hosts.split(',').map(str::trim).filter(|host| !host.is_empty()).map(server).collect();
+        if servers.is_empty() {
+            return Err(format!("{text} names no server; it should be HOST:PORT, or HOST:PORT/PATH"));
+        }
+        let chroot = chroot.trim_end_matches('/').to_owned();
+        if chroot.contains("//") {
+            return Err(format!("{chroot} should be a path, such as /a/b"));
+        }
+        Ok(ConnectString { servers, chroot })
+    }
+
+    /// Whether one of the two trees is in the other, if both are in one ensemble.
+    pub(super) fn overlaps(&self, other: &ConnectString) -> bool {
+        let holds =
+            |outer: &str, inner: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        holds(&self.chroot, &other.chroot) || holds(&other.chroot, &self.chroot)
+    }
+
+    /// Whether both name a server alike.
+    pub(super) fn shares_server(&self, other: &ConnectString) -> bool {
+        self.servers.iter().any(|server| other.servers.contains(server))
+    }
+}
+
+impl fmt::Display for ConnectString {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.servers.join(","), self.chroot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_may_lack_a_port_and_have_a_chroot() {
+        for (text, servers, chroot) in [
+            ("zoo1", &["zoo1:2181"][..], ""),
+            ("a:1,b/c/d", &["a:1", "b:2181"], "/c/d"),
+            ("[::1]:5,[::1]/", &["[::1]:5", "[::1]:2181"], ""),
+        ] {
+            let wanted =
+                ConnectString { servers: servers.iter().map(|&server| server.to_owned()).collect(), chroot: chroot.to_owned() };
+            assert_eq!(ConnectString::parse(text), Ok(wanted));
+        }
+        assert!(ConnectString::parse("/a").is_err() && ConnectString::parse("a:1/b//c").is_err());
+    }
+
+    #[test]
+    fn a_tree_is_not_copied_into_itself() {
+        let places = |one, other| [one, other].map(|text| ConnectString::parse(text).expect("a place"));
+        let overlap = |one, other| places(one, other)[0].overlaps(&places(one, other)[1]);
+        assert!(overlap("a:1", "a:1") && overlap("a:1,b:1/x", "b:1/x/y") && overlap("a:1/x/y", "a:1/x"));
+        assert!(!overlap("a:1/x", "a:1/xy"));
+        let [one, other] = places("a:1,b:1", "b:1/x");
+        assert!(one.shares_server(&other) && !one.shares_server(&places("a:2", "a:2")[0]));
+    }
+}

@@ -1,0 +1,87 @@
+//! What a server would do with its zoo.cfg.
+
+use super::fault::Fault;
+use super::sources::KeyValues;
+use super::{config, flags, kerberos_login, variable};
+use crate::check::{CheckReport, Refusal, folders, ports};
+use crate::member::{self, FolderContents};
+use consensus::NodeId;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::Path;
+use zookeeper_server::Config;
+
+/// Looks at a file, and at the data folder that it names.
+pub(crate) fn dry_run(path: &Path) -> Result<CheckReport, Refusal> {
+    look(path).map_err(|fault| Refusal { why: fault.to_string(), code: fault.exit_code() })
+}
+
+fn look(path: &Path) -> Result<CheckReport, Fault> {
+    let mut given = KeyValues::read(path, flags::read(path.parent(), &variable)?)?;
+    kerberos_login::use_krb5_conf(&given)?;
+    let mut warnings = std::mem::take(&mut given.warnings);
+    let config = config::config(&mut given, &mut warnings)?;
+    if member::contents(&config.data_dir) == FolderContents::Ours {
+        return Err(Fault::Folder(format!("dataDir={} holds an etcd member's data", config.data_dir.display())));
+    }
+    let mut facts = vec![("ZooKeeper server", role(&config)), ("data", data(&config))];
+    warnings.extend(folders::warnings(&config.data_dir, LOCK));
+    if config.data_log_dir != config.data_dir {
+        facts.push(("log", config.data_log_dir.display().to_string()));
+        warnings.extend(folders::warnings(&config.data_log_dir, LOCK));
+    }
+    warnings.extend(ports::warnings(listens(&config)));
+    let place = |address: Option<std::net::SocketAddr>| address.map_or("nowhere".to_owned(), |address| address.to_string());
+    facts.push(("clients", place(config.client_address)));
+    if config.secure_client_address.is_some() {
+        facts.push(("clients with TLS", place(config.secure_client_address)));
+    }
+    for (id, server) in &config.ensemble.servers {
+        facts.push(("ensemble", format!("server.{}={server}", id.0)));
+    }
+    facts.extend(kerberos_login::facts(&config));
+    facts.push(("admin", place(config.admin_address)));
+    facts.push(("metrics", place(config.metrics_address)));
+    let (least, most) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
+    facts.push(("sessions", format!("end after {least} to {most} ms without a word, as the client wishes")));
+    Ok(CheckReport { facts, warnings })
+}
+
+/// The file that a running server has locked.
+const LOCK: &str = "quorate.lock";
+
+/// Where it will listen, as far as that has an address now.
+fn listens(config: &Config) -> Vec<SocketAddr> {
+    let own = config.ensemble.servers.get(&NodeId(config.id)).into_iter().flat_map(|server| &server.addresses);
+    let peers = own.flat_map(|address| [address.quorum_port, address.election_port].map(|port| (address.host.as_str(), port)));
+    let everywhere = config.quorum_listen_on_all_ips;
+    let peers = peers.filter_map(|(host, port)| {
+        let host = if everywhere { "0.0.0.0" } else { host };
+        (host, port).to_socket_addrs().ok()?.next()
+    });
+    peers
+        .chain(
+            [config.client_address, config.secure_client_address, config.admin_address, config.metrics_address]
+                .into_iter()
+                .flatten(),
+        )
+        .collect()
+}
+
+fn role(config: &Config) -> String {
+    match config.ensemble.servers.get(&NodeId(config.id)) {
+        Some(server) if server.observer => format!("{}, an observer", config.id),
+        Some(_) => format!("{}, which votes", config.id),
+        None => "stands alone".to_owned(),
+    }
+}
+
+fn data(config: &Config) -> String {
+    let folder = config.data_dir.display();
+    if config.data_dir.join("version-2").is_dir() {
+        format!("{folder}: a server's, of Java or of Quorate, which goes on")
+    } else if config.autocreate || config.data_dir.join("initialize").exists() {
+        format!("{folder}: nothing yet")
+    } else {
+        format!("{folder}: nothing yet, which db.autocreate=false allows only beside a file called initialize")
+    }
+}

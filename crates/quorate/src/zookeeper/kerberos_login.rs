@@ -1,0 +1,113 @@
+//! Kerberos, as jaas.conf asks for it: the options of Java's `Krb5LoginModule`.
+
+use super::fault::Fault;
+use super::jaas::LoginModule;
+use super::sources::KeyValues;
+use kerberos::{Acceptor, Initiator, Keytab, NameRules};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use zookeeper_server::{ClientKerberos, Config, IncomingLogins, OutgoingLogin, PeerInitiator};
+
+pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
+const KRB5_CONF: &str = "java.security.krb5.conf";
+const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
+
+/// Makes the library read the krb5.conf that Java was told to. It takes the name only from the environment, which a process with threads
+/// cannot change safely: so this one goes on as a new one that has the variable.
+pub(super) fn use_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
+    const VARIABLE: &str = "KRB5_CONFIG";
+    let file = given.text(KRB5_CONF);
+    if !given.is_given(KRB5_CONF) || std::env::var_os(VARIABLE).is_some_and(|known| known == file) {
+        return Ok(());
+    }
+    let error = super::this_program().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
+    Err(given.wrong(
+        KRB5_CONF,
+        &format!("should come with {VARIABLE}={file} in the environment, which cannot be set from here: {error}"),
+    ))
+}
+
+/// The library would go on without a word if that file is missing.
+pub(super) fn check_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
+    match std::fs::File::open(given.text(KRB5_CONF)) {
+        Err(error) if given.is_given(KRB5_CONF) => {
+            Err(given.wrong(KRB5_CONF, &format!("should name a file that can be read: {error}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// How clients log in, and as whom they are known.
+pub(super) fn for_clients(given: &KeyValues, module: &LoginModule) -> Result<ClientKerberos, Fault> {
+    const RULES: &str = "security.auth_to_local";
+    let acceptor = acceptor(module)?;
+    let realm = kerberos::default_realm().map_err(|fault| wrong(module, fault))?;
+    Ok(ClientKerberos {
+        acceptor,
+        rules: NameRules::parse(given.text(RULES), realm).map_err(|right| given.wrong(RULES, &right))?,
+        // Java: `SaslServerCallbackHandler.isSystemPropertyTrue`, for which `TRUE` is not. Names have to be the same on all servers.
+        removes_host: given.text("kerberos.removeHostFromPrincipal") == "true",
+        removes_realm: given.text("kerberos.removeRealmFromPrincipal") == "true",
+    })
+}
+
+/// For a section at which others log in.
+pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, Fault> {
+    let right = "Krb5LoginModule should have useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are checked with the service's key";
+    keys(module)?.map(Acceptor).ok_or_else(|| wrong(module, right))
+}
+
+/// For the section with which this server logs in to others.
+pub(super) fn own(given: &KeyValues, module: &LoginModule, warnings: &mut Vec<String>) -> Result<PeerInitiator, Fault> {
+    let initiator = match (is(module, "useTicketCache"), keys(module)?) {
+        (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
+            .map_err(|fault| wrong(module, fault))?,
+        (false, Some(keys)) => Initiator::with_keys(keys),
+        (false, None) => return Err(wrong(module, "Krb5LoginModule should have useKeyTab=true or useTicketCache=true")),
+    };
+    // A ticket may still come.
+    warnings.extend(initiator.lacks().map(|fault| format!("{}: this server cannot log in to others now: {fault}", module.place)));
+    Ok(PeerInitiator::new(initiator, given.text(SERVICE).to_owned()))
+}
+
+/// What `quorate check` says of it.
+pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    facts.extend(
+        config.client_kerberos.iter().map(|clients| format!("clients show tickets for {}", clients.acceptor.0.principal())),
+    );
+    if let Some(logins) = &config.peer_logins {
+        if let IncomingLogins::Kerberos(tickets) = &logins.others {
+            facts.push(format!("servers show tickets for {}", tickets.principal()));
+        }
+        if let Some(OutgoingLogin::Kerberos(own)) = &logins.own {
+            let others = config.ensemble.servers.iter().filter(|(id, _)| id.0 != config.id);
+            let services = others.filter_map(|(id, server)| {
+                Some(format!("{} (server.{})", own.service_at(&server.addresses.first()?.host), id.0))
+            });
+            let who = own.principal().unwrap_or("whoever is in the ticket cache");
+            facts.push(format!("this server is {who}, and asks for tickets for {}", services.collect::<Vec<_>>().join(", ")));
+        }
+    }
+    facts.into_iter().map(|fact| ("Kerberos", fact)).collect()
+}
+
+/// `None`: it is not to use any.
+fn keys(module: &LoginModule) -> Result<Option<Keytab>, Fault> {
+    if !is(module, "useKeyTab") {
+        return Ok(None);
+    }
+    let (Some(keytab), Some(principal)) = (module.option("keyTab"), module.option("principal")) else {
+        return Err(wrong(module, "useKeyTab=true should come with keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
+    };
+    let path = ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
+    Keytab::find(Path::new(path), principal).map(Some).map_err(|fault| wrong(module, fault))
+}
+
+fn is(module: &LoginModule, option: &str) -> bool {
+    module.option(option).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+fn wrong(module: &LoginModule, sentence: impl ToString) -> Fault {
+    Fault::At { place: module.place.clone(), sentence: sentence.to_string() }
+}

@@ -1,0 +1,240 @@
+//! What a server was given, key by key, and which of it can be done.
+
+use super::container::Files;
+use super::fault::{Fault, KeySource};
+use super::flags::{Flag, Flags};
+use super::keys::{self, BUILT_IN_PROVIDERS, JavaSource, KeySupport, ZooCfgKey};
+use super::properties::{self, Property};
+use super::value::{truth, whole};
+use crate::member::nearest;
+use crate::text;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+mod from_flags;
+
+/// Values by key; what is absent has its default.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KeyValues {
+    /// `None`: on the command line.
+    file: Option<PathBuf>,
+    values: BTreeMap<&'static str, LocatedValue>,
+    /// The names of all lines of the file, those of a family one by one.
+    in_file: BTreeSet<String>,
+    /// `server.N`, `group.N`, `weight.N`, in the order of the file.
+    members: Vec<Property>,
+    /// Java's classes by which clients show who they are.
+    providers: BTreeSet<String>,
+    /// `superUser.N`: the names, by their keys.
+    super_users: BTreeMap<String, String>,
+    /// What was taken from where, beside the file: sentences for the log.
+    pub(super) notes: Vec<String>,
+    /// What the operator should know: sentences for the log.
+    pub(super) warnings: Vec<String>,
+}
+
+/// A value, and where it stands.
+#[derive(Clone, Debug)]
+struct LocatedValue {
+    /// The key as it stands there.
+    key: String,
+    value: String,
+    place: KeySource,
+}
+
+impl KeyValues {
+    /// What a file says, and what Java's server would be told beside it.
+    pub(super) fn read(path: &Path, flags: Flags) -> Result<KeyValues, Fault> {
+        let given = KeyValues { file: Some(path.to_owned()), ..KeyValues::default() };
+        given.with(load(path)?)?.with_flags(flags)
+    }
+
+    /// What arguments say, and what Java's server would be told beside them.
+    pub(super) fn of(arguments: Vec<Property>, flags: Flags) -> Result<KeyValues, Fault> {
+        KeyValues::default().with(arguments)?.with_flags(flags)
+    }
+
+    /// What a container's variables say, in the place of a file.
+    pub(super) fn of_variables(files: &Files, flags: Flags) -> Result<KeyValues, Fault> {
+        let place = PathBuf::from("the zoo.cfg of ZOO_* variables");
+        let properties = parse(&place, files.text.as_bytes())?;
+        let given = KeyValues { file: Some(place), ..KeyValues::default() }.with(properties)?;
+        KeyValues { file: None, ..given }.with_flags(flags)
+    }
+
+    fn with(mut self, properties: Vec<Property>) -> Result<KeyValues, Fault> {
+        for property in properties {
+            let key = keys::find(&property.key).ok_or_else(|| self.fault(property.line, unknown(&property.key)))?;
+            let Property { key: name, value, line } = property.clone();
+            let stated = LocatedValue { key: name, value, place: self.place(line) };
+            if !stated.counts(key, &mut self.warnings)? {
+                continue;
+            }
+            if matches!(key.name, "server.*" | "group.*" | "weight.*") {
+                self.members.push(property);
+                continue;
+            }
+            self.judge(key, &stated)?;
+            self.in_file.insert(property.key);
+            if let Some(earlier) = self.values.insert(key.name, stated)
+                && !key.name.ends_with('*')
+                && let KeySource::Line(_, earlier) | KeySource::Argument(earlier) = earlier.place
+            {
+                let warning = format!("{} is there twice, on lines {earlier} and {line}: the latter counts", key.name);
+                self.warnings.push(warning);
+            }
+        }
+        Ok(self)
+    }
+
+    /// Refuses what is not built and could do harm; warns of the rest.
+    fn judge(&mut self, key: &ZooCfgKey, stated: &LocatedValue) -> Result<(), Fault> {
+        let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&stated.value.as_str());
+        if is_built_in {
+            self.providers.insert(stated.value.clone());
+        }
+        if key.name == "superUser.*" {
+            self.super_users.insert(stated.key.clone(), stated.value.clone());
+        }
+        if stated.value.is_empty() || key.kind.is_same(&stated.value, key.default) || is_built_in {
+            return Ok(());
+        }
+        let shown = stated.shown();
+        match key.state {
+            KeySupport::Built | KeySupport::Ours(_) => {}
+            KeySupport::Partly(what) => self.warnings.push(format!("{shown} has effect only in part: {what}")),
+            KeySupport::Warned(why) => self.warnings.push(format!("{shown} has no effect: {why}")),
+            KeySupport::Refused(why) => return Err(stated.refusal(why)),
+        }
+        Ok(())
+    }
+
+    /// The file that was read.
+    pub(super) fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+
+    /// The lines that name members.
+    pub(super) fn members(&self) -> &[Property] {
+        &self.members
+    }
+
+    fn place(&self, line: usize) -> KeySource {
+        match &self.file {
+            Some(path) => KeySource::Line(path.clone(), line),
+            None => KeySource::Argument(line),
+        }
+    }
+
+    /// What is wrong on a line.
+    pub(super) fn fault(&self, line: usize, sentence: String) -> Fault {
+        Fault::At { place: self.place(line), sentence }
+    }
+
+    /// What is wrong with the value of a key that was given.
+    pub(super) fn wrong(&self, name: &'static str, right: &str) -> Fault {
+        match self.values.get(name) {
+            Some(stated) => {
+                Fault::At { place: stated.place.clone(), sentence: format!("{}={} {right}", stated.key, stated.value) }
+            }
+            None => Fault::Rule(format!("{name} is not set, and {right}")),
+        }
+    }
+
+    /// Whether a key was given a value.
+    pub(super) fn is_given(&self, name: &'static str) -> bool {
+        self.values.get(name).is_some_and(|stated| !stated.value.is_empty())
+    }
+
+    /// A key's value; empty if it has none.
+    pub(super) fn text(&self, name: &'static str) -> &str {
+        match self.values.get(name) {
+            Some(stated) if !stated.value.is_empty() => &stated.value,
+            _ => keys::find(name).expect("a key of the table").default,
+        }
+    }
+
+    /// A number's value.
+    pub(super) fn number(&self, name: &'static str) -> i64 {
+        whole(self.text(name)).expect("numbers were looked at when the file was read")
+    }
+
+    /// A number's value, if it is a size or a span and not "unset".
+    pub(super) fn size(&self, name: &'static str) -> Option<u64> {
+        u64::try_from(self.number(name)).ok()
+    }
+
+    /// Whether `authProvider.N` names this class.
+    pub(super) fn has_provider(&self, class: &str) -> bool {
+        self.providers.contains(class)
+    }
+
+    /// Whom `superUser` and `superUser.N` name.
+    pub(super) fn super_users(&self) -> Vec<String> {
+        let names = self.super_users.values().map(String::as_str).chain([self.text("superUser")]);
+        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// Whether a key says true.
+    pub(super) fn is(&self, name: &'static str) -> bool {
+        truth(self.text(name)) == Some(true)
+    }
+
+    /// Whether a key says yes.
+    pub(super) fn says_yes(&self, name: &'static str) -> bool {
+        self.text(name) == "yes"
+    }
+}
+
+impl LocatedValue {
+    /// Refuses what is no value of `key`. False if it does not count, since Java passes it over.
+    fn counts(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, Fault> {
+        let Some(right) = key.kind.fault_in(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty())) else {
+            return Ok(true);
+        };
+        if key.is_passed_over() {
+            let default = if key.default.is_empty() { "nothing" } else { key.default };
+            warnings.push(format!("{} should be {right}: as in Java it does not count, and {default} does", self.shown()));
+            return Ok(false);
+        }
+        Err(Fault::At { place: self.place.clone(), sentence: format!("{}={} should be {right}", self.key, self.value) })
+    }
+
+    fn refusal(&self, why: &str) -> Fault {
+        let shown = self.shown();
+        let sentence =
+            format!("{shown} is not built yet, and ignoring it could do harm: {why}; take it out, or keep to Java for now");
+        Fault::At { place: self.place.clone(), sentence }
+    }
+
+    /// For people, without what only some of them may know.
+    fn shown(&self) -> String {
+        let secret = self.key.to_ascii_lowercase().contains("passw");
+        format!("{}={}", self.key, if secret { "…" } else { &self.value })
+    }
+}
+
+/// The properties of a file.
+pub(super) fn load(path: &Path) -> Result<Vec<Property>, Fault> {
+    let bytes = text::read(path).map_err(|error| Fault::File { path: path.to_owned(), why: error.to_string() })?;
+    parse(path, &bytes)
+}
+
+fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, Fault> {
+    properties::parse(bytes).map_err(|bad| Fault::At {
+        place: KeySource::Line(path.to_owned(), bad.line),
+        sentence: "\\u should be followed by four hexadecimal digits".to_owned(),
+    })
+}
+
+fn unknown(key: &str) -> String {
+    let known = |name: &str| keys::find(name).is_some();
+    if let Some(name) = key.strip_prefix("zookeeper.").filter(|name| known(name)) {
+        return format!("{key} is no key, and Java ignores it: in the file it is called {name}");
+    }
+    let names = keys::all().map(|key| key.name);
+    match nearest(key, names) {
+        Some(near) => format!("{key} is no key; is it meant to be {near}?"),
+        None => format!("{key} is no key; docs/reference/zookeeper-keys.md lists them all"),
+    }
+}

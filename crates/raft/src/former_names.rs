@@ -1,0 +1,10 @@
+//! Deprecated names of public types. They are re-exports: a type alias would break `use Name::*` and tuple constructors.
+
+#[deprecated = "renamed to `CampaignReason`"]
+pub use crate::CampaignReason as Why;
+#[deprecated = "renamed to `Ineligibility`"]
+pub use crate::Ineligibility as Unfit;
+#[deprecated = "renamed to `ReplicationMode`"]
+pub use crate::ReplicationMode as Pace;
+#[deprecated = "renamed to `StepDownReason`"]
+pub use crate::StepDownReason as Downfall;

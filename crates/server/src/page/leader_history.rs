@@ -1,0 +1,66 @@
+//! Who led when.
+
+use serde::Serialize;
+use std::collections::VecDeque;
+
+/// So much is kept for those who open the page later.
+const KEPT_MS: u64 = 120_000;
+
+/// A time with one leader.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct LeaderPeriod {
+    /// Since when, in milliseconds since 1970.
+    pub from: u64,
+    /// `None`: until now.
+    pub to: Option<u64>,
+    /// Who led.
+    pub leader: String,
+    /// Its term or epoch.
+    pub era: u64,
+}
+
+/// The last leaders, with the gaps between.
+#[derive(Clone, Debug, Default)]
+pub struct LeaderHistory(VecDeque<LeaderPeriod>);
+
+impl LeaderHistory {
+    /// Now this one leads, in this term or epoch; or nobody.
+    pub fn note(&mut self, now: u64, leader: Option<(&str, u64)>) {
+        let last = self.0.back_mut().filter(|reign| reign.to.is_none());
+        if last.as_ref().map(|reign| (reign.leader.as_str(), reign.era)) != leader {
+            if let Some(last) = last {
+                last.to = Some(now);
+            }
+            self.0.extend(leader.map(|(leader, era)| LeaderPeriod { from: now, to: None, leader: leader.to_owned(), era }));
+        }
+        while self.0.front().and_then(|reign| reign.to).is_some_and(|to| to + KEPT_MS < now) {
+            self.0.pop_front();
+        }
+    }
+
+    /// All that are kept, oldest first.
+    pub fn all(&self) -> Vec<LeaderPeriod> {
+        self.0.iter().cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_led_is_kept_with_the_gaps_between() {
+        let mut reigns = LeaderHistory::default();
+        reigns.note(1, None);
+        reigns.note(10, Some(("m1", 2)));
+        reigns.note(15, Some(("m1", 2)));
+        reigns.note(20, None);
+        reigns.note(25, None);
+        reigns.note(30, Some(("m2", 3)));
+        reigns.note(40, Some(("m2", 4)));
+        let reign = |from, to, leader: &str, era| LeaderPeriod { from, to, leader: leader.to_owned(), era };
+        assert_eq!(reigns.all(), [reign(10, Some(20), "m1", 2), reign(30, Some(40), "m2", 3), reign(40, None, "m2", 4)]);
+        reigns.note(41 + KEPT_MS, None);
+        assert_eq!(reigns.all(), [reign(40, Some(41 + KEPT_MS), "m2", 4)]);
+    }
+}

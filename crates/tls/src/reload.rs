@@ -1,0 +1,69 @@
+//! What is made of files, and made anew when they have changed: without a restart, at the next handshake.
+
+use super::error::TlsError;
+use super::material::TlsFiles;
+use super::settings::Settings;
+use std::sync::{Arc, Mutex};
+use tracing::{info, warn};
+
+/// How it is read and made.
+type LoadFunction = fn(&Settings) -> Result<TlsFiles, TlsError>;
+type Loader<T> = fn(&Settings, &TlsFiles) -> Result<T, TlsError>;
+
+/// Something made of files. What is broken does not replace what is in force.
+pub(crate) struct Reloading<T> {
+    settings: Settings,
+    read: LoadFunction,
+    make: Loader<T>,
+    state: Mutex<State<T>>,
+}
+
+struct State<T> {
+    material: TlsFiles,
+    made: Arc<T>,
+    /// What was said last of files that are not taken.
+    complaint: String,
+}
+
+impl<T> Reloading<T> {
+    /// Reads the files for the first time.
+    pub(crate) fn new(settings: Settings, read: LoadFunction, make: Loader<T>) -> Result<Reloading<T>, TlsError> {
+        let material = read(&settings)?;
+        let made = Arc::new(make(&settings, &material)?);
+        let state = Mutex::new(State { material, made, complaint: String::new() });
+        Ok(Reloading { settings, read, make, state })
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// What follows from the files as they are now. Reads them.
+    pub(crate) fn get(&self) -> Arc<T> {
+        let read = (self.read)(&self.settings);
+        let mut state = self.state.lock().expect("nobody panics while holding it");
+        let made = match read {
+            Ok(material) if material == state.material => {
+                state.complaint.clear();
+                return state.made.clone();
+            }
+            Ok(material) => (self.make)(&self.settings, &material).map(|made| (material, made)),
+            Err(error) => Err(error),
+        };
+        match made {
+            Ok((material, made)) => {
+                let path = material.own.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
+                info!(path, "certificates have changed, and are in force from now on");
+                *state = State { material, made: Arc::new(made), complaint: String::new() };
+            }
+            Err(error) => {
+                let complaint = error.to_string();
+                if complaint != state.complaint {
+                    warn!(error = complaint, "certificates have changed and cannot be used; those from before stay in force");
+                    state.complaint = complaint;
+                }
+            }
+        }
+        state.made.clone()
+    }
+}

@@ -1,0 +1,112 @@
+//! Clients that log in with Kerberos: their tokens are judged on other threads, while their connections wait.
+
+use super::super::blocking_pool::BlockingPool;
+use super::Clients;
+use kerberos::{Acceptor, HandshakeStep, NameRules, Principal, ServerHandshake};
+use server::task::spawn_local;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use zookeeper_member::{ConnectionId, KerberosOutcome};
+
+/// So many tokens are judged at a time.
+const THREADS: usize = 2;
+
+/// How clients log in with Kerberos, and as whom they are known then.
+#[derive(Clone, Debug)]
+pub struct ClientKerberos {
+    /// The section `Server` of jaas.conf.
+    pub acceptor: Acceptor,
+    /// `security.auth_to_local`.
+    pub rules: NameRules,
+    /// `kerberos.removeHostFromPrincipal`.
+    pub removes_host: bool,
+    /// `kerberos.removeRealmFromPrincipal`.
+    pub removes_realm: bool,
+}
+
+/// Logins that are not complete.
+#[derive(Default)]
+pub(super) struct KerberosLogins {
+    begun: RefCell<HashMap<ConnectionId, ServerHandshake>>,
+    /// The tasks that wait for a verdict, one for a connection at most.
+    judging: RefCell<HashMap<ConnectionId, AbortHandle>>,
+    /// There are tokens to judge.
+    pub(super) arrived: Notify,
+}
+
+impl KerberosLogins {
+    /// The login of this connection goes no further. A token that still waits for a thread gets none.
+    pub(super) fn forget(&self, id: ConnectionId) {
+        self.begun.borrow_mut().remove(&id);
+        if let Some(task) = self.judging.borrow_mut().remove(&id) {
+            task.abort();
+        }
+    }
+}
+
+/// Has tokens judged for as long as the server runs.
+pub(super) async fn attend(clients: Rc<Clients>) {
+    let pool = BlockingPool::new(THREADS);
+    loop {
+        clients.tickets.arrived.notified().await;
+        for (id, token) in clients.tell(|connections| connections.take_tokens()) {
+            if let Err(fault) = Acceptor::check_length(&token) {
+                clients.tickets.forget(id);
+                clients.look(|connections, view| connections.judged(view, id, KerberosOutcome::Refused(fault.to_string())));
+            } else if clients.lines.borrow().get(id).is_some() {
+                // A copy waits, and not the frame, which may be much longer than its token.
+                let task = spawn_local(clients.core.panic_watch.task(judge(clients.clone(), pool.clone(), id, token.to_vec())));
+                clients.tickets.judging.borrow_mut().insert(id, task.abort_handle());
+            }
+        }
+    }
+}
+
+async fn judge(clients: Rc<Clients>, pool: BlockingPool, id: ConnectionId, token: Vec<u8>) {
+    let kerberos = clients.core.config().client_kerberos.as_ref().expect("tokens are handed over only with Kerberos");
+    let (acceptor, begun) = (kerberos.acceptor.clone(), clients.tickets.begun.borrow_mut().remove(&id));
+    let verdict = match pool.run(move || acceptor.step(begun, &token)).await {
+        Ok(Ok(HandshakeStep::Asks(called, token))) => {
+            clients.tickets.begun.borrow_mut().insert(id, called);
+            KerberosOutcome::Asks(token)
+        }
+        Ok(Ok(HandshakeStep::Authenticated(proven))) => {
+            match name(&kerberos.rules, kerberos.removes_host, kerberos.removes_realm, &proven.principal) {
+                Some(name) => KerberosOutcome::Proven(name),
+                None => KerberosOutcome::Refused(format!("{} should be NAME@REALM or NAME/HOST@REALM", proven.principal)),
+            }
+        }
+        Ok(Err(fault)) => KerberosOutcome::Refused(fault.to_string()),
+        Err(error) => KerberosOutcome::Refused(format!("its token cannot be judged: {error}")),
+    };
+    clients.tickets.judging.borrow_mut().remove(&id);
+    clients.look(|connections, view| connections.judged(view, id, verdict));
+}
+
+/// As whom a principal is known (Java: `SaslServerCallbackHandler.handleAuthorizeCallback`).
+///
+/// Where no rule fits, Java takes the name that the client claims. Honest clients claim their principal; here all are known by it.
+fn name(rules: &NameRules, removes_host: bool, removes_realm: bool, whole: &str) -> Option<String> {
+    let principal = Principal::parse(whole)?;
+    let Some(short) = rules.short_name(principal) else { return Some(whole.to_owned()) };
+    let host = principal.host.filter(|_| !removes_host).map(|host| format!("/{host}")).unwrap_or_default();
+    Some(if removes_realm { format!("{short}{host}") } else { format!("{short}{host}@{}", principal.realm) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_and_realm_are_removed_only_where_a_rule_fits() {
+        let rules = NameRules::parse("DEFAULT", "HOME".to_owned()).expect("a rule");
+        for (host, realm, known) in [(false, false, "a/h@HOME"), (true, false, "a@HOME"), (false, true, "a/h"), (true, true, "a")]
+        {
+            assert_eq!(name(&rules, host, realm, "a/h@HOME").as_deref(), Some(known));
+            assert_eq!(name(&rules, host, realm, "a/h@FAR").as_deref(), Some("a/h@FAR"));
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! What is known about this server, for whoever asks: words, the AdminServer, Prometheus.
+
+use super::super::clients::Clients;
+use super::super::member::Mode;
+use super::super::metrics::{Gauge, Gauges};
+use rustix::process::{Resource, getrlimit};
+use std::path::Path;
+use zookeeper_member::PacketSizes;
+
+/// What this server is called.
+pub(crate) fn mode_name(mode: Mode) -> &'static str {
+    match mode {
+        // Asked of a server that serves nobody this is not answered.
+        Mode::Looking => "looking",
+        Mode::Leader => "leader",
+        Mode::Follower => "follower",
+        Mode::Observer => "observer",
+        Mode::Standalone => "standalone",
+    }
+}
+
+/// The same of a server that may serve readers without a quorum.
+pub(crate) fn server_state(clients: &Clients) -> &'static str {
+    if clients.is_read_only() { "read-only" } else { mode_name(clients.core().mode()) }
+}
+
+/// In more words (Java: `QuorumPeer.getDetailedPeerState`); `None`: it stands alone.
+pub(crate) fn peer_state(mode: Mode) -> Option<&'static str> {
+    match mode {
+        Mode::Looking => Some("looking"),
+        Mode::Leader => Some("leading - broadcast"),
+        Mode::Follower => Some("following - broadcast"),
+        Mode::Observer => Some("observing - broadcast"),
+        Mode::Standalone => None,
+    }
+}
+
+/// Bytes of the proposals of this leader.
+pub(crate) fn proposal_sizes(clients: &Clients) -> PacketSizes {
+    clients.core().metrics.borrow().proposal_sizes
+}
+
+/// Values of this moment (Java: `ZooKeeperServer.registerMetrics`, `LeaderZooKeeperServer.registerMetrics`).
+pub(crate) fn gauges(clients: &Clients) -> Gauges {
+    let (core, connections) = (clients.core(), clients.connections());
+    let tree = core.tree();
+    let totals = connections.totals();
+    let whole = |value: u64| Gauge::Whole(i64::try_from(value).unwrap_or(i64::MAX));
+    let size = |value: usize| whole(value as u64);
+    let PacketSizes { last, least, greatest } = totals.response_bytes;
+    let mut gauges = vec![
+        ("avg_latency", Gauge::Real(totals.latency.mean())),
+        ("max_latency", whole(totals.latency.greatest())),
+        ("min_latency", whole(totals.latency.least())),
+        ("packets_received", whole(totals.received)),
+        ("packets_sent", whole(totals.sent)),
+        ("num_alive_connections", size(connections.len())),
+        ("outstanding_requests", size(connections.outstanding())),
+        ("uptime", whole(clients.uptime())),
+        ("znode_count", size(tree.node_count())),
+        ("watch_count", size(connections.watches().len())),
+        ("ephemerals_count", size(tree.ephemerals_count())),
+        ("approximate_data_size", whole(tree.approximate_data_size())),
+        ("global_sessions", size(tree.sessions().len())),
+        ("local_sessions", size(connections.local_sessions().len())),
+        ("open_file_descriptor_count", whole(open_files())),
+        ("max_file_descriptor_count", whole(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))),
+        ("connection_drop_probability", Gauge::Real(0.0)),
+        ("last_client_response_size", Gauge::Whole(last)),
+        ("min_client_response_size", Gauge::Whole(least)),
+        ("max_client_response_size", Gauge::Whole(greatest)),
+        ("auth_failed_count", whole(totals.auth_failed)),
+        // Of connections with TLS, and of others where both are let in.
+        ("outstanding_tls_handshake", Gauge::Whole(0)),
+        ("non_mtls_remote_conn_count", Gauge::Whole(0)),
+        ("non_mtls_local_conn_count", Gauge::Whole(0)),
+        ("digest_mismatches_count", whole(tree.digest_mismatches().0)),
+    ];
+    let mode = core.mode();
+    if mode != Mode::Standalone {
+        gauges.push(("quorum_size", size(core.protocol().configuration().voters.len())));
+    }
+    if core.protocol().is_observer_master() {
+        gauges.push(("synced_observers", size(core.learners().iter().filter(|observer| observer.synced).count())));
+    }
+    if let (Mode::Observer, Some(master)) = (mode, core.status().role.leader(core.config().me())) {
+        gauges.push(("observer_master_id", whole(master.0)));
+    }
+    if mode == Mode::Leader {
+        let learners = core.learners();
+        let synced = |observer: bool| size(learners.iter().filter(|one| one.synced && one.observer == observer).count());
+        let PacketSizes { last, least, greatest } = proposal_sizes(clients);
+        gauges.extend([
+            ("learners", size(learners.len())),
+            ("synced_followers", synced(false)),
+            ("synced_non_voting_followers", Gauge::Whole(0)),
+            ("synced_observers", synced(true)),
+            ("pending_syncs", size(core.protocol().learners().map(|(_, learner)| learner.pending_syncs).sum())),
+            ("leader_uptime", whole(clients.served_for())),
+            ("last_proposal_size", Gauge::Whole(last)),
+            ("min_proposal_size", Gauge::Whole(least)),
+            ("max_proposal_size", Gauge::Whole(greatest)),
+        ]);
+    }
+    gauges
+}
+
+/// How many files this process has open, as far as the operating system tells.
+fn open_files() -> u64 {
+    std::fs::read_dir("/proc/self/fd").map_or(0, |files| files.count() as u64)
+}
+
+/// Bytes of the files in a folder and those below (Java: `ZooKeeperServer.getDirSize`).
+pub(crate) fn folder_bytes(folder: &Path) -> u64 {
+    let Ok(entries) = std::fs::read_dir(folder) else { return 0 };
+    let of = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => folder_bytes(&entry.path()),
+        Ok(metadata) => metadata.len(),
+        Err(_) => 0,
+    };
+    entries.flatten().map(of).sum()
+}
