@@ -36,7 +36,7 @@ use crate::processes::this_program;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
-use supervisor::{Supervisor, SupervisorCommand};
+use supervisor::{Supervisor, SupervisorEvent};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -125,7 +125,7 @@ async fn settle(supervisor: &mut Supervisor) -> Result<(), String> {
         };
         match tokio::time::timeout_at(limit, supervisor.next()).await {
             // Before there was a cluster, an end is a failure to start: the folder is damaged, say.
-            Ok(SupervisorCommand::Down(member)) => {
+            Ok(SupervisorEvent::Down(member)) => {
                 let name = &supervisor.board.members[member].name;
                 return Err(format!("{name} does not start: {}", supervisor.last_words(member)));
             }

@@ -26,7 +26,7 @@ impl ClusterUnderTest {
             FailoverPeer::Zookeeper => ZooKeeperServer::Java,
         };
         let dir = options.dir.as_deref();
-        Ensemble::start(whose, options.members, dir, options.tick_time, options.sync_limit, false)
+        Ensemble::start(whose, binary, options.members, dir, options.tick_time, options.sync_limit, false)
             .await
             .map(ClusterUnderTest::ZooKeeper)
     }

@@ -21,7 +21,8 @@ pub(super) async fn measure(options: &ZooKeeperBench) -> Result<String, String> 
     if !options.servers.is_empty() {
         return with(options, &options.servers, &Encryption::default()).await;
     }
-    let ensemble = Ensemble::start(options.peer, options.members, options.dir.as_deref(), TICK, SYNC_LIMIT, options.tls).await?;
+    let (binary, dir) = (options.binary.as_deref(), options.dir.as_deref());
+    let ensemble = Ensemble::start(options.peer, binary, options.members, dir, TICK, SYNC_LIMIT, options.tls).await?;
     let (servers, encryption) = ensemble.measured();
     let measured = with(options, &servers, &encryption).await;
     ensemble.end().await;

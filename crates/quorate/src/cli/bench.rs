@@ -52,6 +52,9 @@ pub(crate) struct ZooKeeperBench {
     /// Whose servers to start
     #[arg(long, default_value = "quorate")]
     pub(crate) peer: ZooKeeperServer,
+    /// The path of another Quorate binary, whose servers are started
+    #[arg(long, conflicts_with_all = ["servers", "peer"])]
+    pub(crate) binary: Option<PathBuf>,
     /// How many servers to start
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) members: u16,

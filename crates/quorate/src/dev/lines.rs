@@ -1,7 +1,7 @@
 //! The cluster in lines: for people who read a pipe, or for programs.
 
 use super::board::{BoardUpdate, ClusterView, EventText, State, wall_ms};
-use super::supervisor::{Supervisor, SupervisorCommand};
+use super::supervisor::{Supervisor, SupervisorEvent};
 use super::{lines_of, suggestions};
 use crate::certificates::Certificates;
 use crate::client::DevFiles;
@@ -18,7 +18,7 @@ pub(super) trait LineFormat {
     /// The cluster has a leader.
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String>;
     /// Something happened; none, one or several lines.
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<EventText>;
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<EventText>;
     /// How long lines wait, to be put in order.
     fn patience(&self) -> Duration;
 }
@@ -96,12 +96,12 @@ impl LineFormat for PlainLines {
         lines
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<EventText> {
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<EventText> {
         let board = &supervisor.board;
         match told {
-            SupervisorCommand::News(news) => news.iter().filter_map(|news| sentence(board, news)).collect(),
-            SupervisorCommand::Down(member) => vec![now(down(supervisor, *member))],
-            SupervisorCommand::Restarted(member) => {
+            SupervisorEvent::News(news) => news.iter().filter_map(|news| sentence(board, news)).collect(),
+            SupervisorEvent::Down(member) => vec![now(down(supervisor, *member))],
+            SupervisorEvent::Restarted(member) => {
                 let member = &board.members[*member];
                 vec![now(format!("{} is started again (pid {})", member.name, member.pid().unwrap_or(0)))]
             }
@@ -199,21 +199,21 @@ impl LineFormat for JsonLines {
         vec![line(&ReadyLine { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorCommand) -> Vec<EventText> {
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<EventText> {
         let changed = |index: usize| {
             let member = &supervisor.board.members[index];
             let term = member.report.as_ref().map(|report| report.term);
             now(line(&ChangeLine { member: &member.name, role: member.role(), term, pid: member.pid() }))
         };
         match told {
-            SupervisorCommand::News(news) => news
+            SupervisorEvent::News(news) => news
                 .iter()
                 .filter_map(|news| match news {
                     BoardUpdate::Role { member } | BoardUpdate::Silent { member } => Some(changed(*member)),
                     BoardUpdate::Decided(_) => None,
                 })
                 .collect(),
-            SupervisorCommand::Down(member) | SupervisorCommand::Restarted(member) => vec![changed(*member)],
+            SupervisorEvent::Down(member) | SupervisorEvent::Restarted(member) => vec![changed(*member)],
         }
     }
 

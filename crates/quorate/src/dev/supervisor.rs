@@ -48,7 +48,7 @@ pub(super) enum ProcessEvent {
 
 /// What the watcher is told.
 #[derive(Debug)]
-pub(super) enum SupervisorCommand {
+pub(super) enum SupervisorEvent {
     /// What members said.
     News(Vec<BoardUpdate>),
     /// A member's process ended.
@@ -150,7 +150,7 @@ impl Supervisor {
     }
 
     /// Waits for the next thing that is worth telling.
-    pub(super) async fn next(&mut self) -> SupervisorCommand {
+    pub(super) async fn next(&mut self) -> SupervisorEvent {
         loop {
             let told = self.step().await;
             self.feed.update(&self.board, &self.links);
@@ -161,14 +161,14 @@ impl Supervisor {
     }
 
     /// Waits until something happens, and sees to it. `None`: it is not worth telling.
-    async fn step(&mut self) -> Option<SupervisorCommand> {
+    async fn step(&mut self) -> Option<SupervisorEvent> {
         let due = self.due();
         let wait = due.map_or(Duration::from_secs(3600), |(_, at)| at.saturating_duration_since(Instant::now()));
         let happened = tokio::time::timeout(wait, self.happened.recv()).await;
         match (happened, due) {
             (Ok(Some(ProcessEvent::Asked(member, report))), _) => {
                 let news = self.board.heard(member, report);
-                return (!news.is_empty()).then_some(SupervisorCommand::News(news));
+                return (!news.is_empty()).then_some(SupervisorEvent::News(news));
             }
             (Ok(Some(ProcessEvent::Ended(member, status))), _) => {
                 // It may know before the cluster has answered, or somebody else has asked the cluster.
@@ -182,15 +182,15 @@ impl Supervisor {
                 let stays = self.restart && !self.stopping && !self.board.members[member].removed;
                 let restart = stays.then(|| Instant::now() + RESTART_AFTER);
                 self.board.ended(member, how_it_ended(status), restart);
-                return Some(SupervisorCommand::Down(member));
+                return Some(SupervisorEvent::Down(member));
             }
             (Ok(Some(ProcessEvent::Changed(change))), _) => {
                 self.changed(change);
-                return Some(SupervisorCommand::News(Vec::new()));
+                return Some(SupervisorEvent::News(Vec::new()));
             }
             (Ok(Some(ProcessEvent::Ordered(order))), _) => {
                 self.obey(order);
-                return Some(SupervisorCommand::News(Vec::new()));
+                return Some(SupervisorEvent::News(Vec::new()));
             }
             (Ok(Some(ProcessEvent::Writes(at))), _) => self.feed.writes(at),
             (Ok(Some(ProcessEvent::Wrote(wrote, is_told))), _) => {
@@ -201,7 +201,7 @@ impl Supervisor {
             }
             (Err(_), Some((member, _))) => {
                 if self.spawn(member).is_ok() {
-                    return Some(SupervisorCommand::Restarted(member));
+                    return Some(SupervisorEvent::Restarted(member));
                 }
                 self.board.ended(member, "cannot be started".to_owned(), Some(Instant::now() + RESTART_AFTER));
             }

@@ -27,6 +27,7 @@ impl Ensemble {
     /// Starts `count` servers, with a tick of so many milliseconds, and waits until all of them serve.
     pub(crate) async fn start(
         whose: ZooKeeperServer,
+        binary: Option<&Path>,
         count: u16,
         dir: Option<&Path>,
         tick_time: u64,
@@ -39,7 +40,7 @@ impl Ensemble {
         let ports = free_ports(4 * count).map_err(|error| format!("there are not enough free ports: {error}"))?;
         let servers: String =
             (0..count).map(|i| format!("server.{}=127.0.0.1:{}:{}\n", i + 1, ports[3 * i + 1], ports[3 * i + 2])).collect();
-        let (program, first) = program(whose)?;
+        let (program, first) = program(whose, binary)?;
         let unwritten = |error| format!("cannot write into {}: {error}", folder.display());
         let (certificates, secure_ports) = (Certificates::of(&folder), &ports[3 * count..]);
         let secured =
@@ -136,9 +137,9 @@ impl Ensemble {
 }
 
 /// The program, and the words that come before the configuration file.
-fn program(whose: ZooKeeperServer) -> Result<(PathBuf, Vec<String>), String> {
+fn program(whose: ZooKeeperServer, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
     let version = match whose {
-        ZooKeeperServer::Quorate => return Ok((this_program(), vec!["zookeeper".to_owned()])),
+        ZooKeeperServer::Quorate => return Ok((binary.map_or_else(this_program, Path::to_owned), vec!["zookeeper".to_owned()])),
         ZooKeeperServer::Java => "zookeeper-3.9.3",
     };
     let missing = || format!("no Java ZooKeeper was found ({version}); fetch one with `cargo xtask peers`");
