@@ -1,13 +1,13 @@
-//! The side that is called (RFC 4752 §3.2; Java: `GssKrb5Server`). It needs keys, and no KDC.
+//! The server side of a Kerberos login (RFC 4752 §3.2; Java: `GssKrb5Server`). It needs keys, but no KDC.
 
 use crate::library::{Context, CredentialUsage, Library};
 use crate::{Fault, Keytab, NO_LAYER, TOKEN_BYTES_MAX, behind_layers};
 
-/// Takes tickets for one principal.
+/// Accepts tickets for one principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Acceptor(pub Keytab);
 
-/// A login that has begun.
+/// The server's state of a login in progress.
 pub struct ServerHandshake {
     context: Context,
     caller: String,
@@ -15,7 +15,7 @@ pub struct ServerHandshake {
     has_offered: bool,
 }
 
-/// What comes of a caller's token.
+/// The result of processing one token from the client.
 pub enum HandshakeStep {
     /// The caller is sent this, and its answer is the next step.
     Asks(ServerHandshake, Vec<u8>),
@@ -23,12 +23,12 @@ pub enum HandshakeStep {
     Authenticated(Authenticated),
 }
 
-/// Who has logged in.
+/// The identity of an authenticated client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Authenticated {
-    /// Whom the KDC vouches for.
+    /// The client's principal, as the KDC certifies it.
     pub principal: String,
-    /// Whether it asks to act as somebody else. Nobody vouches for that.
+    /// Whether the client asks to act as a different identity. That claim is not verified.
     pub claims_another: bool,
 }
 

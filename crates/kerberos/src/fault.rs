@@ -1,8 +1,8 @@
-//! Why somebody cannot log in.
+//! Kerberos login errors.
 
 use std::path::PathBuf;
 
-/// What is wrong, and what would be right.
+/// A Kerberos error. Its message says what is wrong and what would be right.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Fault {
     /// The library cannot be loaded, or lacks a function. In the loader's words.
@@ -16,14 +16,14 @@ pub enum Fault {
         /// Why.
         why: String,
     },
-    /// A keytab is somebody else's.
+    /// The keytab has no key for the principal.
     #[error("the keytab {} should have a key of {principal}, and has {}", path.display(), listed(present))]
     NoKey {
-        /// Which.
+        /// The keytab's path.
         path: PathBuf,
-        /// Who was looked for.
+        /// The principal that was looked for.
         principal: String,
-        /// Who is there.
+        /// The principals that the keytab has.
         present: Vec<String>,
     },
     /// The library refuses.

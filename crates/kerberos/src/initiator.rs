@@ -1,4 +1,4 @@
-//! The side that calls (RFC 4752 §3.1; Java: `GssKrb5Client`).
+//! The client side of a Kerberos login (RFC 4752 §3.1; Java: `GssKrb5Client`).
 
 use crate::library::{Context, Credential, CredentialUsage, Library, Name};
 use crate::names::whole;
@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 /// A keytab that is empty.
 const NO_KEYS: &str = "MEMORY:quorate-no-keys";
 
-/// Gets tickets: with one that somebody keeps in a cache, or else with keys (Java: `Krb5LoginModule`, in the same order).
+/// Gets service tickets. It tries the ticket cache first, then the keytab (Java: `Krb5LoginModule`, in the same order).
 #[derive(Debug)]
 pub struct Initiator {
     cache: Option<Cache>,
@@ -18,16 +18,16 @@ pub struct Initiator {
     memory: Mutex<String>,
 }
 
-/// Tickets that another program gets and renews, such as `kinit`. Read for each login.
+/// A ticket cache that another program, such as `kinit`, fills and renews. It is read for each login.
 #[derive(Debug)]
 struct Cache {
     /// `None`: the user's default cache.
     place: Option<String>,
-    /// `None`: whoever is in it.
+    /// `None`: the principal found in the cache.
     principal: Option<String>,
 }
 
-/// A login that has begun.
+/// The client's state of a login in progress.
 pub struct ClientHandshake {
     context: Context,
     own: Credential,

@@ -1,4 +1,4 @@
-//! A principal's keys in a file. The library uses them; here the file is read only to tell people what is wrong with it.
+//! Keytab files, which hold a principal's keys. The library uses the keys; this module reads the file only to report what is wrong with it.
 //!
 //! ```text
 //!   05 02, then entries:  length: i32 (below 0: a hole)   parts: u16   realm   each part   the key, and more

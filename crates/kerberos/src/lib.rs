@@ -1,7 +1,7 @@
 //! Logins with Kerberos: SASL's mechanism GSSAPI (RFC 4752), without a security layer, as ZooKeeper uses it.
 //!
 //! ```text
-//!   Initiator, Calling                        Acceptor, Called
+//!   Initiator, ClientHandshake                Acceptor, ServerHandshake
 //!      ── a ticket ──▶
 //!      ◀── proof of the service's key ──      only if the caller asks for it,
 //!      ── nothing ──▶                         and so is this
@@ -9,8 +9,8 @@
 //!      ── signed: the layer, a name ──▶
 //! ```
 //!
-//! Tickets and keys are the business of MIT's library, which is loaded when it is first needed: to build takes no headers, and whoever uses
-//! no Kerberos needs no library. It reads files, and [`Initiator::call`] waits for the KDC: a server calls all this from another thread.
+//! MIT's library handles tickets and keys. It is loaded on first use, so the build needs no headers, and a server without Kerberos needs
+//! no library. It reads files, and [`Initiator::call`] waits for the KDC, so a server makes all these calls from another thread.
 
 mod acceptor;
 mod fault;

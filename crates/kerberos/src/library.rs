@@ -1,4 +1,4 @@
-//! MIT's GSS-API library behind types that are safe to use. Here and in `functions` is all `unsafe` code of Quorate.
+//! Safe wrappers around MIT's GSS-API library. All `unsafe` code of Quorate is here and in `functions`.
 //!
 //! Every call relies on the same three things:
 //!
@@ -34,9 +34,9 @@ pub(crate) struct Library(&'static Functions);
 pub(crate) struct Name(Library, Handle);
 /// Keys to accept tickets with, or a ticket to get others with.
 pub(crate) struct Credential(Library, Handle);
-/// What two sides have agreed on.
+/// A security context: the state that the two sides have negotiated.
 pub(crate) struct Context(Library, Handle);
-/// Bytes that the library has made.
+/// A buffer allocated by the library.
 struct GssOutputBuffer(Library, Buffer);
 
 // SAFETY: the library binds no handle to a thread. Two threads must not use one at a time, and none of these is `Sync`.
@@ -68,7 +68,7 @@ impl Library {
         Ok(whole)
     }
 
-    /// The credential of `name`, or of whom `store` has, and how many seconds it is good for.
+    /// Acquires the credential of `name`, or of the principal in `store`. Also returns its lifetime in seconds.
     pub(crate) fn credential(
         self,
         name: Option<&Name>,

@@ -20,7 +20,7 @@ pub struct Principal<'a> {
     pub realm: &'a str,
 }
 
-/// Rules, of which the first that fits counts.
+/// Rules that shorten principal names. The first matching rule applies.
 #[derive(Clone, Debug)]
 pub struct NameRules {
     rules: Vec<NameRule>,

@@ -1,4 +1,4 @@
-//! What clients have counted.
+//! Request statistics collected by the clients.
 
 use hdrhistogram::Histogram;
 use std::time::Duration;
@@ -13,7 +13,7 @@ pub struct RequestStats {
     pub latency: Histogram<u64>,
     /// How many did not.
     pub failed: u64,
-    /// What the first that failed was told.
+    /// The error message of the first failed request.
     pub failure: Option<String>,
 }
 

@@ -14,11 +14,11 @@ pub use counts::RequestStats;
 use std::pin::Pin;
 use std::rc::Rc;
 
-/// Work that is compiled here.
+/// A boxed future whose code is compiled in this crate.
 pub type LoadFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a>>;
 
-/// Is told that so many requests more were made.
+/// A progress callback. Its argument is the number of additional requests made.
 pub type Progress = Rc<dyn Fn(u64)>;
 
-/// After so many requests a [`Progress`] is told.
+/// The number of requests between two calls of a [`Progress`] callback.
 const PROGRESS_EVERY: u64 = 500;

@@ -1,4 +1,4 @@
-//! A load for ZooKeeper: one client with so many requests under way.
+//! A load for ZooKeeper: one client with a given number of requests in flight.
 
 use crate::{LoadFuture, PROGRESS_EVERY, Progress, RequestStats};
 use bytes::{Bytes, BytesMut};
@@ -14,7 +14,7 @@ use zookeeper::opcode;
 /// More than any reply has beside a node's data.
 const OTHER_BYTES: usize = 4 << 10;
 
-/// What a client asks for.
+/// The kind of request that a client sends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// To read its node.

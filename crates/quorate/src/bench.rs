@@ -63,7 +63,7 @@ fn moving(bar: &ProgressBar) -> load::Progress {
     std::rc::Rc::new(move |steps| bar.inc(steps))
 }
 
-/// A bar for so many steps, where somebody looks.
+/// A progress bar with `total` steps. It is hidden unless stderr is a terminal.
 fn progress(total: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());

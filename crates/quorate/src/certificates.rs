@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   tls/
-//!     ca.pem                            whose word all take
+//!     ca.pem                            the CA that members and clients trust
 //!     member.pem      member-key.pem    what members show to clients and to each other
 //!     client.pem      client-key.pem    what clients show
 //! ```
@@ -15,7 +15,7 @@ use tls::{CertificateRequest, Connector, Issuer, KeyPair, Settings, TlsError};
 /// Ten years: a cluster to play with shall not end by itself.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
-/// Where they are.
+/// The folder that holds the certificates.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Certificates(PathBuf);
 
@@ -59,7 +59,7 @@ impl Certificates {
         format!("--cacert {} --cert {} --key {}", self.path("ca.pem"), self.path("client.pem"), self.path("client-key.pem"))
     }
 
-    /// For whoever asks the members how they are.
+    /// The TLS connector for clients that query the members' status.
     pub(crate) fn connector(certificates: Option<&Certificates>) -> Result<Connector, String> {
         let settings = certificates.map_or_else(Settings::default, |Certificates(folder)| Settings {
             own: Some(KeyPair { certificate: folder.join("client.pem"), key: folder.join("client-key.pem") }),
@@ -69,7 +69,7 @@ impl Certificates {
         Connector::new(settings, None).map_err(|error| error.to_string())
     }
 
-    /// What a member has to be told as flags.
+    /// The TLS flags to pass to a member.
     pub(crate) fn member_flags(&self) -> Vec<String> {
         let of = |prefix: &str| {
             [("cert-file", "member.pem"), ("key-file", "member-key.pem"), ("trusted-ca-file", "ca.pem")]

@@ -8,7 +8,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// What a server would do: a name for each thing, and what there is to say about it.
+/// The result of a check: named facts about what a server would do, and warnings.
 pub(crate) struct CheckReport {
     pub(crate) facts: Vec<(&'static str, String)>,
     /// What the operator should know; the server says the same in its log.
@@ -21,7 +21,7 @@ pub(crate) struct Refusal {
     pub(crate) code: u8,
 }
 
-/// What a file is, by what it says.
+/// The format of a configuration file, detected from its contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ConfigFormat {
     /// etcd's YAML.
@@ -39,7 +39,7 @@ pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
             let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
             let facts = facts.iter().map(|(name, fact)| format!("{name:width$}  {fact}\n"));
             let told: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
-            // Whoever has read enough does not mind.
+            // Ignore write errors: the reader may close the pipe early.
             let _ = std::io::stdout().write_all(told.as_bytes());
             ExitCode::SUCCESS
         }

@@ -5,7 +5,7 @@
 //!   supervisor  starts them, asks how they are, restarts the dead       what happened?
 //!   board       what is known of them                                   what of that is news?
 //!   members     adds and removes some at a key
-//!   orders      kills, pauses and starts them                           because somebody asked
+//!   orders      kills, pauses and starts them                           at the user's request
 //!   links       cuts and heals what stands between them
 //!   writer      writes as a client does                                 how long did it wait?
 //!   flavor      what differs between etcd's and ZooKeeper's
@@ -42,10 +42,10 @@ use tokio::time::Instant;
 
 /// How long a cluster may take to get a leader.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
-/// How long the others may take once somebody leads.
+/// How long to wait for the other members once there is a leader.
 const OTHERS_WITHIN: Duration = Duration::from_secs(5);
 
-/// Runs until it is told to stop. What is wrong with the request is said in one line.
+/// Runs until the user stops it. An invalid request is reported in one line.
 pub(crate) fn run(options: &cli::DevArgs) -> ExitCode {
     let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
@@ -114,7 +114,7 @@ async fn supervise(options: &cli::DevArgs, members: Vec<plan::MemberPlan>) -> Re
     shown
 }
 
-/// Waits until somebody leads and the others follow, or until nothing more is to be hoped for.
+/// Waits until there is a leader and the other members follow it, or until waiting longer is pointless.
 async fn settle(supervisor: &mut Supervisor) -> Result<(), String> {
     let started = Instant::now();
     let mut led_since = None;

@@ -3,12 +3,12 @@
 //! ```text
 //!   GET /            the page and its modules, from the binary                              browser
 //!   GET /stories     which stories there are                                                stories
-//!   GET /story/R1    one of them, played                            ──▶ script ──▶ its      film
-//!   POST /play       a script of somebody's own, played             ──▶ script ──▶ its      film
-//!   POST /keep       a film as one file, which plays without a server                       keep
+//!   GET /story/R1    one of them, played                            ──▶ script ──▶ its      recording
+//!   POST /play       a user's own script, played                    ──▶ script ──▶ its      recording
+//!   POST /keep       a recording as one file, which plays without a server                  save
 //! ```
 //!
-//! The server remembers nothing: the page sends the whole script, and the same script always gives the same film.
+//! The server remembers nothing: the page sends the whole script, and the same script always gives the same recording.
 
 mod browser;
 mod play;
@@ -34,7 +34,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-/// Links to somebody's script name a port. This one is usually free.
+/// Links to a user's script include the port. This one is usually free.
 const USUAL_PORT: u16 = 2300;
 /// The longest script, in bytes.
 const SCRIPT_BYTES_MAX: usize = 1 << 20;
@@ -45,7 +45,7 @@ const PLAYERS: usize = 2;
 
 type RequestError = (StatusCode, String);
 
-/// Serves the page until it is told to stop.
+/// Serves the page until a signal stops it.
 pub(crate) fn run(options: &cli::LabArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(PLAYERS).build();
     let served = runtime.map_err(|error| format!("cannot start: {error}")).and_then(|runtime| runtime.block_on(serve(options)));

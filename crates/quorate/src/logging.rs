@@ -1,4 +1,4 @@
-//! The log: lines as etcd writes them, or ZooKeeper, so that what reads theirs reads ours.
+//! Logging in the formats of etcd or ZooKeeper, so that tools that read their logs can read ours.
 //!
 //! ```text
 //!   json     {"level":"info","ts":"2026-11-21T21:13:06.875058Z","caller":"etcd-server/member.rs:12","msg":"…","name":"m1"}
@@ -25,7 +25,7 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::registry::LookupSpan;
 
-/// What is said about the log.
+/// Logging settings.
 pub(crate) struct Settings {
     /// debug, info, warn or error.
     pub(crate) level: String,
@@ -41,7 +41,7 @@ impl Settings {
     }
 }
 
-/// What a line looks like.
+/// The format of a log line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum LogFormat {
     /// etcd's.
@@ -163,7 +163,7 @@ fn javas(writer: &mut Writer<'_>, myid: &str, metadata: &Metadata<'_>, fields: &
     let file = metadata.file().and_then(|file| file.rsplit('/').next()).unwrap_or_default().trim_end_matches(".rs");
     let (level, line) = (metadata.level(), metadata.line().unwrap_or(0));
     write!(writer, "{time} [myid:{myid}] - {level:<5} [{}:{file}@{line}] - ", thread.name().unwrap_or("main"))?;
-    // A line is one line, whatever somebody is called.
+    // Escape newlines, so that an entry stays on one line even if a name in it contains one.
     write!(writer, "{}", fields.message.replace('\n', "\\n"))?;
     for (name, value) in &fields.others {
         match value {

@@ -30,7 +30,7 @@ pub(crate) fn help() -> String {
     help::text()
 }
 
-/// Runs a member until it is told to stop. `arguments` are those after the program's name (or after `etcd`).
+/// Runs a member until a signal stops it. `arguments` are those after the program's name (or after `etcd`).
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     if let Some(proxy) = arguments.first().filter(|word| matches!(word.as_str(), "gateway" | "grpc-proxy")) {

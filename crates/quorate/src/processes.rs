@@ -1,4 +1,4 @@
-//! Members as processes: started so that they die with whoever started them, and their ports.
+//! Member processes and their ports. A member is started so that it dies with its parent process.
 
 mod ports;
 

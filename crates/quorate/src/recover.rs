@@ -1,4 +1,4 @@
-//! What is done to the folder of one stopped member: `quorate recover` lets it go on without the others, `quorate to-etcd` gives it to Go etcd.
+//! Commands for the folder of one stopped member: `quorate recover` lets it go on without the others, `quorate to-etcd` converts it for Go etcd.
 
 use crate::cli;
 use crate::member::log_folder;

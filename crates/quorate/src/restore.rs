@@ -1,4 +1,4 @@
-//! `quorate restore`: a new cluster of an old one's folders, or of a snapshot.
+//! `quorate restore`: creates a new cluster from an old cluster's folders, or from a snapshot.
 
 use crate::cli;
 use crate::member::log_folder;

@@ -1,4 +1,4 @@
-//! How a server is asked to end: by SIGTERM or SIGINT.
+//! Shutdown signals: SIGTERM and SIGINT.
 //!
 //! They are listened for before a server starts, which may take minutes. The first process of a container is not ended by a signal that it
 //! does not listen for, and others would end without a word.
@@ -11,13 +11,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-/// SIGTERM and SIGINT. What comes before anybody waits for it is not lost. `None`: they cannot be caught.
+/// Listeners for SIGTERM and SIGINT. A signal that arrives before the caller waits is not lost. `None`: they cannot be caught.
 pub(crate) struct Signals(Option<[Signal; 2]>);
 
 impl Signals {
     /// Begins to listen. To be called within a runtime.
     pub(crate) fn listen() -> Signals {
-        // They have no meaning, and general rules for logs send them. As long as anybody has listened for them, they end nothing.
+        // SIGUSR1 and SIGUSR2 mean nothing here, but generic log rotation rules send them. Once a handler is set, they do not end the process.
         for ignored in [SignalKind::user_defined1(), SignalKind::user_defined2()] {
             let _ = signal(ignored);
         }

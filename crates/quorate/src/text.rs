@@ -1,4 +1,4 @@
-//! Text files as editors save them, and text for whoever reads it.
+//! Reads text files as editors save them, and prints text to stdout.
 
 use std::io::{ErrorKind, Write as _};
 use std::path::Path;
@@ -9,7 +9,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     fs::read(path).map(|bytes| utf8(&bytes))
 }
 
-/// Prints text as long as somebody reads.
+/// Prints text to stdout. A closed pipe is not an error.
 pub(crate) fn print(text: fmt::Arguments<'_>) {
     match io::stdout().lock().write_fmt(text) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => eprintln!("cannot print: {error}"),

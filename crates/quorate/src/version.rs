@@ -1,4 +1,4 @@
-//! What this binary is.
+//! Version and build information.
 
 use std::process::ExitCode;
 
@@ -10,13 +10,13 @@ pub(crate) fn version() -> String {
     format!("{} (answers for etcd {} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"), etcd::version::SERVER)
 }
 
-/// Whether somebody asks for `--version --verbose`.
+/// Whether the arguments are `--version --verbose`.
 pub(crate) fn is_asked(arguments: &[String]) -> bool {
     let has = |long: &str, short: &str| arguments.iter().any(|argument| argument == long || argument == short);
     arguments.len() == 2 && has("--version", "-V") && has("--verbose", "-v")
 }
 
-/// All that whoever reports a fault should say of it.
+/// Prints the build details that a bug report should include.
 pub(crate) fn tell() -> ExitCode {
     println!("quorate {}", env!("CARGO_PKG_VERSION"));
     // Releases are built with it; other builds may hold what was never committed.

@@ -1,4 +1,4 @@
-//! What the pages of this binary share: each has an address of its own on this machine, and takes nothing from elsewhere.
+//! HTTP code shared by this binary's web pages. Each page has its own local address, and takes nothing from elsewhere.
 
 use bytes::Bytes;
 use etcd_server::page::HEADERS;
@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// What a module is sent as.
 pub(crate) const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// What an answer carries.
+/// The body of an HTTP response.
 pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Answers requests.
@@ -32,7 +32,7 @@ pub(crate) trait Page: Send + Sync + 'static {
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<Body>> + Send;
 }
 
-/// Serves a page to whoever comes.
+/// Accepts connections and serves the page on each.
 pub(crate) async fn accept(listener: TcpListener, page: Arc<impl Page>) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -46,7 +46,7 @@ pub(crate) async fn accept(listener: TcpListener, page: Arc<impl Page>) {
         tokio::spawn(async move {
             let service = service_fn(|request| async { Ok::<_, Infallible>(page.answer(request).await) });
             let mut http = http1::Builder::new();
-            // Whoever leaves ends it with an error, which is nobody's business.
+            // A client that disconnects causes an error, which can be ignored.
             let _ = http.timer(TokioTimer::new()).serve_connection(TokioIo::new(socket), service).await;
             drop(place);
         });

@@ -1,4 +1,4 @@
-//! `quorate why`: who leads, since when, and why somebody else no longer does: one story of all members' journals.
+//! `quorate why`: combines all members' journals to explain which member leads, since when, and why the previous leader no longer does.
 
 mod cause;
 mod clocks;
@@ -27,7 +27,7 @@ const AFTER: SignedDuration = SignedDuration::from_millis(500);
 pub(crate) fn run(options: &cli::WhyArgs) -> ExitCode {
     match tell(options) {
         Ok(story) => {
-            // Whoever has read enough does not mind.
+            // Ignore write errors: the reader may close the pipe early.
             let _ = std::io::stdout().write_all(story.as_bytes());
             ExitCode::SUCCESS
         }
@@ -63,7 +63,7 @@ fn story(journals: &Journals, all: bool) -> Result<String, String> {
         let members: Vec<&str> = journals.members().collect();
         return Err(format!("nobody has been elected in what the journals of {} hold", members.join(", ")));
     };
-    // Somebody may have gone without another to take over.
+    // The last leader may be gone without a successor.
     let end = Cause::of(journals, last, None);
     let mut stories: Vec<String> = journals.remarks.iter().map(|remark| format!("{remark}\n")).collect();
     if all || end.is_none() {
@@ -95,7 +95,7 @@ fn told(journals: &Journals, reigns: &[LeaderPeriod], place: usize, is_short: bo
         let new = "No earlier leader is in these journals: the cluster is new, or they do not reach back further.";
         return format!("{leads}\n{new}\n{also}");
     };
-    // Whoever asks in the morning reads the first line, and it is the answer.
+    // The cause comes first: an operator who checks the next morning finds the answer in the first line.
     let cause = Cause::of(journals, before, Some(reign));
     let mut story = cause.as_ref().map(why).unwrap_or_default();
     let too = if before.leader == reign.leader { ", too" } else { "" };
@@ -162,7 +162,7 @@ fn around(journals: &Journals, gone: &LeaderPeriod, cause: &Cause) -> String {
     story
 }
 
-/// Whose clock was set while somebody led. People look for a connection, and there is none.
+/// Reports the members whose clock was set during this leader period. Operators look for a connection, but there is none.
 fn clocks_set(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
     let until = next.map_or(Timestamp::MAX, |next| next.at);
     let jumps = journals.between(reign.at, until).filter(|entry| clocks::jump(entry).is_some());

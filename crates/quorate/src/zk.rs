@@ -1,4 +1,4 @@
-//! `quorate zk`: a small ZooKeeper client; and `zkCli.sh`, which is the same under Java's name and with its words.
+//! `quorate zk`: a small ZooKeeper client; and `zkCli.sh`, which is the same under Java's name and with its syntax.
 
 mod access;
 mod actions;
@@ -67,7 +67,7 @@ async fn attempt(reach: &ConnectionArgs, action: &Action) -> Result<(), String> 
     }
     let mut connection = connect(reach).await?;
     let done = match action {
-        // Whoever watches waits as long as it takes.
+        // A watch has no timeout.
         Action::Config(options) if options.watch => actions::perform(&mut connection, reach, action).await,
         other => match tokio::time::timeout(reach.timeout, actions::perform(&mut connection, reach, other)).await {
             Ok(done) => done,

@@ -42,7 +42,7 @@ pub(crate) fn help() -> String {
     arguments::help()
 }
 
-/// Runs a server until it is told to stop. `arguments` are those after the program's name (or after `zookeeper`).
+/// Runs a server until a signal stops it. `arguments` are those after the program's name (or after `zookeeper`).
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     answer(arguments::read(arguments))
 }

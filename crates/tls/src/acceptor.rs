@@ -1,4 +1,4 @@
-//! The side that is called.
+//! The server side of TLS.
 
 use super::address;
 use super::certificate::Certificate;
@@ -37,21 +37,21 @@ impl fmt::Debug for Acceptor {
     }
 }
 
-/// Takes encrypted connections.
+/// Accepts TLS connections.
 #[derive(Clone)]
 pub struct Acceptor {
     port: Arc<Reloading<AcceptorState>>,
     thread: HandshakeThread,
 }
 
-/// What follows from the files.
+/// The server configuration built from the TLS files.
 struct AcceptorState {
     config: Arc<ServerConfig>,
     /// If they have to show a certificate.
     clients: Option<Arc<ClientVerifier>>,
 }
 
-/// Who called.
+/// The identity of the connecting client.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PeerIdentity {
     /// The common name in the certificate that it showed.
@@ -64,7 +64,7 @@ impl Acceptor {
         Ok(Acceptor { port: Arc::new(Reloading::new(settings, TlsFiles::of_server, port)?), thread })
     }
 
-    /// Agrees with whoever called on how to encrypt. From then on the bytes travel on what `carry` makes of the socket.
+    /// Runs the TLS handshake with the client. After it, the stream uses the transport that `carry` builds from the socket.
     pub async fn accept<S: Socket + 'static>(
         &self,
         socket: TcpStream,
@@ -77,7 +77,7 @@ impl Acceptor {
         Ok((Stream::secure(stream, LastAlert::default()), caller))
     }
 
-    /// The same, for whoever writes only what is taken at once; and the certificate that was shown.
+    /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.
     pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<ShownCertificate>)> {
         let (stream, socket, _) = self.thread.run(greet(self.port.clone(), socket.into_std()?, from)).await??;
         let TlsStream::Server(stream) = stream else { return Err(ErrorKind::NotConnected.into()) };

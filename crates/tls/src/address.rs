@@ -1,4 +1,4 @@
-//! Whether a certificate is for the host that it is shown from, as etcd asks of its members.
+//! Checks that a peer's certificate matches the host that it connects from, as etcd requires of its members.
 
 use super::certificate::Certificate;
 use std::net::{IpAddr, ToSocketAddrs};

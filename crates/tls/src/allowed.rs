@@ -1,4 +1,4 @@
-//! Which of the good certificates are let in.
+//! Checks a valid certificate against the allowed names.
 
 use super::certificate::Certificate;
 use super::settings::AllowedNames;

@@ -1,4 +1,4 @@
-//! Whose word is taken for a certificate.
+//! Trusted certificate authorities, and verification against them.
 //!
 //! webpki judges chains. Beside that there is what Go takes, and webpki does not: a certificate of version 1, as OpenSSL makes it of a request; one
 //! that could itself sign others; and one that is its own authority. Those are taken if an authority has signed them with its own hand, or is them.
@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
-/// Authorities that are trusted.
+/// The trusted certificate authorities.
 #[derive(Debug, Default)]
 pub(crate) struct Authorities {
     anchors: Vec<TrustAnchor<'static>>,
@@ -42,7 +42,7 @@ impl Authorities {
         Ok(authorities)
     }
 
-    /// Their names, for whoever has to choose a certificate.
+    /// The authorities' names. A client uses them to choose its certificate.
     pub(crate) fn names(&self) -> Vec<DistinguishedName> {
         let single = self.single.iter().filter_map(|(single, _)| Some(Certificate::parse(single)?.subject));
         self.anchors.iter().map(|anchor| &anchor.subject[..]).chain(single).map(DistinguishedName::in_sequence).collect()

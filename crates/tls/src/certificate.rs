@@ -1,4 +1,4 @@
-//! What stands in a certificate (RFC 5280 §4.1), as far as rustls' webpki does not say it or does not read it.
+//! Parses the fields of a certificate (RFC 5280 §4.1) that rustls' webpki does not expose or does not read.
 //!
 //! ```text
 //!   certificate ─┬─ what is signed ── version, serial, issuer, validity, subject, key, extensions
@@ -50,7 +50,7 @@ pub(crate) struct Certificate<'a> {
     extensions: DerReader<'a>,
 }
 
-/// Seconds since 1970, both included.
+/// A validity period, in seconds since 1970. Both ends are included.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Validity {
     pub(crate) from: i64,
@@ -67,7 +67,7 @@ pub(crate) struct PublicKey<'a> {
     pub(crate) bits: &'a [u8],
 }
 
-/// For what a certificate is shown.
+/// Whether a certificate is used by a server or by a client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CertificateUsage {
     Server,
@@ -195,7 +195,7 @@ pub(crate) fn revoked_serials(list: &[u8]) -> Option<BTreeSet<Vec<u8>>> {
     let mut list = DerReader(list).within(SEQUENCE)?.within(SEQUENCE)?;
     list.take(INTEGER); // its version
     list.take(SEQUENCE)?; // how it is signed
-    list.take(SEQUENCE)?; // by whom
+    list.take(SEQUENCE)?; // the issuer
     list.take(UTC_TIME).or_else(|| list.take(TIME))?;
     let _next = list.take(UTC_TIME).or_else(|| list.take(TIME));
     let revoked = list.within(SEQUENCE).into_iter().flat_map(DerReader::rest);
@@ -207,7 +207,7 @@ fn bits(string: DerElement<'_>) -> Option<&[u8]> {
     string.contents.strip_prefix(&[0])
 }
 
-/// A number as all write it, whoever put zeros before it.
+/// Strips leading zeros, so that a number compares equal however it was padded.
 fn without_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|digit| **digit == 0).count()..]
 }

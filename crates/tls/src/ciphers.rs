@@ -41,7 +41,7 @@ const GONE: [&str; 16] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// Which versions are spoken, and with which ciphers.
+/// The enabled TLS versions and cipher suites.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Protocol {
     older: bool,
@@ -59,7 +59,7 @@ impl Default for Protocol {
 }
 
 impl Protocol {
-    /// From etcd's flags. What is left out of `ciphers` is told in `warnings`.
+    /// Builds it from etcd's flags. Entries of `ciphers` that are left out are reported in `warnings`.
     pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<Protocol, TlsError> {
         let wrong = |sentence: String| Err(TlsError::Settings(sentence));
         for (flag, version) in [("min", min), ("max", max)] {

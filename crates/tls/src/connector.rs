@@ -1,4 +1,4 @@
-//! The side that calls.
+//! The client side of TLS.
 
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsError;
@@ -25,7 +25,7 @@ use tokio_rustls::client::TlsStream;
 /// How long a handshake may take, as in etcd.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Makes encrypted connections. Servers that were called before are called with less effort.
+/// Opens TLS connections. Reconnecting to a known server takes less work.
 #[derive(Clone)]
 pub struct Connector {
     settings: Arc<Settings>,
@@ -73,7 +73,7 @@ impl Connector {
         Ok(Stream::secure(stream.into(), self.last_words.clone()))
     }
 
-    /// The same, for whoever writes only what is taken at once; and the certificate that was shown.
+    /// Like `connect`, for callers that use non-blocking writes. Also returns the server's certificate.
     pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<ShownCertificate>)> {
         let (carrier, session) =
             self.greet(HandshakeTransport::Greeting(HandshakeSocket::new(socket, PATIENCE)), host).await?.into_inner();

@@ -1,4 +1,4 @@
-//! What a password opens: PBES2 (RFC 8018 §6.2), as openssl and Java's keytool write it today, and what PKCS #12 had before (RFC 7292,
+//! Password-based decryption: PBES2 (RFC 8018 §6.2), as openssl and Java's keytool write it today, and what PKCS #12 had before (RFC 7292,
 //! appendices B and C).
 //!
 //! ```text
@@ -31,7 +31,7 @@ const TRIPLE_DES: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 3, 7];
 /// 1.2.840.113549.1.12.1: the next number names a cipher.
 const PKCS12: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
 
-/// Why something stays closed.
+/// Why decryption failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DecryptError {
     Damaged,
@@ -40,7 +40,7 @@ pub(crate) enum DecryptError {
     Unknown,
 }
 
-/// What a key is made for (RFC 7292, appendix B.3).
+/// The purpose of a derived key (RFC 7292, appendix B.3).
 #[derive(Clone, Copy)]
 pub(crate) enum KeyPurpose {
     Encryption = 1,
@@ -116,7 +116,7 @@ pub(crate) fn rounds(digits: &[u8]) -> Result<NonZeroU32, DecryptError> {
 
 fn decrypt<C: KeyInit + BlockCipherDecrypt>(key: &[u8], vector: &[u8], sealed: &[u8]) -> Result<Vec<u8>, DecryptError> {
     let cipher = Decryptor::<C>::new_from_slices(key, vector).map_err(|_| DecryptError::Damaged)?;
-    // Only the right password makes the padding right, but for one case in 256, which whoever reads what was in it finds.
+    // A wrong password gives invalid padding, except in one case in 256. The caller detects that case when it parses the plaintext.
     cipher.decrypt_padded_vec::<Pkcs7>(sealed).map_err(|_| DecryptError::WrongPassword)
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// What is left to be read.
+/// A reader over the remaining DER bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DerReader<'a>(pub(crate) &'a [u8]);
 

@@ -1,7 +1,7 @@
-//! An encrypted socket for those who write what it takes at the moment and read what is there, as with a plain one.
+//! A TLS socket with non-blocking reads and writes, used like a plain socket.
 //!
-//! Whatever is written is encrypted at once. What the socket does not take then is kept, and nothing more is taken until it has left: whoever
-//! writes learns that from `WouldBlock`. [`EncryptedSocket::send_rest`] sends it where nobody writes again.
+//! Written data is encrypted at once. What the socket does not accept is buffered, and until it is sent, further writes
+//! return `WouldBlock`. [`EncryptedSocket::send_rest`] sends the buffered data if the caller does not write again.
 
 use super::explain::explain;
 use rustls::Connection;
@@ -18,16 +18,16 @@ const READS_MAX: usize = 64;
 /// For so long the other side may take nothing after this one has left.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A socket, and how what travels over it is encrypted.
+/// A TCP socket and its TLS session.
 pub struct EncryptedSocket {
     socket: TcpStream,
     session: RefCell<Connection>,
-    /// Wakes whoever sends the rest.
+    /// Wakes the task that runs `send_rest`.
     wake: Notify,
     end: Cell<ShutdownState>,
 }
 
-/// How far this side has come with ending the connection.
+/// How far this side has shut down the connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ShutdownState {
     /// More is to be said.
@@ -121,7 +121,7 @@ impl EncryptedSocket {
         self.wake.notify_one();
     }
 
-    /// Sends what the socket did not take at once, for as long as the connection is used. Whoever has made one lets this run beside it.
+    /// Sends the data that the socket did not accept at once. The socket's owner must keep this running for as long as the connection is used.
     pub async fn send_rest(&self) {
         loop {
             self.wake.notified().await;
@@ -155,7 +155,7 @@ impl EncryptedSocket {
     }
 }
 
-/// A socket as it is at the moment.
+/// A non-blocking `Read` and `Write` adapter for a socket.
 struct PolledSocket<'a>(&'a TcpStream);
 
 impl Read for PolledSocket<'_> {

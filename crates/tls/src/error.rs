@@ -1,8 +1,8 @@
-//! Why TLS cannot be spoken as it was asked for.
+//! TLS setup errors.
 
 use std::path::{Path, PathBuf};
 
-/// What is wrong with the files or the settings.
+/// An error in the TLS files or settings.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.

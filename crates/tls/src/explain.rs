@@ -1,4 +1,4 @@
-//! What went wrong between two ends, for people.
+//! Explains TLS connection errors in plain words.
 
 use super::der::day;
 use rustls::pki_types::UnixTime;

@@ -1,4 +1,4 @@
-//! How HTTP's clients connect: in the clear to http:// and unix://, with TLS to https:// and unixs://.
+//! The connector for HTTP clients: plaintext to http:// and unix://, TLS to https:// and unixs://.
 
 use super::connector::Connector;
 use super::stream::Stream;

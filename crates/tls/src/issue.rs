@@ -1,4 +1,4 @@
-//! Certificates of one's own making: `--auto-tls`, and those of `quorate dev --tls`. Keys are ECDSA's, with P-256.
+//! Generates certificates for `--auto-tls` and `quorate dev --tls`. Keys are ECDSA with P-256.
 
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, BOOLEAN, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, UTF8, element, group, time, unix_seconds};
@@ -47,7 +47,7 @@ pub struct IssuedCertificate {
     pub key: String,
 }
 
-/// For whom a certificate is to be.
+/// The subject and lifetime of a certificate to issue.
 #[derive(Clone, Copy, Debug)]
 pub struct CertificateRequest<'a> {
     /// Its common name; may be empty.
@@ -58,7 +58,7 @@ pub struct CertificateRequest<'a> {
     pub good_for: Duration,
 }
 
-/// An authority that has just been made.
+/// A newly generated certificate authority.
 pub struct Issuer {
     name: Vec<u8>,
     key: EcdsaKeyPair,

@@ -1,4 +1,4 @@
-//! Java's own format of stores, JKS.
+//! JKS, Java's own key store format.
 //!
 //! ```text
 //!   0xfeedfeed · version · how many ─▶ 1 · name · date · key, encrypted · its certificates
@@ -88,7 +88,7 @@ fn sha1(parts: &[&[u8]]) -> Vec<u8> {
     context.finish().as_ref().to_vec()
 }
 
-/// What is left to be read.
+/// A reader over the remaining JKS bytes.
 struct JksReader<'a>(&'a [u8]);
 
 impl<'a> JksReader<'a> {

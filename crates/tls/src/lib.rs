@@ -1,12 +1,12 @@
-//! TLS as etcd and ZooKeeper have it: certificates in files, who is let in, and connections that are encrypted.
+//! TLS as etcd and ZooKeeper use it: certificate files, peer verification and encrypted connections.
 //!
 //! ```text
-//!   Settings ──▶ Acceptor    what a port shows, and whom it lets in      accept(socket)  ──▶ Stream, Caller
-//!          └───▶ Connector   what servers are shown, and who is one      connect(socket) ──▶ Stream
+//!   Settings ──▶ Acceptor    a port's certificate, and client checks     accept(socket)  ──▶ Stream, PeerIdentity
+//!          └───▶ Connector   the client certificate, and server checks   connect(socket) ──▶ Stream
 //!
-//!   secure(socket) ──▶ Secured    of either, for whoever writes only what is taken at once
+//!   secure(socket) ──▶ EncryptedSocket    on either side, for callers that use non-blocking writes
 //!
-//!   files ──▶ material ──▶ fresh: read at each handshake, in force once they are right
+//!   files ──▶ material ──▶ reload: read at each handshake, used once they are valid
 //! ```
 //!
 //! rustls speaks TLS, and its webpki judges certificates. Go takes some that webpki does not: `authorities` judges those.

@@ -1,4 +1,4 @@
-//! What the files hold that settings name.
+//! Reads the files that the settings name.
 
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, DerReader, INTEGER, OCTET_STRING, SEQUENCE, element, group};
@@ -70,13 +70,13 @@ impl File {
 }
 
 impl TlsFiles {
-    /// Of whoever is called.
+    /// Reads the files for the server side.
     pub(crate) fn of_server(settings: &Settings) -> Result<TlsFiles, TlsError> {
         let authorities = settings.asks_clients().then(|| settings.authorities()).flatten();
         TlsFiles::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
     }
 
-    /// Of whoever calls.
+    /// Reads the files for the client side.
     pub(crate) fn of_client(settings: &Settings) -> Result<TlsFiles, TlsError> {
         let authorities = (!settings.trust_any_server).then(|| settings.authorities()).flatten();
         let revoked = settings.revoked.as_deref().filter(|_| settings.are_servers_revoked);

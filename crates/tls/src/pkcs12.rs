@@ -1,4 +1,4 @@
-//! Everybody's format of stores, PKCS #12 (RFC 7292), which Java's keytool has written since Java 9.
+//! PKCS #12 (RFC 7292), the standard key store format, which Java's keytool has written since Java 9.
 //!
 //! ```text
 //!   version · contents · digest by the password
@@ -31,7 +31,7 @@ const TRUSTED: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b
 const SHA1: &[u8] = &[0x2b, 14, 3, 2, 26];
 const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
-/// What is in the bags.
+/// The keys and certificates in a store's bags.
 #[derive(Default)]
 struct Pkcs12Contents {
     keys: Vec<(Vec<u8>, Option<Vec<u8>>)>,
@@ -101,7 +101,7 @@ impl Pkcs12Contents {
     }
 }
 
-/// What is written beside the contents of a bag.
+/// The attributes of a bag.
 #[derive(Default)]
 struct BagAttributes {
     key_id: Option<Vec<u8>>,
@@ -127,7 +127,7 @@ fn bags(bytes: &[u8], password: &str) -> Result<Pkcs12Contents, DecryptError> {
     let mut store = DerReader(bytes).within(SEQUENCE).ok_or(DecryptError::Damaged)?;
     store.take(INTEGER).ok_or(DecryptError::Damaged)?; // its version, which has been 3 since 1999
     let safes = data(store.within(SEQUENCE).ok_or(DecryptError::Damaged)?)?;
-    // Java leaves the digest out if it is told to.
+    // Java can be configured to omit the digest.
     if let Some(digest) = store.within(SEQUENCE) {
         check(digest, safes, password)?;
     }

@@ -1,4 +1,4 @@
-//! What is made of files, and made anew when they have changed: without a restart, at the next handshake.
+//! Reloads TLS files when they change: without a restart, at the next handshake.
 
 use super::error::TlsError;
 use super::material::TlsFiles;
@@ -6,11 +6,11 @@ use super::settings::Settings;
 use std::sync::{Arc, Mutex};
 use tracing::{info, warn};
 
-/// How it is read and made.
+/// Functions that read the files and build a value from them.
 type LoadFunction = fn(&Settings) -> Result<TlsFiles, TlsError>;
 type Loader<T> = fn(&Settings, &TlsFiles) -> Result<T, TlsError>;
 
-/// Something made of files. What is broken does not replace what is in force.
+/// A value built from files, and rebuilt when they change. Invalid files do not replace the current value.
 pub(crate) struct Reloading<T> {
     settings: Settings,
     read: LoadFunction,

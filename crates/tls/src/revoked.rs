@@ -1,4 +1,4 @@
-//! A list of revoked certificates, taken as etcd takes it: by serial numbers alone, whoever signed the list, however old it is.
+//! A certificate revocation list, checked as etcd does: by serial number only. The list's signer and age are ignored.
 
 use super::certificate::{Certificate, revoked_serials};
 use super::der::SEQUENCE;

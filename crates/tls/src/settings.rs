@@ -1,13 +1,13 @@
-//! Where certificates are, and who is let in.
+//! TLS settings: the paths of certificates, and the peers that are accepted.
 
 use super::ciphers::Protocol;
 use super::store::KeyStoreOptions;
 use std::path::PathBuf;
 
-/// One side's settings. Files are PEM unless it is said how they are kept.
+/// One side's TLS settings. Files are PEM unless another store format is set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Settings {
-    /// What is shown to whoever connects; and to servers, unless there is another for them.
+    /// The certificate presented to clients. It is also presented to servers, unless `own_to_servers` is set.
     pub own: Option<KeyPair>,
     /// How both of its files are kept.
     pub own_store: KeyStoreOptions,
@@ -39,7 +39,7 @@ pub struct Settings {
     pub application_protocols: &'static [&'static str],
 }
 
-/// A certificate, with those that lead to its authority, and its key.
+/// The paths of a certificate chain and its private key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyPair {
     /// The file with the certificate.
@@ -48,10 +48,10 @@ pub struct KeyPair {
     pub key: PathBuf,
 }
 
-/// Whom a good certificate may belong to.
+/// The names that a valid certificate may have.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum AllowedNames {
-    /// Anybody.
+    /// Any name.
     #[default]
     Anyone,
     /// Those with one of these common names.

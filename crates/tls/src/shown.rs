@@ -1,11 +1,11 @@
-//! The certificate that somebody has shown, for those who know people by it.
+//! The certificate that a peer presented, for code that identifies users by it.
 
 use super::certificate::Certificate;
 use super::der::{DerReader, OID, SET};
 use std::fmt::Write;
 use std::net::IpAddr;
 
-/// A certificate that was found good.
+/// A peer's certificate that passed verification.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShownCertificate(pub(crate) Vec<u8>);
 
@@ -29,7 +29,7 @@ const PLAIN: [u8; 4] = [0x12, 0x13, 0x14, 0x16];
 const WIDE: u8 = 0x1e;
 
 impl ShownCertificate {
-    /// Whom it is for, as Java writes it: `CN=alice,OU=staff,O=example`.
+    /// The certificate's subject, as Java writes it: `CN=alice,OU=staff,O=example`.
     pub fn subject(&self) -> String {
         let Some(certificate) = Certificate::parse(&self.0) else { return String::new() };
         let mut parts: Vec<String> = DerReader(certificate.subject)

@@ -1,4 +1,4 @@
-//! Certificates and keys as Java keeps them: many in one file, behind a password.
+//! Java key stores: many certificates and keys in one file, protected by a password.
 
 use super::decrypt::{self, DecryptError};
 use super::der::{DerReader, OCTET_STRING, SEQUENCE};
@@ -11,7 +11,7 @@ use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// How a file holds certificates and keys, and what opens it.
+/// The format and password of a key store.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct KeyStoreOptions {
     /// Its format.

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 use tokio_rustls::TlsStream;
 
-/// What bytes travel on.
+/// The transport under a stream.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Debug {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + Debug> Socket for S {}
@@ -25,7 +25,7 @@ pub struct Stream {
     last_words: LastAlert,
 }
 
-/// What the other end said before it hung up. HTTP's clients tell that a connection is gone, and not always why.
+/// The TLS alert that the peer sent before it closed the connection. HTTP clients report a lost connection, but not always the reason.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastAlert(Arc<Mutex<Option<String>>>);
 
@@ -88,8 +88,8 @@ impl Stream {
                     return Poll::Ready(self.heard(said));
                 }
                 Poll::Ready(_) => break,
-                // The end of the connection can be read, too, but nobody has noticed yet. Whoever writes tries again then, and fails again. Of any other
-                // error nothing may ever be read.
+                // The socket's EOF is readable too, but the runtime has not noticed yet. When it does, the caller retries the write and fails again.
+                // After any other error, the socket may never become readable.
                 Poll::Pending if matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) => {
                     return Poll::Pending;
                 }
@@ -147,7 +147,7 @@ impl Connection for Stream {
     }
 }
 
-/// What encrypted bytes travel on. A handshake happens on a thread of its own, and the socket moves from there to whoever serves it.
+/// The transport under a TLS session. The handshake runs on its own thread, then the socket moves to the thread that serves the connection.
 #[derive(Debug)]
 pub(crate) enum HandshakeTransport {
     /// During the handshake.
@@ -158,7 +158,7 @@ pub(crate) enum HandshakeTransport {
     Carrying(Box<dyn Socket>),
 }
 
-/// A socket whose other end may not be silent for long.
+/// A socket that times out if the peer is silent for too long.
 #[derive(Debug)]
 pub(crate) struct HandshakeSocket {
     socket: TcpStream,

@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 /// How many threads may wait for name servers.
 const WAITING: usize = 4;
 
-/// The thread; it ends with the last copy.
+/// A handle to the handshake thread. The thread ends when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct HandshakeThread {
     runtime: Handle,

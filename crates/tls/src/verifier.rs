@@ -1,4 +1,4 @@
-//! Who is at the other end: rustls asks during a handshake.
+//! Verifies the peer's certificate. rustls calls these verifiers during a handshake.
 
 use super::allowed;
 use super::authorities::Authorities;
@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 use webpki::EndEntityCert;
 
-/// Judges those who call.
+/// Verifies client certificates.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     judge: ChainVerifier,
@@ -25,11 +25,11 @@ pub(crate) struct ClientVerifier {
     is_optional: bool,
 }
 
-/// Judges those who are called.
+/// Verifies server certificates.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     judge: ChainVerifier,
-    /// Whoever answers is as good as any.
+    /// Accept any server certificate.
     any: bool,
     /// Wherever it is.
     any_host: bool,
@@ -43,7 +43,7 @@ struct ChainVerifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// A certificate is good, and yet not let in.
+/// The error for a certificate that is valid but not allowed.
 #[derive(Debug)]
 struct NotAllowed(String);
 
@@ -87,7 +87,7 @@ impl ChainVerifier {
         )))
     }
 
-    /// Whether whoever shows the certificate has its key.
+    /// Verifies the handshake signature, which proves that the peer has the certificate's private key.
     fn signature(
         &self,
         message: &[u8],
@@ -218,7 +218,7 @@ impl ServerCertVerifier for ServerVerifier {
         shown: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        // Whoever would do with any certificate learns nothing from who has its key.
+        // If any certificate is accepted, checking that the server has its key proves nothing.
         if self.any {
             return Ok(HandshakeSignatureValid::assertion());
         }

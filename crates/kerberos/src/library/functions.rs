@@ -6,7 +6,7 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 pub(super) type Handle = *mut c_void;
 /// An argument that is always null here: a default is taken, or a result is not wanted.
 type NullArgument = *mut c_void;
-/// Where a function leaves the mechanism's own status. What it returns is the major status.
+/// An out-pointer for the mechanism's minor status. The function's return value is the major status.
 pub(super) type MinorStatus = *mut u32;
 
 /// `gss_buffer_desc`.

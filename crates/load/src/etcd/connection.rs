@@ -1,4 +1,4 @@
-//! A connection over which many requests are under way.
+//! An HTTP/2 connection that carries many concurrent requests.
 //!
 //! tonic's own channel passes each request through a queue to a task of its own; the generator shall cost as little as it can, since
 //! it shares the processors with the servers that it measures. So requests go straight to hyper's HTTP/2.
@@ -50,7 +50,7 @@ impl Connection {
         };
         let opened = tokio::time::timeout(PATIENCE, opened).await;
         let (sender, driver) = opened.map_err(|_| failed("it accepts no connection".to_owned()))??;
-        // Whoever has requests under way is told of its end by their failure.
+        // The driver's result is ignored: when the connection ends, pending requests fail and their callers see the error.
         tokio::spawn(async move { drop(driver.await) });
         Ok(Connection { sender, origin })
     }

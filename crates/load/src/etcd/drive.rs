@@ -1,4 +1,4 @@
-//! Many clients, each with one request under way.
+//! Runs many clients, each with one request in flight.
 
 use crate::{PROGRESS_EVERY, Progress, RequestStats};
 use std::cell::{Cell, RefCell};
@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Instant;
 use tonic::Status;
 
-/// One client, as far as the load is concerned.
+/// One client that the load generator drives.
 pub trait LoadClient: 'static {
     /// Makes the load's request number `number`, and waits for its answer.
     fn ask(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;

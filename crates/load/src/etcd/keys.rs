@@ -1,4 +1,4 @@
-//! The bench's keys: all begin alike, so that they can be deleted in one go.
+//! The benchmark's keys. They share a prefix, so one request can delete them all.
 
 use super::connection::Connection;
 use bytes::Bytes;

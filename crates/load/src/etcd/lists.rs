@@ -16,7 +16,7 @@ use tonic::codegen::http::Request;
 /// As far as Go's client widens its windows.
 const WINDOW: u32 = 16 << 20;
 
-/// The clients.
+/// A handle to the running list clients.
 pub struct ListClients {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Result<u64, String>>,

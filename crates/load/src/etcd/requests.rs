@@ -9,7 +9,7 @@ use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
 use tonic::Status;
 
-/// What clients ask for.
+/// The kind of request that clients send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// To write a key.

@@ -16,7 +16,7 @@ const GO_ETCD: &str = "etcd-3.5.16/etcd";
 /// How long a cluster may take to agree on a leader.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
-/// The members.
+/// The running members of a benchmark cluster.
 pub(super) struct Cluster {
     members: Vec<Member>,
     /// How clients reach them.
@@ -145,7 +145,7 @@ fn agreed(statuses: &[Option<StatusResponse>]) -> Option<usize> {
     statuses.iter().position(|status| status.header.as_ref().is_some_and(|header| header.member_id == first.leader))
 }
 
-/// What is started, and the words that come before its flags.
+/// The program to start, and the arguments that come before its flags.
 #[derive(Clone, Debug)]
 pub(super) struct Program {
     path: PathBuf,

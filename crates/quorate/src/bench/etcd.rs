@@ -1,4 +1,4 @@
-//! `quorate bench etcd`: what etcd members can do, and what it costs them; ours and Go's by the same requests.
+//! `quorate bench etcd`: measures the performance and resource usage of etcd members. Quorate and Go etcd get the same requests.
 
 mod fill;
 mod idle;

@@ -1,4 +1,4 @@
-//! What clients of the survivors notice when the leader dies.
+//! Measures failover: how clients of the surviving members are affected when the leader dies.
 //!
 //! ```text
 //!   writes to each survivor, one every few milliseconds, none waiting for another
@@ -31,7 +31,7 @@ const DYING: Duration = Duration::from_millis(2);
 /// How long the whole cluster is left in peace between kills.
 const PEACE: Duration = Duration::from_secs(1);
 
-/// A write's fate.
+/// The timing and result of one write.
 pub(super) struct WriteOutcome {
     pub(super) sent: Instant,
     pub(super) answered: Instant,

@@ -1,11 +1,11 @@
-//! What was measured, for people and for programs.
+//! Failover results, formatted for people and for programs.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// One kill.
+/// The measurements of one round, in which the leader is killed once.
 #[derive(Clone, Debug)]
 pub(super) struct FailoverRound {
     /// From the kill to the first acknowledgement of a write that was sent since.
@@ -14,11 +14,11 @@ pub(super) struct FailoverRound {
     pub(super) longest_wait: Duration,
     /// Writes that were under way or sent since the kill.
     pub(super) writes: usize,
-    /// How many of them failed, by what they were told.
+    /// The number of failed writes, by error message.
     pub(super) errors: BTreeMap<String, usize>,
 }
 
-/// All of it.
+/// The results of all rounds, and the settings used.
 pub(super) struct FailoverResults {
     pub(super) peer: &'static str,
     pub(super) hang: bool,
@@ -27,7 +27,7 @@ pub(super) struct FailoverResults {
     pub(super) rounds: Vec<FailoverRound>,
 }
 
-/// The settings, in milliseconds or ticks, that decide how soon a silent leader is missed.
+/// The settings, in milliseconds or ticks, that decide how soon a silent leader is detected.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Timing {
     Etcd { heartbeat_interval: u64, election_timeout: u64 },

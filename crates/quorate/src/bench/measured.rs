@@ -1,4 +1,4 @@
-//! What a load came to, and what it cost meanwhile, for people and for programs.
+//! The results and resource usage of a load, formatted for people and for programs.
 
 use super::usage::Usage;
 use load::RequestStats;
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-/// Looks at what servers of this machine, and this process, have cost since it was made.
+/// Measures the resource usage of local servers and of this process, from the time the meter is created.
 pub(super) struct UsageMeter<'a> {
     servers: &'a [(String, u32)],
     before: Vec<Usage>,
@@ -40,7 +40,7 @@ fn own() -> Usage {
     Usage::of(std::process::id()).unwrap_or_default()
 }
 
-/// What a server on this machine cost.
+/// The CPU and memory usage of a local server.
 pub(super) struct ServerCost {
     pub(super) address: String,
     pub(super) cpu: Duration,
@@ -48,7 +48,7 @@ pub(super) struct ServerCost {
     pub(super) memory: u64,
 }
 
-/// What a load came to.
+/// The result of running a load.
 pub(super) struct LoadResult {
     /// From the first request to the last answer.
     pub(super) elapsed: Duration,

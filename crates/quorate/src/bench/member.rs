@@ -1,4 +1,4 @@
-//! One process that is measured, ours or an original's.
+//! One server process under test: Quorate, etcd or ZooKeeper.
 
 use crate::processes::{leashed, send, this_program};
 use rustix::process::Signal;

@@ -1,4 +1,4 @@
-//! What is killed: an etcd cluster or a ZooKeeper ensemble, and how it is written to.
+//! The etcd cluster or ZooKeeper ensemble whose leader is killed, and how to write to it.
 
 use super::cluster::{Cluster, Program};
 use super::failover::WriteOutcome;
@@ -9,14 +9,14 @@ use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Processes that make one cluster.
+/// The processes of the cluster under test.
 pub(super) enum ClusterUnderTest {
     Etcd(Cluster),
     ZooKeeper(Ensemble),
 }
 
 impl ClusterUnderTest {
-    /// Starts what the options ask for, and waits until somebody leads.
+    /// Starts the cluster that the options describe, and waits until it has a leader.
     pub(super) async fn start(options: &cli::FailoverArgs) -> Result<ClusterUnderTest, String> {
         let binary = options.binary.as_deref();
         let whose = match options.peer {
@@ -68,7 +68,7 @@ impl ClusterUnderTest {
         }
     }
 
-    /// Begins to write to every member but `leader`, without end; what becomes of each write is told.
+    /// Starts writing continuously to every member except `leader`. The outcome of each write is sent to `fates`.
     pub(super) async fn write_to_survivors(
         &self,
         leader: usize,

@@ -1,10 +1,10 @@
-//! What a process has cost so far, as the kernel tells (`/proc`).
+//! The resource usage of a process so far, read from `/proc`.
 
 use crate::processes::listener;
 use std::fs;
 use std::time::Duration;
 
-/// What a process has cost.
+/// The CPU time and memory that a process has used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Usage {
     /// Time on a processor, of all its threads, in user and kernel mode.

@@ -1,4 +1,4 @@
-//! `quorate bench zookeeper`: what ZooKeeper servers can do, and what it costs them.
+//! `quorate bench zookeeper`: measures the performance and resource usage of ZooKeeper servers.
 
 mod clients;
 mod ensemble;

@@ -1,4 +1,4 @@
-//! Whether a server could use its folders now. Nothing in them is touched.
+//! Checks whether a server could use its folders now. Nothing in them is touched.
 
 use rustix::fs::{Access, access, major, minor, stat};
 use std::fs;

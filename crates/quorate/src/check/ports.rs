@@ -1,4 +1,4 @@
-//! Whether a server could listen now where it is told to.
+//! Checks whether a server could listen on its configured addresses now.
 
 use crate::processes::holder;
 use std::collections::BTreeSet;

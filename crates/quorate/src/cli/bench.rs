@@ -1,4 +1,4 @@
-//! `quorate bench`'s words.
+//! The arguments of `quorate bench`.
 
 pub(crate) mod etcd;
 

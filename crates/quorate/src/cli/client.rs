@@ -1,4 +1,4 @@
-//! The small client's words.
+//! The arguments of the small client's commands.
 
 use super::LoginArgs;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};

@@ -1,4 +1,4 @@
-//! Who calls, and what is done with users and roles: the words of etcdctl.
+//! The arguments for logging in and for managing users and roles. They follow etcdctl.
 
 use super::{ClientArgs, KeyRangeArgs};
 use clap::{Args, Subcommand, ValueEnum};

@@ -1,4 +1,4 @@
-//! The words of `quorate recover` and `quorate to-etcd`: what is done to the folder of one stopped member.
+//! The arguments of `quorate recover` and `quorate to-etcd`. Both work on the folder of one stopped member.
 
 use clap::Args;
 use std::path::PathBuf;

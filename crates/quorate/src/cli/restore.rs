@@ -1,4 +1,4 @@
-//! The words of `quorate restore`: etcdutl's, where they mean the same.
+//! The arguments of `quorate restore`. They have etcdutl's names where the meaning is the same.
 
 use clap::Args;
 use std::path::PathBuf;

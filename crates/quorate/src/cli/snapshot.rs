@@ -1,4 +1,4 @@
-//! The words of `quorate snapshot`: those of `etcdctl snapshot` and `etcdutl snapshot`.
+//! The arguments of `quorate snapshot`: those of `etcdctl snapshot` and `etcdutl snapshot`.
 
 use super::{ClientArgs, OutputForm, RestoreArgs};
 use clap::{Args, Subcommand};

@@ -1,4 +1,4 @@
-//! How the client speaks TLS: etcdctl's own flags and variables.
+//! The client's TLS options: the same flags and variables as etcdctl.
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};

@@ -1,4 +1,4 @@
-//! What the client can do.
+//! The client's commands.
 
 use super::keys::{range_end, start};
 use super::login::Endpoints;
@@ -12,7 +12,7 @@ use std::io::Read;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// What was asked for.
+/// The command to run, with its arguments.
 pub(crate) enum Action {
     Get(cli::GetArgs),
     Put(cli::PutArgs),
@@ -29,7 +29,7 @@ pub(crate) enum Action {
     Role(cli::RoleCommand),
 }
 
-/// What there is to print.
+/// The output and exit code of a command.
 pub(super) struct CommandOutput {
     /// For standard output.
     pub(super) text: String,

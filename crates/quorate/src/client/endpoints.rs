@@ -1,4 +1,4 @@
-//! Which members to ask.
+//! Chooses the endpoints to connect to.
 //!
 //! A running `quorate dev` leaves a note of its members in the folder for this user's running programs, so that
 //! `quorate get` needs no `--endpoints` beside it.
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// Where a member listens if nothing else is known.
 const DEFAULT: &str = "127.0.0.1:2379";
 
-/// Whose clients a note is for.
+/// The product whose clients a note is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Product {
     /// etcd's.
@@ -23,7 +23,7 @@ pub(crate) enum Product {
     Zookeeper,
 }
 
-/// What a running `quorate dev` tells clients on the same machine.
+/// The note that a running `quorate dev` leaves for clients on the same machine.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct DevState {
     /// The supervisor's process; the note is void once that is gone.
@@ -92,7 +92,7 @@ pub(crate) fn remember_dev(kind: Product, state: &DevState) -> io::Result<()> {
     fs::rename(aside, path)
 }
 
-/// Takes back what this process told, unless another dev has told something else since.
+/// Removes the note of this process, unless another `quorate dev` has replaced it since.
 pub(crate) fn forget_dev(kind: Product) {
     forget(&note_path(kind));
 }

@@ -1,4 +1,4 @@
-//! The range of keys that a command line means, as etcd's requests say it.
+//! Converts command-line arguments to the key range of an etcd request.
 
 use crate::cli::KeyRangeArgs;
 

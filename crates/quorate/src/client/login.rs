@@ -1,4 +1,4 @@
-//! Logging in: a connection that brings the token of whoever typed the command.
+//! Logging in: a connection that sends the user's auth token.
 
 use super::member::Member;
 use super::reach::{ClientError, said};
@@ -20,7 +20,7 @@ pub(super) type Channel = InterceptedService<transport::Channel, Token>;
 /// What a member answers while nobody needs to log in.
 const NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 
-/// The token that each request brings.
+/// The auth token sent with each request.
 #[derive(Clone, Default)]
 pub(super) struct Token(Option<MetadataValue<Ascii>>);
 
@@ -33,7 +33,7 @@ impl Interceptor for Token {
     }
 }
 
-/// The members to ask, and who asks them.
+/// The members to contact, and the credentials to log in with.
 #[derive(Clone, Default)]
 pub(super) struct Endpoints {
     members: Vec<Member>,
@@ -92,7 +92,7 @@ impl Endpoints {
         Ok(InterceptedService::new(channel, Token(token)))
     }
 
-    /// The same, for whoever tells of a failure in words.
+    /// Like `log_in`, but returns errors as text.
     pub(super) async fn logged_in(
         &self,
         channel: Result<transport::Channel, String>,

@@ -1,4 +1,4 @@
-//! A member as the client reaches it: a URL, and how TLS is spoken there.
+//! A member's endpoint as the client sees it: a URL and TLS settings.
 
 use crate::cli::TlsArgs;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tls::{Connector, HttpConnector, KeyPair, Settings};
 use tonic::transport::{Channel, Endpoint, Error};
 
-/// Where a member is.
+/// The endpoint of one member.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) url: String,
@@ -27,7 +27,7 @@ impl Member {
         Member { url: url.to_owned(), tls: None }
     }
 
-    /// Those at these URLs. Files are read once, and only if somebody speaks TLS.
+    /// The members at these URLs. TLS files are read once, and only if a URL uses https.
     pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<Member>, String> {
         let secure = |url: &String| url.starts_with("https://");
         let tls = urls.iter().any(secure).then(|| connector(options)).transpose()?;

@@ -24,7 +24,7 @@ const NO_LEADER: &str = "etcdserver: no leader";
 /// Answers may be large; etcd's client sets no bound either.
 pub(super) const ANSWER_BYTES_MAX: usize = usize::MAX;
 
-/// Whether asking twice does harm.
+/// Whether a request is safe to retry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum RetrySafety {
     /// It does not.
@@ -33,7 +33,7 @@ pub(super) enum RetrySafety {
     Write,
 }
 
-/// What went wrong, for whoever typed the command.
+/// A client error to show to the user.
 #[derive(Debug)]
 pub(super) enum ClientError {
     /// The command itself was wrong.
@@ -120,7 +120,7 @@ pub(crate) async fn status_of(channel: &Channel, patience: Duration) -> Result<S
     status(MaintenanceClient::new(channel.clone()).status(StatusRequest::default()), patience).await
 }
 
-/// The same, for whoever has logged in.
+/// The same, over a logged-in channel.
 pub(super) async fn status_at(channel: &login::Channel, patience: Duration) -> Result<StatusResponse, String> {
     status(MaintenanceClient::new(channel.clone()).status(StatusRequest::default()), patience).await
 }
@@ -164,9 +164,9 @@ where
     }
 }
 
-/// How one member's attempt ended, if not with an answer.
+/// Why a request to one member failed.
 enum AttemptError {
-    /// There is no use in asking anybody else.
+    /// Trying another member would not help.
     Final(ClientError),
     /// It is there, but an election may be on.
     Electing(String),
@@ -238,7 +238,7 @@ fn surely_not_done(status: &Status) -> bool {
         .contains(&status.message())
 }
 
-/// What a failed request is told to have failed of.
+/// The error message to show for a failed request.
 pub(super) fn said(status: &Status) -> String {
     match (status.message(), std::error::Error::source(status)) {
         // It was made on this side: the connection is lost.

@@ -1,4 +1,4 @@
-//! How answers look: bare as etcdctl's, in tables for people, or in etcdctl's JSON for programs.
+//! Formats responses: plain as etcdctl prints them, in tables for people, or in etcdctl's JSON for programs.
 
 mod auth;
 mod json;

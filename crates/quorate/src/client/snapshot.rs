@@ -1,4 +1,4 @@
-//! `quorate snapshot save`: all that a member has, into a file.
+//! `quorate snapshot save`: saves all of a member's data to a file.
 
 use super::actions::{CommandOutput, urls};
 use super::login::Channel;
@@ -58,7 +58,7 @@ fn cannot_write(path: &Path, error: &io::Error) -> ClientError {
     ClientError::Ended(format!("cannot write {}: {error}", path.display()))
 }
 
-/// A file on its way to its name; it goes if it does not get there.
+/// A file that is still being written. It is deleted unless it gets its final name.
 struct PartialFile {
     file: File,
     /// Where it is; `None` once it has its name.

@@ -26,7 +26,7 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Status};
 
-/// Watches until it is stopped, has printed what was asked for, or is told that it cannot go on.
+/// Watches until the user stops it, the requested events are printed, or a member reports that the watch cannot continue.
 pub(super) async fn watch(options: &cli::WatchArgs) -> Result<CommandOutput, ClientError> {
     let members = urls(&options.client)?;
     let deadline = Instant::now() + options.client.timeout;
@@ -62,7 +62,7 @@ pub(super) async fn watch(options: &cli::WatchArgs) -> Result<CommandOutput, Cli
     }
 }
 
-/// What a member without a leader is told to be.
+/// The reason reported for a member that has no leader.
 const NO_LEADER: &str = "knows of no leader";
 
 /// How a watch at one member ended.
@@ -170,7 +170,7 @@ impl Watch<'_> {
             }
             self.next = match response.events.last().and_then(|event| event.kv.as_ref()) {
                 Some(kv) => kv.mod_revision + 1,
-                // Progress: all up to here has been told.
+                // A progress notification: all events up to this revision have been delivered.
                 None => self.next.max(revision(&response) + 1),
             };
         }

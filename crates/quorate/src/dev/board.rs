@@ -1,4 +1,4 @@
-//! What is known of the members, and what of that is news.
+//! The known state of the members, and the changes to report.
 
 use super::flavor::ClusterKind;
 use super::report::{Decision, LinkReport, MemberReport};
@@ -8,14 +8,14 @@ use std::time::{Instant, SystemTime};
 /// How much of the story is kept for the screen.
 const SENTENCES_KEPT: usize = 100;
 
-/// What was among the last few sentences, and not long ago, is not told again.
+/// An event is not reported again if it repeats one of the last few and that one is recent.
 const REPEATED_WITHIN: usize = 8;
 const REPEATED_MS: u64 = 30_000;
 
 /// How `raft::Decision` tells of a change of the members, whenever a member reads of it.
 const CHANGE: &str = "voters are now ";
 
-/// The cluster as it looks from here.
+/// The cluster's state as the supervisor sees it.
 #[derive(Debug)]
 pub(super) struct ClusterView {
     pub(super) flavor: ClusterKind,
@@ -24,7 +24,7 @@ pub(super) struct ClusterView {
     pub(super) story: VecDeque<EventText>,
 }
 
-/// A member as it looks from here.
+/// A member's state as the supervisor sees it.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) name: String,
@@ -39,15 +39,15 @@ pub(super) struct Member {
     last_pid: u32,
     /// The last that it said.
     pub(super) report: Option<MemberReport>,
-    /// The decision that was told last.
+    /// The last decision that was reported.
     told: Option<Decision>,
     /// It came, or came back, and reads in the log what the others did before: until it has this entry, it tells of changes of long ago.
     reads_up_to: Option<u64>,
-    /// Somebody else answers at its address.
+    /// A different server answers at this member's address.
     pub(super) stranger: bool,
 }
 
-/// Whether a member is there.
+/// Whether a member's process is running.
 #[derive(Clone, Debug)]
 pub(super) enum State {
     /// Its process runs.
@@ -71,12 +71,12 @@ pub(super) enum State {
 /// Something that happened, in plain words.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct EventText {
-    /// Milliseconds since 1970, by the clock of whoever it happened to; all are on this machine.
+    /// Milliseconds since 1970, by the clock of the process where it happened. All processes are on this machine.
     pub(super) wall_ms: u64,
     pub(super) text: String,
 }
 
-/// News for whoever watches.
+/// A change to show to the user.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum BoardUpdate {
     /// A member's role, term or leader is another than before.
@@ -150,7 +150,7 @@ impl ClusterView {
     pub(super) fn heard(&mut self, index: usize, report: Option<MemberReport>) -> Vec<BoardUpdate> {
         let mut news = Vec::new();
         if self.members[index].removed && self.members[index].pid().is_none() {
-            // Its last answer came late, or somebody else has its port now.
+            // Its last answer came late, or another process has its port now.
             return news;
         }
         let report = self.own_report(index, report);
@@ -168,12 +168,12 @@ impl ClusterView {
             }
             return news;
         };
-        // Whoever was told that it is silent is told that it no longer is.
+        // If the member was reported as silent, report that it answers again.
         let was_silent = matches!(member.state, State::Running { answers: false, .. });
         match &mut member.state {
             State::Running { answers, .. } => *answers = true,
             State::Down { .. } if report.pid == member.last_pid => return news,
-            // Somebody started it by hand.
+            // The user started it by hand.
             state @ State::Down { .. } => *state = State::Running { pid: report.pid, ours: false, answers: true },
         }
         let changed = member
@@ -230,7 +230,7 @@ impl ClusterView {
         None
     }
 
-    /// What was told of a member before it had said its id.
+    /// Replaces a member's id with its name in events that were recorded before the id was known.
     fn name_in_story(&mut self, index: usize) {
         let (flavor, member) = (self.flavor, &self.members[index]);
         if flavor == ClusterKind::Etcd {
@@ -249,7 +249,7 @@ impl ClusterView {
         self.members.iter().find(|member| member.id == id).map(|member| member.name.as_str())
     }
 
-    /// Whether somebody leads and every member that runs follows.
+    /// Whether there is a leader and every running member follows it.
     pub(super) fn is_settled(&self) -> bool {
         let Some(leader) = self.leader().and_then(|leader| leader.report.as_ref()) else { return false };
         self.members.iter().all(|member| {
@@ -274,7 +274,7 @@ impl ClusterView {
 
     /// Puts a sentence where it belongs: members are heard one after the other, whatever came first.
     fn tell(&mut self, sentence: EventText) {
-        // Whoever finds no majority says so again and again.
+        // A member that finds no majority reports it repeatedly.
         let is_told = |earlier: &EventText| {
             sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS && gist(&earlier.text).eq(gist(&sentence.text))
         };
@@ -436,7 +436,7 @@ mod tests {
         assert_eq!(board.heard(2, None), [BoardUpdate::Silent { member: 2 }]);
         assert_eq!(board.heard(2, None), []);
         assert_eq!((board.members[2].role(), board.is_settled()), ("silent", false));
-        // Programs that were told so hear that it is over, though nothing else changed.
+        // Programs that saw the member go silent get an update when it answers again, though nothing else changed.
         let same = || Some(report(IDS[2], "follower", 2, IDS[0], &[]));
         assert_eq!(board.heard(2, same()), [BoardUpdate::Role { member: 2 }]);
         assert_eq!(board.heard(2, same()), []);

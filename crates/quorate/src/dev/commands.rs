@@ -1,4 +1,4 @@
-//! What people do to the cluster, by a key or on the page.
+//! User commands for the cluster, from the keyboard or the web page.
 
 use super::board::State;
 use super::supervisor::Supervisor;
@@ -7,7 +7,7 @@ use crate::processes::send;
 use rustix::process::Signal;
 use serde::Deserialize;
 
-/// What the page asks for. Members go by their names.
+/// A command from the web page. Members are identified by name.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum PageCommand {

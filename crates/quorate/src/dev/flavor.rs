@@ -1,4 +1,4 @@
-//! What differs between a cluster of etcd's kind and one of ZooKeeper's.
+//! The differences between an etcd cluster and a ZooKeeper ensemble.
 
 use super::plan::{MemberPlan, write};
 use crate::certificates::Certificates;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::fs;
 
-/// Of which kind a cluster is.
+/// The kind of cluster: etcd or ZooKeeper.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum ClusterKind {
@@ -110,7 +110,7 @@ impl ClusterKind {
         Ok(())
     }
 
-    /// A member's configuration file: what anybody would write to start it.
+    /// A member's configuration file, as an operator would write it.
     pub(super) fn configuration(self, member: &MemberPlan, members: &[MemberPlan]) -> String {
         match self {
             ClusterKind::Etcd => etcd(member, members),

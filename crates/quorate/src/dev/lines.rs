@@ -1,4 +1,4 @@
-//! The cluster in lines: for people who read a pipe, or for programs.
+//! Line-by-line output of the cluster's state, for people who read a pipe or for programs.
 
 use super::board::{BoardUpdate, ClusterView, EventText, State, wall_ms};
 use super::supervisor::{Supervisor, SupervisorEvent};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// How long a sentence waits for those that happened before it and were heard after it: members are asked one after the other.
 const PATIENCE: Duration = Duration::from_millis(300);
 
-/// How something is said in lines.
+/// A format for line-by-line output.
 pub(super) trait LineFormat {
     /// The cluster has a leader.
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String>;
@@ -61,7 +61,7 @@ fn print(lines: Vec<String>) -> bool {
     lines.iter().try_for_each(|line| writeln!(output, "{line}")).and_then(|()| output.flush()).is_ok()
 }
 
-/// For people.
+/// Plain text, for people.
 pub(super) struct PlainLines;
 
 impl LineFormat for PlainLines {
@@ -131,7 +131,7 @@ fn sentence(board: &ClusterView, news: &BoardUpdate) -> Option<EventText> {
                     let (era, pid) = (board.flavor.era(), member.pid().unwrap_or(0));
                     Some(now(format!("{} leads {era} {} (pid {pid})", member.name, report.term)))
                 }
-                // Who follows whom is clear from who leads; a candidacy is told as a decision, with its reason.
+                // Followers are not reported: they are clear from the leader. A candidacy is reported as a decision, with its reason.
                 _ => None,
             }
         }
@@ -150,10 +150,10 @@ fn down(supervisor: &Supervisor, index: usize) -> String {
     }
 }
 
-/// For programs: an object a line.
+/// JSON, for programs: one object per line.
 pub(super) struct JsonLines;
 
-/// The first line.
+/// The first JSON line.
 #[derive(Serialize)]
 struct ReadyLine<'a> {
     ready: bool,
@@ -176,7 +176,7 @@ struct MemberJson<'a> {
     dir: String,
 }
 
-/// Every other line: a member's role, term or leader is another than before.
+/// Each later JSON line: a member's role, term or leader has changed.
 #[derive(Serialize)]
 struct ChangeLine<'a> {
     member: &'a str,

@@ -9,7 +9,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
 use tokio::sync::mpsc;
 
-/// Which links are cut, and how members are told so.
+/// The links that are cut, and the channels that send link commands to the members.
 #[derive(Default)]
 pub(super) struct Links {
     /// Pairs of members by their places, the lower one first.
@@ -30,7 +30,7 @@ impl Links {
         others.flat_map(|(_, other)| other.reached_at()).map(|address| address.to_string()).collect::<Vec<_>>().join(" ")
     }
 
-    /// A member was started; this is how it is told of more.
+    /// Registers a member that was just started. Later link commands are written to its standard input.
     pub(super) fn started(&mut self, member: usize, mut input: ChildStdin) {
         let (orders, mut received) = mpsc::unbounded_channel::<String>();
         tokio::spawn(async move {

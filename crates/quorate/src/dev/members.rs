@@ -1,4 +1,4 @@
-//! Members come and go at a key: a adds one, r removes the last.
+//! Adds and removes members from the keyboard: `a` adds one, `r` removes the last.
 
 use super::board::State;
 use super::flavor::ClusterKind;
@@ -8,7 +8,7 @@ use super::writer::Target;
 use crate::cli::TlsArgs;
 use crate::client::{add_member, remove_member};
 
-/// A change of the members that the cluster was asked for, and what came of it.
+/// A requested membership change and its result.
 pub(super) enum Change {
     Added(MemberPlan, Result<(), String>),
     Removed(usize, Result<(), String>),
@@ -53,7 +53,7 @@ impl Supervisor {
         self.changing = false;
         let done = match change {
             Change::Added(_, Err(why)) => Err(format!("no member was added: {why}")),
-            // It knows more than whoever waited for the cluster's answer.
+            // The member is already known to be removed, so the result of the request does not matter.
             Change::Removed(member, _) if self.board.members[member].removed => Ok(()),
             Change::Removed(_, Err(why)) => Err(format!("no member was removed: {why}")),
             Change::Added(new, Ok(())) => self.start_added(new),
@@ -64,7 +64,7 @@ impl Supervisor {
         }
     }
 
-    /// The cluster goes on without this member, whoever asked for that.
+    /// Marks this member as removed from the cluster, no matter which client requested the removal.
     pub(super) fn let_go(&mut self, member: usize) -> Result<(), String> {
         let left = &mut self.board.members[member];
         left.removed = true;

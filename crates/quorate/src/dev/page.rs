@@ -34,7 +34,7 @@ const ORDER_BYTES_MAX: usize = 64 << 10;
 /// Changes that follow each other more quickly are shown together.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What every connection needs.
+/// State shared by all connections to the page.
 struct Page {
     guard: PageAccess,
     /// How the cluster is, as JSON.
@@ -86,7 +86,7 @@ impl Page {
     fn events(&self) -> Response<Body> {
         let (sender, receiver) = mpsc::channel(1);
         let mut view = self.view.clone();
-        // It is of the time when somebody looked last. Members are asked all the time, so the next one is near.
+        // The stored view dates from when a browser was last connected. Members are polled all the time, so a new one comes soon.
         view.mark_unchanged();
         tokio::spawn(async move {
             loop {

@@ -1,4 +1,4 @@
-//! What a dev cluster is made of, and whether it can be started here.
+//! The plan of a dev cluster, and the checks that it can be started here.
 //!
 //! ```text
 //!   quorate-dev/
@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 /// Ports from one member's client port to the next member's.
 const STRIDE: u16 = 100;
 
-/// One member.
+/// The plan for one member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct MemberPlan {
     pub(super) flavor: ClusterKind,
@@ -77,7 +77,7 @@ impl MemberPlan {
     }
 }
 
-/// A cluster's shape, kept beside its data.
+/// A cluster's layout, stored beside its data.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct ClusterLayout {
     #[serde(default)]
@@ -223,7 +223,7 @@ pub(super) fn prepare(options: &cli::DevArgs, members: &[MemberPlan]) -> Result<
                 return Err(refuse(&data, &format!("something that Quorate did not write ({name})")));
             }
             FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => {}
-            // Quorate keeps ZooKeeper's own files: whoever wrote them, they are fine for such a cluster.
+            // Quorate uses ZooKeeper's file format, so the files suit this cluster no matter which server wrote them.
             FolderContents::Foreign(_) if shape.flavor == ClusterKind::Zookeeper && data.join("version-2").is_dir() => {}
             FolderContents::Foreign(_) if read_shape(dir)?.is_some_and(|found| found.flavor != shape.flavor) => {}
             FolderContents::Foreign(what) => return Err(refuse(&data, &what)),

@@ -1,4 +1,4 @@
-//! What a member says about itself at `/quorate/status`.
+//! The status that a member reports at `/quorate/status`.
 
 use etcd_server::page::LinkState;
 use http_body_util::{BodyExt, Empty};
@@ -12,7 +12,7 @@ use tls::{Connector, HttpConnector};
 /// How long a member may take to accept a connection.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How a member is.
+/// A member's status report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 pub(crate) struct MemberReport {
     /// What it is called. etcd only.
@@ -61,7 +61,7 @@ pub(crate) struct MemberReport {
     pub(crate) decisions: Vec<Decision>,
 }
 
-/// What a member says of its link to another.
+/// A member's report on its link to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub(crate) struct LinkReport {
     /// The other's id.
@@ -72,7 +72,7 @@ pub(crate) struct LinkReport {
     pub(crate) heard: u64,
 }
 
-/// Why a member did what it did.
+/// A decision that a member made, with its reason.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
 pub(crate) struct Decision {
     /// Milliseconds since 1970.
@@ -81,7 +81,7 @@ pub(crate) struct Decision {
     pub(crate) text: String,
 }
 
-/// Asks members, over connections that stay open.
+/// Fetches members' status over persistent connections.
 #[derive(Clone)]
 pub(crate) struct StatusClient {
     client: Client<HttpConnector, Empty<Bytes>>,

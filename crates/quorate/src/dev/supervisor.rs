@@ -30,7 +30,7 @@ const RESTART_AFTER: Duration = Duration::from_secs(5);
 /// How long members may take to stop.
 const STOP_WITHIN: Duration = Duration::from_millis(1500);
 
-/// What happened to a member.
+/// An event that the supervisor handles.
 pub(super) enum ProcessEvent {
     /// It was asked.
     Asked(usize, Option<MemberReport>),
@@ -38,18 +38,18 @@ pub(super) enum ProcessEvent {
     Ended(usize, ExitStatus),
     /// The cluster has answered to a change of its members.
     Changed(Change),
-    /// Somebody wants something.
+    /// The user sent a command.
     Ordered(PageCommand),
     /// A write of ours has begun, at this time.
     Writes(u64),
-    /// It has ended. Whether it is to be told.
+    /// A write of ours has ended. The flag says whether to show it in the event list.
     Wrote(FinishedWrite, bool),
 }
 
-/// What the watcher is told.
+/// An update that the supervisor passes to the display.
 #[derive(Debug)]
 pub(super) enum SupervisorEvent {
-    /// What members said.
+    /// Changes found in the members' reports.
     News(Vec<BoardUpdate>),
     /// A member's process ended.
     Down(usize),
@@ -57,7 +57,7 @@ pub(super) enum SupervisorEvent {
     Restarted(usize),
 }
 
-/// The members and who watches over them.
+/// Owns the member processes and monitors them.
 pub(super) struct Supervisor {
     pub(super) planned: Vec<MemberPlan>,
     pub(super) board: ClusterView,
@@ -171,7 +171,7 @@ impl Supervisor {
                 return (!news.is_empty()).then_some(SupervisorEvent::News(news));
             }
             (Ok(Some(ProcessEvent::Ended(member, status))), _) => {
-                // It may know before the cluster has answered, or somebody else has asked the cluster.
+                // The member may learn of its removal before the cluster answers us, or another client requested the removal.
                 let is_removed = status.success() && self.last_words(member).contains(&StopError::Removed.to_string());
                 if is_removed
                     && !self.board.members[member].removed

@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const KEY: &str = "greeting";
 const NODE: &str = "/greeting";
 
-/// Where to write.
+/// The cluster to write to.
 #[derive(Clone)]
 pub(super) struct Target {
     pub(super) flavor: ClusterKind,
@@ -36,7 +36,7 @@ pub(super) struct FinishedWrite {
     failed: Option<String>,
 }
 
-/// Many writes; they end when this is dropped.
+/// A handle to continuous background writes. They stop when it is dropped.
 pub(super) struct BackgroundWrites(Arc<AtomicBool>);
 
 impl Drop for BackgroundWrites {

@@ -1,4 +1,4 @@
-//! The command line, as etcdctl takes it: flags anywhere, `--flag value` and `--flag=value`, commands by any beginning that is theirs alone.
+//! Parses the command line as etcdctl does: flags anywhere, `--flag value` and `--flag=value`, commands by any unique prefix.
 
 use super::commands::{COMMANDS, Command, CommandKind, Flag, FlagKind, GLOBAL};
 use super::fault::Fault;
@@ -7,15 +7,15 @@ use jiff::SignedDuration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What is asked for.
+/// The parsed command line.
 #[derive(Debug)]
 pub(super) enum ParsedRequest {
-    /// To be told what there is.
+    /// A request for help text.
     Help(String),
     Command(ParsedCommand),
 }
 
-/// A command with its words and flags.
+/// A command with its positional arguments and flags.
 #[derive(Debug)]
 pub(super) struct ParsedCommand {
     pub(super) verb: CommandKind,

@@ -1,4 +1,4 @@
-//! The members that are asked, as etcdctl reaches them: any that answers, for as long as a command may take.
+//! Connects to the cluster as etcdctl does: to any member that answers, until the command times out.
 
 use super::arguments::ParsedCommand;
 use super::fault::Fault;
@@ -14,7 +14,7 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Response, Status, transport};
 
-/// A connection to a member, with a token if somebody has logged in.
+/// A connection to a member, with a token if the user has logged in.
 pub(super) type Channel = InterceptedService<transport::Channel, Token>;
 
 /// How long to wait before all members are tried again.
@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const TOO_LATE: &str = "context deadline exceeded";
 const NO_LOGINS: &str = "etcdserver: authentication is not enabled";
 
-/// The token that each request brings.
+/// The auth token sent with each request.
 #[derive(Clone, Default)]
 pub(super) struct Token(Option<MetadataValue<Ascii>>);
 
@@ -36,7 +36,7 @@ impl Interceptor for Token {
     }
 }
 
-/// Whether asking twice does harm.
+/// Whether a request is safe to retry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum RetrySafety {
     Read,

@@ -1,6 +1,6 @@
 //! The commands and flags of etcdctl.
 
-/// What a command does.
+/// Identifies a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum CommandKind {
     Get,
@@ -51,7 +51,7 @@ pub(super) enum CommandKind {
     NotHere(&'static str),
 }
 
-/// What a flag's value looks like.
+/// The type of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FlagKind {
     Text,

@@ -1,4 +1,4 @@
-//! `endpoint`: each member by itself. One that is down does not hide how the others are.
+//! `endpoint`: queries each member separately. A member that is down does not hide the status of the others.
 
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};
@@ -13,7 +13,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Whether one of them answers with a quorum behind it.
+/// The health of one endpoint: whether it answers and has a quorum.
 struct Health {
     endpoint: String,
     took: String,
@@ -216,7 +216,7 @@ pub(super) async fn hash(given: &ParsedCommand, printer: &Printer) -> Result<Exi
     last.map_or(Ok(ExitCode::SUCCESS), Err)
 }
 
-/// A line about one endpoint while others are told of.
+/// Prints an error about one endpoint to stderr, while the others are still reported.
 pub(super) fn complain(line: &str) {
     // Nobody is left to hear of it if this fails.
     let _ = writeln!(std::io::stderr(), "{line}");

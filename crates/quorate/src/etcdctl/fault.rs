@@ -1,9 +1,9 @@
-//! Why a command was not done, and with which of etcdctl's exit codes it ends.
+//! Command errors and their etcdctl exit codes.
 
 use std::fmt;
 use std::process::ExitCode;
 
-/// A sentence and an exit code.
+/// An error message and an exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Fault {
     sentence: String,

@@ -1,4 +1,4 @@
-//! How Go writes what etcdctl prints.
+//! Formats values as Go does, to match etcdctl's output.
 
 use std::time::Duration;
 

@@ -70,7 +70,7 @@ fn range_request(given: &ParsedCommand) -> Result<RangeRequest, Fault> {
             return Err(Fault::bad_feature(sentence));
         }
     };
-    // As clientv3 has it: ascending by key is how a range comes anyway, and whoever sorts by something else means ascending.
+    // As in clientv3: a range is already in ascending key order, and a sort by any other target defaults to ascending.
     let order = match (target, order) {
         (SortTarget::Key, SortOrder::Ascend) => SortOrder::None,
         (SortTarget::Key, order) => order,

@@ -1,4 +1,4 @@
-//! `lease`, but for keeping one alive until it is stopped.
+//! The `lease` commands, except for the keep-alive that runs until it is stopped.
 
 use super::arguments::ParsedCommand;
 use super::cluster::{Cluster, RetrySafety};

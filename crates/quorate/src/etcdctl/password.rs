@@ -4,7 +4,7 @@ use super::fault::Fault;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, BufRead, IsTerminal, Write};
 
-/// The password of whoever logs in.
+/// Prompts for the user's login password.
 pub(super) fn ask() -> Result<String, Fault> {
     typed("Password: ").map_err(cannot)
 }

@@ -1,4 +1,4 @@
-//! What is printed, in the forms of `--write-out`.
+//! Prints responses in the formats of `--write-out`.
 
 pub(super) mod fields;
 mod json;

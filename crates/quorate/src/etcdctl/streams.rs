@@ -1,4 +1,4 @@
-//! What [`crate::client`] and the commands beside it do for etcdctl, under its flags.
+//! The etcdctl commands that [`crate::client`] and the commands beside it implement, called with etcdctl's flags.
 
 use super::arguments::ParsedCommand;
 use super::cluster::{endpoints, tls};

@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_millis(1500);
 /// Stories are known to end, on slow machines too.
 const STORY_PATIENCE: Duration = Duration::from_secs(60);
 
-/// A script of somebody's own.
+/// A script written by the user.
 #[derive(Debug, Deserialize)]
 pub(super) struct Script {
     protocol: Protocol,
@@ -42,7 +42,7 @@ pub(super) fn story(story: &Story) -> Recording {
     play(story.protocol, takes(story), STORY_PATIENCE)
 }
 
-/// How often a story is told, and how each time is called.
+/// Splits a story into its runs, one per `cluster` command, and names each run.
 pub(super) fn takes(story: &Story) -> Vec<RecordedRun> {
     let mut takes: Vec<RecordedRun> = Vec::new();
     for step in story.steps() {

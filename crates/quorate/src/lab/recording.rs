@@ -1,9 +1,9 @@
-//! What the page gets: everything that happened, so that it can go to any moment. `browser/film.d.ts` says the same to the browser.
+//! The recording sent to the page. It has every event, so the page can go to any moment. `browser/film.d.ts` declares it for the browser.
 
 use script::RecordedStep;
 use serde::{Deserialize, Serialize};
 
-/// A script that was played.
+/// The recording of a played script.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Recording {
     pub(crate) protocol: Protocol,
@@ -30,10 +30,10 @@ impl Protocol {
     }
 }
 
-/// The story once, from its `cluster` on. Another take has a mechanism that this one lacks, say.
+/// One run of a story, from its `cluster` command on. Runs may differ, for example in whether a mechanism is on.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RecordedRun {
-    /// What a story that is told several times calls this one.
+    /// The name of this run, if the story has several.
     #[serde(default)]
     pub(crate) en: String,
     #[serde(default)]
@@ -41,7 +41,7 @@ pub(crate) struct RecordedRun {
     pub(crate) steps: Vec<StoryStep>,
 }
 
-/// Commands that belong together, and what they say to people.
+/// A group of commands, with its explanation for the reader.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StoryStep {
     pub(crate) commands: Vec<String>,
@@ -50,7 +50,7 @@ pub(crate) struct StoryStep {
     pub(crate) moments: Vec<RecordedStep>,
 }
 
-/// What ended a film early.
+/// The error that ended a recording early.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct PlaybackError {
     pub(crate) take: usize,

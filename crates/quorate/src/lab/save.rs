@@ -1,10 +1,10 @@
-//! A film as one file, which plays anywhere without a server and without a network.
+//! Saves a recording as one file, which plays anywhere without a server and without a network.
 
 use super::browser;
 use super::recording::Recording;
 use serde::{Deserialize, Serialize};
 
-/// What is kept: a film, and the place in it where somebody was.
+/// A saved recording, and the user's position in it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SavedRecording {
     pub(crate) film: Recording,

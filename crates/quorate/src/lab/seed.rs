@@ -1,4 +1,4 @@
-//! A seed of the simulator in the same player, opened where a rule was broken.
+//! Shows a simulator seed in the same player, opened where a rule was broken.
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
 use super::save::{self, Language, SavedRecording, Title};

@@ -14,7 +14,7 @@
 use super::recording::{Protocol, StoryStep};
 use serde::Serialize;
 
-/// A golden script with words for everybody.
+/// A golden script with explanations for a general reader.
 pub(super) struct Story {
     pub(super) id: &'static str,
     pub(super) protocol: Protocol,
@@ -108,7 +108,7 @@ impl Story {
         steps.collect()
     }
 
-    /// What the times that it is told are called, in both languages.
+    /// The names of the story's runs, in both languages.
     pub(super) fn cases(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         let (en, zh) = self.words.lines().nth(1).and_then(|cases| cases.split_once(" | ")).unwrap_or_default();
         en.split(" / ").zip(zh.split(" / "))

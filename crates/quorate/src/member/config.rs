@@ -1,4 +1,4 @@
-//! From what was given to what the server is told, by the rules that etcd checks before it starts.
+//! Builds the server's configuration from the flag values, with the checks that etcd makes before it starts.
 
 mod gates;
 mod tls;
@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 /// The longest election timeout, in milliseconds.
 const ELECTION_MS_MAX: u64 = 50_000;
-/// How often idle watches are told the revision, if nothing is said about it, and at most (etcd's v3rpc/watch.go).
+/// The default and the minimum interval between progress notifications to idle watches (etcd's v3rpc/watch.go).
 const WATCH_PROGRESS: Duration = Duration::from_secs(10 * 60);
 const WATCH_PROGRESS_MIN: Duration = Duration::from_millis(100);
 /// How long, and how often, a name is looked up by which this member is to be known (etcd's pkg/netutil). Kubernetes tells a pod's name to
@@ -169,7 +169,7 @@ fn check_listeners(given: &FlagValues) -> Result<(), ConfigFault> {
     Ok(())
 }
 
-/// Addresses that others are told need a host.
+/// Advertised URLs must have a host.
 fn check_advertised(given: &FlagValues) -> Result<(), ConfigFault> {
     for flag in ["initial-advertise-peer-urls", "advertise-client-urls"] {
         let urls = given.urls(flag);
@@ -213,7 +213,7 @@ fn check_timing(given: &FlagValues) -> Result<(), ConfigFault> {
     Ok(())
 }
 
-/// The URLs that others are told. A member that listens on every address and was told nothing else names this machine's own.
+/// The advertised URLs. If the flag has its default and the member listens on 0.0.0.0, it advertises this machine's address.
 fn advertised(given: &FlagValues, flag: &'static str, listen: &str, warnings: &mut Vec<String>) -> Vec<Url> {
     let urls = given.urls(flag);
     let by_default = Value::Urls(urls.clone()) == flags::find(flag).expect("a flag of the table").default_value();
@@ -244,7 +244,7 @@ fn initial_cluster(given: &FlagValues, name: &str, advertised: &[Url]) -> Result
         return Ok(vec![MemberSpec { name: name.to_owned(), peer_urls: advertised.to_vec() }]);
     }
     let cluster = match parse_initial_cluster(given.text("initial-cluster")) {
-        // A member that has data need not name anybody.
+        // A member that has data does not need to list any members.
         Err(ClusterError::Empty) => Vec::new(),
         parsed => parsed.map_err(|error| ConfigFault::Rule(format!("--initial-cluster: {error}")))?,
     };

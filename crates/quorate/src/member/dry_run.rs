@@ -1,4 +1,4 @@
-//! What a member would do with what it is given.
+//! A dry run: reports what a member would do with its configuration.
 
 use super::fault::ConfigFault;
 use super::folder::{self, FolderContents, contents};

@@ -1,4 +1,4 @@
-//! What can be wrong with a configuration. Every sentence names the key, the value and what would be right.
+//! Configuration errors. Every message names the key, the value and what would be right.
 
 use super::flags::Flag;
 use super::value::ExpectedValue;
@@ -26,7 +26,7 @@ impl Source {
     }
 }
 
-/// Why a member does not start.
+/// A configuration error that keeps a member from starting.
 #[derive(Debug)]
 pub(crate) enum ConfigFault {
     /// A word where a flag should stand.

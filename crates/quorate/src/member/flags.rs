@@ -33,7 +33,7 @@ pub(crate) struct Flag {
     pub(crate) help: &'static str,
 }
 
-/// What a flag's values look like.
+/// The type of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum FlagKind {
     /// Any text.
@@ -54,7 +54,7 @@ pub(crate) enum FlagKind {
     OneOf(&'static [&'static str]),
 }
 
-/// What becomes of a flag here.
+/// How far Quorate supports a flag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum FlagSupport {
     /// It does what etcd's does.
@@ -65,7 +65,7 @@ pub(crate) enum FlagSupport {
     Refused(&'static str),
 }
 
-/// Which etcd knows a flag.
+/// The etcd versions that have a flag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum EtcdVersions {
     /// 3.5 and 3.6.

@@ -1,4 +1,4 @@
-//! Whose data a folder holds, before anything in it is touched.
+//! Detects which program's data a folder holds, before anything in it is touched.
 
 use super::fault::ConfigFault;
 use std::fs;
@@ -14,7 +14,7 @@ pub(crate) enum FolderContents {
     Ours,
     /// Files that are nobody's data, and in nobody's way: the name of one.
     Others(String),
-    /// Somebody else's: "a Go etcd's data (member/)".
+    /// Another program's data: "a Go etcd's data (member/)".
     Foreign(String),
     /// It cannot be looked into.
     Unreadable(String),

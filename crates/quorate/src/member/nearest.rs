@@ -1,4 +1,4 @@
-//! Which known name somebody may have meant.
+//! Finds the known name that is closest to a mistyped one.
 
 /// The known name nearest to `given`, if one is near enough to be worth a guess.
 pub(crate) fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {

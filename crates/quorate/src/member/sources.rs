@@ -1,4 +1,4 @@
-//! What a member was given: flags, `ETCD_*` variables or a file, and which of them counts.
+//! The sources of a member's configuration (flags, `ETCD_*` variables or a file), and their precedence.
 //!
 //! ```text
 //!   --config-file or ETCD_CONFIG_FILE ──▶ the file alone; flags and variables are ignored
@@ -54,7 +54,7 @@ pub(crate) fn read(
     if path.is_empty() {
         given.read_environment(environment)?;
     } else {
-        // For one start, and no flag of etcd's: whoever gives it means it.
+        // This flag is for one start and is not etcd's. The operator gives it on purpose, so it applies even with a file.
         let found_anew = given.values.remove_entry("found-anew");
         let others = given.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
         given = FlagValues { values: file::read(&path)?, warnings: Vec::new() };

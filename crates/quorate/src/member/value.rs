@@ -22,7 +22,7 @@ pub(crate) enum Value {
     Words(Vec<String>),
 }
 
-/// What a value should have been.
+/// A description of the expected value, for error messages.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ExpectedValue(pub(crate) String);
 

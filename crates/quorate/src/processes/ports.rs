@@ -1,4 +1,4 @@
-//! Ports of loopback: which are free, and who holds one that is not.
+//! Finds free loopback ports, and the process that holds a port in use.
 
 use std::collections::hash_map::RandomState;
 use std::fs;

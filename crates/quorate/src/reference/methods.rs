@@ -2,7 +2,7 @@
 
 use super::table::{code, table};
 
-/// What a member answers to a call.
+/// Whether a gRPC method is implemented.
 #[derive(Clone, Copy)]
 enum RpcSupport {
     /// As etcd, with its codes and texts.

@@ -1,4 +1,4 @@
-//! What made a leader go, by what it and the others wrote about it.
+//! Finds why a leader lost leadership, from its own journal and those of the other members.
 
 mod ending;
 mod network;
@@ -9,7 +9,7 @@ use super::leader_period::LeaderPeriod;
 use ending::LeadershipEnd;
 use jiff::Timestamp;
 
-/// Why somebody led no longer, and since when no write could succeed, if that is known.
+/// Why a member lost leadership, and since when no write could succeed, if that is known.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Cause {
     pub(super) sentence: String,

@@ -1,4 +1,4 @@
-//! Members' clocks differ, and somebody may set one. All times are put on the clock that most members share.
+//! Converts all times to the clock that most members share. Members' clocks differ, and a clock may be set while a member runs.
 //!
 //! Two members write of the same moment when one stands for election and the other votes for it, and when ZooKeeper's servers elect a leader:
 //!
@@ -23,10 +23,10 @@ const LITTLE: SignedDuration = SignedDuration::from_millis(500);
 /// A machine that slept is missed from the moment on when it fell asleep, give or take this.
 const MISSED: SignedDuration = SignedDuration::from_secs(3);
 
-/// Whoever looks for a leader for longer than this was cut off, say, and hears late of what the others decided.
+/// A server that looks for a leader longer than this was perhaps cut off, and learns the election's result late.
 const CUT_OFF: SignedDuration = SignedDuration::from_secs(2);
 
-/// By how much a clock is ahead.
+/// How far each clock is ahead.
 type ClockOffset = BTreeMap<usize, SignedDuration>;
 
 /// Puts `entries` on one clock, and says whose clock was another.

@@ -1,10 +1,10 @@
-//! Journals of members, as one.
+//! The members' journals, merged into one.
 
 use super::clocks;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 
-/// What a member wrote.
+/// One entry of a member's journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Entry {
     /// By the clock of most members.
@@ -14,7 +14,7 @@ pub(super) struct Entry {
     pub(super) text: String,
     /// It is the first that its process wrote.
     pub(super) is_first: bool,
-    /// By which clock it was written. Each start of a process, and each time that somebody sets its clock, makes another one.
+    /// The clock that timed this entry. Each process start and each clock jump counts as a new clock.
     pub(super) clock: usize,
 }
 
@@ -22,7 +22,7 @@ pub(super) struct Entry {
 pub(super) struct Journals {
     entries: Vec<Entry>,
     members: BTreeSet<String>,
-    /// What is to be known before anybody reads them.
+    /// Remarks to show the user before the entries.
     pub(super) remarks: Vec<String>,
 }
 
@@ -71,7 +71,7 @@ pub(super) fn parse(journal: &str) -> Vec<Entry> {
             // Each file of a journal begins with whose it is.
             continue;
         }
-        // Whoever only says why it did not start is not back.
+        // An entry that only reports a failed start does not count as a restart.
         entry.is_first = (is_first || begins) && !entry.text.starts_with("did not start");
         if entry.is_first || is_first || entry.text.starts_with(clocks::JUMPED) {
             clock += 1;

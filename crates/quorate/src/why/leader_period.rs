@@ -1,10 +1,10 @@
-//! Who led, one after the other.
+//! The sequence of leaders.
 
 use super::journals::{Entry, Journals};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 
-/// A time with one leader.
+/// A period with one leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LeaderPeriod {
     /// A Raft term, or an epoch of ZooKeeper …
@@ -17,12 +17,12 @@ pub(super) struct LeaderPeriod {
     pub(super) by: LeaderEvidence,
 }
 
-/// How a reign is known, the best last.
+/// The evidence for a leader period, from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum LeaderEvidence {
-    /// Somebody voted for the leader, who may have lost.
+    /// A member voted for the leader, which may still have lost the election.
     Voter,
-    /// Somebody followed it.
+    /// A member followed the leader.
     Follower,
     /// It says so itself.
     Leader,
@@ -32,7 +32,7 @@ pub(super) enum LeaderEvidence {
 pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
     let mut reigns = BTreeMap::<u64, LeaderPeriod>::new();
     for reign in journals.all().filter_map(told) {
-        // Whoever stood for election and did not win does not say so; only where the journal is missing others have the word.
+        // A candidate that lost does not record that. So other members' entries count only if the leader's own journal is missing.
         if reign.by == LeaderEvidence::Leader || !journals.has(&reign.leader) {
             let known = reigns.entry(reign.number).or_insert_with(|| reign.clone());
             if reign.by > known.by {
@@ -40,7 +40,7 @@ pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
             }
         }
     }
-    // Members of earlier versions did not write whom they followed. Where they do, a vote alone shows that nobody won.
+    // Earlier versions did not record which leader a member followed. If the journals do record it, a vote alone means a failed election.
     let tell_whom_they_follow = reigns.values().any(|reign| reign.era == "term" && reign.by == LeaderEvidence::Follower);
     reigns.into_values().filter(|reign| reign.by != LeaderEvidence::Voter || !tell_whom_they_follow).collect()
 }

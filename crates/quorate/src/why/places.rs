@@ -1,4 +1,4 @@
-//! Where journals come from, and which of them belong together.
+//! Finds journals, and groups them by cluster.
 
 use super::journals::{Entry, Journals, parse};
 use super::running;
@@ -16,7 +16,7 @@ struct Source {
     entries: Vec<Entry>,
 }
 
-/// The cluster that a journal tells of.
+/// The cluster that a journal belongs to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Cluster {
     /// An etcd cluster has an id. A member of an earlier version does not say it.
@@ -98,7 +98,7 @@ fn journals(folder: &Path) -> Vec<Vec<PathBuf>> {
     if !found.is_empty() {
         return found;
     }
-    // Copies have the names that somebody gave them.
+    // Copies have names that the user chose.
     let is_copy =
         |file: &PathBuf| file.is_file() && file.file_name().is_some_and(|name| name.to_string_lossy().contains("journal"));
     within.into_iter().filter(is_copy).map(|file| vec![file]).collect()

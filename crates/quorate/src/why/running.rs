@@ -1,4 +1,4 @@
-//! What running members say: their journals, or at least their latest decisions.
+//! Fetches the journals of running members, or at least their latest decisions.
 
 use super::clocks::JUMPED;
 use super::journals::{Entry, parse};

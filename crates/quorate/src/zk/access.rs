@@ -1,4 +1,4 @@
-//! Access lists as people type them: `scheme:id:cdrwa`, several apart by commas (Java: `AclParser`).
+//! Parses ACLs as users type them: `scheme:id:cdrwa`, separated by commas (Java: `AclParser`).
 
 use znodes::{Acl, Id, Permissions};
 
@@ -44,7 +44,7 @@ pub(super) fn entry(acl: &Acl) -> String {
     format!("{}:{}:{}", acl.id.scheme, acl.id.id, letters(acl.permissions))
 }
 
-/// Whoever may read a node and not administer it sees `digest:user:x` in place of the hash (Java: `FinalRequestProcessor`).
+/// A client that may read a node but not administer it sees `digest:user:x` in place of the hash (Java: `FinalRequestProcessor`).
 pub(super) fn hides_hashes(list: &[Acl]) -> bool {
     list.iter().any(|acl| acl.id.scheme == "digest" && acl.id.id.ends_with(":x"))
 }

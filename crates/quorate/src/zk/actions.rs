@@ -1,4 +1,4 @@
-//! What `quorate zk` does.
+//! The commands of `quorate zk`.
 
 use super::connection::{ClientError, Connection};
 use super::options::{AclAction, Action, Config, ConnectionArgs, CreateArgs, Operation, QuotaAction, Reconfig};
@@ -13,7 +13,7 @@ use zookeeper::opcode;
 /// Where the list of servers stands.
 pub(super) const CONFIG: &str = "/zookeeper/config";
 
-/// Why something was not done.
+/// Why a command failed.
 pub(super) enum Failure {
     /// In a sentence.
     Told(String),

@@ -1,4 +1,4 @@
-//! What is asked of a server, with answers of the kind that belongs to it.
+//! Requests to a server, each with its matching response type.
 
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;

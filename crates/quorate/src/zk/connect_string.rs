@@ -1,11 +1,11 @@
-//! Where a tree is: `host:port[,host:port…][/path]`, as ZooKeeper's clients take it.
+//! Connect strings: `host:port[,host:port…][/path]`, as ZooKeeper's clients take them.
 
 use std::fmt;
 
 /// Where a server listens whose port is not named.
 const PORT: &str = "2181";
 
-/// Servers, and the node below which a client sees the tree.
+/// A list of servers and a chroot path.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ConnectString {
     pub(super) servers: Vec<String>,

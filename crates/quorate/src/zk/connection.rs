@@ -17,7 +17,7 @@ const READ_BYTES: usize = 64 << 10;
 const CLOSED: &str = "the server closed the connection";
 const SILENT: &str = "the server does not answer";
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum ClientError {
     /// The server refused, with an error's number: it was heard.
@@ -33,7 +33,7 @@ pub(crate) struct Session {
     pub(crate) password: [u8; 16],
 }
 
-/// What a watch tells.
+/// A notification from a watch.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct WatchNotification {
     /// The transaction; −1 from servers before 3.9.
@@ -149,7 +149,7 @@ impl Connection {
         Ok(replies)
     }
 
-    /// The newest transaction of which the server has told.
+    /// The newest zxid that the server has reported.
     pub(crate) fn seen(&self) -> i64 {
         self.seen
     }
@@ -181,7 +181,7 @@ impl Connection {
 
     /// Ends the session.
     pub(crate) async fn close(mut self) {
-        // One that cannot be told expires by itself.
+        // If the close request fails, the session expires by itself.
         let _ = self.write(Op::CloseSession).await;
     }
 

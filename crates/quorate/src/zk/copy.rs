@@ -3,7 +3,7 @@
 //! ```text
 //!   check      what the target has already must be the same, unless --overwrite was given
 //!   pass       each node of the source is compared with the target's, and written there       ┐ until a pass
-//!   catch up   nodes of which a watch has told meanwhile are compared once more               ┘ finds no difference
+//!   catch up   nodes that a watch has reported meanwhile are compared once more               ┘ finds no difference
 //! ```
 //!
 //! Nothing is remembered from one run to the next, so a copy can be broken off anywhere and be run again.
@@ -31,7 +31,7 @@ use tokio::time::{sleep, timeout};
 use znodes::{Answer, CreateMode, ErrorCode, ReadOp};
 use zookeeper::client::{Call, Reply};
 
-/// Somebody else writes to the target if so many passes do not make it the same.
+/// If the target still differs after this many passes, another client is writing to it.
 const PASSES_MAX: usize = 10;
 /// How often the target hears of us while nothing happens at the source.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(3);
@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_secs(10);
 /// So many changes are remembered one by one. After more, all nodes are compared.
 const CHANGES_MAX: usize = 1_000_000;
 
-/// What comparing is for.
+/// The purpose of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum CompareMode {
     /// To find what the target has already and the source has not.
@@ -51,7 +51,7 @@ enum CompareMode {
     Copy,
 }
 
-/// What is done about sequential names that count from a lower number than at the source.
+/// What to do when a node's sequence counter is lower at the target than at the source.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum CounterPolicy {
     Leave,
@@ -117,7 +117,7 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
     };
     match done {
         Some(done) => done?,
-        // Whoever follows ends so, and has the last changes still copied.
+        // A signal is the normal way to end a copy that follows the source. The last changes are still copied.
         None if copier.tally.follows => {
             copier.source.forget();
             copier.target.forget();
@@ -269,7 +269,7 @@ impl Copier {
         self.watched.is_none_or(|connection| connection == self.source.connections())
     }
 
-    /// Remembers of what the watch has told.
+    /// Records the changed nodes that the watch has reported.
     fn listen(&mut self) {
         self.source.take_events(&mut self.changed);
         if self.changed.len() > CHANGES_MAX {

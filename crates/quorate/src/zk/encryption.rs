@@ -1,4 +1,4 @@
-//! How a server is reached: in the clear, or with TLS.
+//! Connects to a server in plaintext or with TLS.
 
 use crate::client::DevFiles;
 use clap::Args;

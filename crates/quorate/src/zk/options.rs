@@ -31,7 +31,7 @@ pub(crate) struct ConnectionArgs {
     pub(crate) encryption: Encryption,
 }
 
-/// Who a client says it is.
+/// A client's auth scheme and credentials.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Identity {
     pub(crate) scheme: String,

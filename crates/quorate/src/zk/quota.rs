@@ -12,7 +12,7 @@ pub(super) const QUOTAS: &str = "/zookeeper/quota";
 /// The four limits, by the letters of Java's options and by their names in the node.
 pub(super) const KEYS: [(&str, &str); 4] = [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
 
-/// Why there is no quota on a node.
+/// Why a quota command failed.
 pub(super) enum Failure {
     /// In a sentence.
     Told(String),

@@ -1,10 +1,10 @@
-//! What a client asks for to change the list of servers (Java: `ReconfigCommand`).
+//! Builds a reconfig request, which changes the list of servers (Java: `ReconfigCommand`).
 
 use std::path::Path;
 use zookeeper::client::Reconfig;
 use zookeeper::config::Ensemble;
 
-/// Servers that join and leave, or all of them, apart by commas.
+/// The servers that join and leave, or the complete list, separated by commas.
 #[derive(Default)]
 pub(super) struct ReconfigRequest<'a> {
     pub(super) add: Option<String>,

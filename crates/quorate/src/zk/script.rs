@@ -23,7 +23,7 @@ use command::Command;
 use std::io::Write;
 use std::process::ExitCode;
 
-/// What was not done: a sentence and an exit code.
+/// A failed command: its error message and exit code.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Failure {
     sentence: String,

@@ -1,4 +1,4 @@
-//! What `quorate zk` prints.
+//! The output of `quorate zk`.
 
 use super::access;
 use crate::client::Table;
@@ -50,7 +50,7 @@ pub(super) fn created(path: &str, json: bool) -> String {
     if json { format!("{}\n", json!({ "path": path })) } else { format!("{path}\n") }
 }
 
-/// JSON has no bytes: data that is not UTF-8 is told in base64.
+/// JSON has no byte strings, so data that is not UTF-8 is printed in base64.
 pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) -> String {
     let text = data.map(|data| std::str::from_utf8(data));
     if json {

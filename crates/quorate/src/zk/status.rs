@@ -1,4 +1,4 @@
-//! How servers are, by the four-letter word that every ZooKeeper answers: `srvr`.
+//! Server status, from the four-letter word that every ZooKeeper answers: `srvr`.
 
 use super::encryption::Encryption;
 use super::options::ConnectionArgs;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// What `srvr` says.
+/// The parsed output of `srvr`.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct SrvrOutput {
     /// "leader", "follower", "observer", "standalone".

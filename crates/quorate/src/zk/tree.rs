@@ -1,4 +1,4 @@
-//! The nodes below one node of an ensemble, asked for at whichever server serves.
+//! Access to a subtree of an ensemble, through any server that is available.
 
 use super::connect_string::ConnectString;
 use super::connection::{ClientError, Connection, Session, WatchNotification};
@@ -18,7 +18,7 @@ const SESSION: Duration = Duration::from_secs(30);
 /// A request that costs so many connections in a row is what ends them.
 const LOSSES_MAX: usize = 3;
 
-/// Why a request was not granted.
+/// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Refusal {
     /// By the server.
@@ -157,7 +157,7 @@ impl Tree {
         }
     }
 
-    /// Adds the nodes of which watches have told, by their paths below the top.
+    /// Adds the nodes that watches have reported, by their paths relative to the chroot.
     pub(super) fn take_events(&mut self, into: &mut BTreeSet<String>) {
         let Some(connection) = &mut self.connection else { return };
         let chroot = &self.place.chroot;

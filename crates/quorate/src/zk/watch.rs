@@ -1,4 +1,4 @@
-//! `quorate zk watch`: tells what happens to nodes, whichever server serves.
+//! `quorate zk watch`: prints changes to nodes, and moves to another server when needed.
 //!
 //! A watch ends with its connection. At the next server it is set again, and what changed meanwhile is found by the numbers of the
 //! transactions: a node tells which one created it, changed it, and created or deleted its last child.
@@ -64,7 +64,7 @@ async fn go_on(
     seen: i64,
 ) -> Result<Connection, Failure> {
     loop {
-        // However long it takes: whoever watches wants to know what comes then.
+        // Retry without a time limit: the user wants to see the events that follow.
         let mut connection = match connect_after(reach, SESSION, &Session::default(), seen).await {
             Ok(connection) => connection,
             Err(ClientError::Connection(_)) => continue,
@@ -95,7 +95,7 @@ async fn go_on(
     }
 }
 
-/// Transactions of which no watch has told.
+/// A range of transactions that no watch has reported.
 struct UnwatchedTxns {
     after: i64,
     until: i64,

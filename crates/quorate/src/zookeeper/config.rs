@@ -1,4 +1,4 @@
-//! From keys to a server's settings, with Java's rules of what goes together.
+//! Builds a server's settings from the keys, with Java's rules for valid combinations.
 
 use super::encryption::{client_tls, peer_tls};
 use super::fault::Fault;

@@ -30,7 +30,7 @@ const KEYS: [(&str, &str, &str); 10] = [
 /// Who stands alone.
 const ALONE: &str = "server.1=localhost:2888:3888;2181";
 
-/// What the variables amount to.
+/// The files and folders that the variables describe.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Files {
     /// zoo.cfg.

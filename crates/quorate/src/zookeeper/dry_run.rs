@@ -1,4 +1,4 @@
-//! What a server would do with its zoo.cfg.
+//! A dry run: reports what a server would do with its zoo.cfg.
 
 use super::fault::Fault;
 use super::sources::KeyValues;

@@ -1,5 +1,5 @@
-//! SIGQUIT (`kill -3`): people send it to a Java server that hangs, to see what its threads do, and the server goes on. So does this one, and says on standard
-//! output, as Java does, what its threads and its queues do.
+//! A thread dump on SIGQUIT (`kill -3`). Operators send it to a hanging Java server to see what its threads do, and the server keeps running.
+//! This server also keeps running, and prints the state of its threads and queues to standard output, as Java does.
 //!
 //! A thread of its own listens: the one that does everything else may be the one that hangs.
 
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tracing::warn;
 use zookeeper_server::ActivityRequest;
 
-/// Whoever has not answered after this hangs.
+/// If the serving thread has not answered within this time, it counts as hanging.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Listens for SIGQUIT from now on. What the server is to be asked comes out of the channel.

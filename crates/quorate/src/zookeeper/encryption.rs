@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use tls::{KeyPair, KeyStoreOptions, Password, Protocol, Settings, StoreKind};
 use zookeeper_server::{ClientTls, PeerTls, PeerTlsUse};
 
-/// Both begin the names of their keys so.
+/// The prefix of the TLS keys, for clients or between servers.
 #[derive(Clone, Copy)]
 struct TlsKeyPrefix(&'static str);
 
@@ -47,7 +47,7 @@ pub(super) fn client_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Resul
 pub(super) fn peer_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, Fault> {
     let Some(wanted) = ["sslQuorum", "portUnification"].into_iter().find(|key| given.is(key)) else { return Ok(None) };
     let (all, callers) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
-    // Java has no way to look at hosts that agrees with FIPS 140, and a server goes by those rules unless it is told otherwise.
+    // Java has no hostname verification that complies with FIPS 140, and FIPS mode is on unless the configuration turns it off.
     let checks_hosts = !given.is("fips-mode") && given.is(all);
     if given.is("fips-mode") && given.is_given(all) && given.is(all) {
         warnings

@@ -1,9 +1,9 @@
-//! What can be wrong with a configuration. Every sentence names the key, the value, the line and what would be right.
+//! Configuration errors. Every message names the key, the value, the line and what would be right.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// Where a key and its value stand.
+/// Where a key and its value came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum KeySource {
     /// On a line of a file.
@@ -14,7 +14,7 @@ pub(super) enum KeySource {
     Argument(usize),
 }
 
-/// Why a server does not start.
+/// An error that keeps a server from starting.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Fault {
     /// The command line is none.
@@ -40,7 +40,7 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    /// Java's exit code: 2 for what it was told, 3 for the data's folder.
+    /// Java's exit code: 2 for invalid arguments or configuration, 3 for the data folder.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
             Fault::Folder(_) => 3,

@@ -1,4 +1,4 @@
-//! What Java's server is told on its command line: `-Dzookeeper.KEY=VALUE`, as `zkServer.sh` puts it together.
+//! The system properties on the Java server's command line: `-Dzookeeper.KEY=VALUE`, as `zkServer.sh` puts them together.
 //!
 //! ```text
 //!   $ZOOCFGDIR, or the folder of zoo.cfg:  zookeeper-env.sh, then java.env     scripts, which set variables
@@ -30,7 +30,7 @@ pub(super) struct Flag {
     pub(super) conditional: bool,
 }
 
-/// All of them, in Java's order, and what should be known about where they were looked for.
+/// All flags, in Java's order, and warnings about the places that were searched for them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Flags {
     pub(super) flags: Vec<Flag>,
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(read.flags.iter().map(|flag| flag.value.as_str()).collect::<Vec<_>>(), ["2"]);
     }
 
-    /// It may end anywhere: that is told, or makes no difference, and reading comes to an end.
+    /// A script may be cut off anywhere. That is either reported or harmless, and parsing always ends.
     #[test]
     fn half_a_script_is_no_trap() {
         let text = "if [ -n \"${A:-'x y'}\" ]; then export JVMFLAGS+=\" -Da=$(b \"`c`\") ${D%%*}\\\n\" & fi\nf() { . ./é; }; unset A | case $1 in";

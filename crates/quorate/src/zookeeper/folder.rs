@@ -1,4 +1,4 @@
-//! The folder of the data: who this server is, and whether it may be used.
+//! The data folder: reads this server's id, and checks that the folder may be used.
 
 use super::fault::Fault;
 use crate::text;

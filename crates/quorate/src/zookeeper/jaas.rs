@@ -1,4 +1,4 @@
-//! jaas.conf, in which Java's programs are told how to log in and who may (`com.sun.security.auth.login.ConfigFile`).
+//! Parses jaas.conf, which sets how Java programs log in and which users they accept (`com.sun.security.auth.login.ConfigFile`).
 //!
 //! ```text
 //! Server {                                                       // a section for each program or purpose
@@ -11,14 +11,14 @@ use super::fault::{Fault, KeySource};
 use crate::text;
 use std::path::Path;
 
-/// A part of the file that has a name.
+/// A named section of the file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Section {
     pub(super) name: String,
     pub(super) modules: Vec<LoginModule>,
 }
 
-/// A way to log in.
+/// A login module and its options.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LoginModule {
     /// Its class in Java.

@@ -12,8 +12,8 @@ pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const KRB5_CONF: &str = "java.security.krb5.conf";
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 
-/// Makes the library read the krb5.conf that Java was told to. It takes the name only from the environment, which a process with threads
-/// cannot change safely: so this one goes on as a new one that has the variable.
+/// Makes the library read the krb5.conf that is configured for Java. The library takes the path only from the environment, which a process
+/// with threads cannot change safely. So this process executes itself again with the variable set.
 pub(super) fn use_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
     const VARIABLE: &str = "KRB5_CONFIG";
     let file = given.text(KRB5_CONF);
@@ -37,7 +37,7 @@ pub(super) fn check_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
     }
 }
 
-/// How clients log in, and as whom they are known.
+/// The Kerberos settings for client logins, and the rules that map principals to user names.
 pub(super) fn for_clients(given: &KeyValues, module: &LoginModule) -> Result<ClientKerberos, Fault> {
     const RULES: &str = "security.auth_to_local";
     let acceptor = acceptor(module)?;

@@ -47,7 +47,7 @@ pub(super) enum JavaSource {
     FlagsOfAll,
 }
 
-/// What becomes of a key here.
+/// How far Quorate supports a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum KeySupport {
     /// It does what Java's does.

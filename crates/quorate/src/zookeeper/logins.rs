@@ -1,4 +1,4 @@
-//! Who may log in by SASL, clients and other servers, and who has to.
+//! SASL settings for clients and other servers: which logins are accepted, and whether a login is required.
 
 use super::fault::Fault;
 use super::jaas::{self, LoginModule};
@@ -12,7 +12,7 @@ use zookeeper_server::{ClientKerberos, IncomingLogins, LoginSettings, OutgoingLo
 const JAAS: &str = "java.security.auth.login.config";
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 
-/// What a section of jaas.conf asks for.
+/// The SASL mechanism that a section of jaas.conf configures.
 enum SaslMechanism {
     /// DIGEST-MD5, with these options.
     Passwords(Vec<(String, String)>),

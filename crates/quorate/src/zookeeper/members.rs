@@ -1,4 +1,4 @@
-//! Who is in the ensemble: `server.N`, `group.N` and `weight.N`, in zoo.cfg itself or in the file that `dynamicConfigFile` names
+//! The ensemble's members: `server.N`, `group.N` and `weight.N`, in zoo.cfg itself or in the file that `dynamicConfigFile` names
 //! (Java: `QuorumPeerConfig.parseDynamicConfig`).
 
 use super::fault::{Fault, KeySource};
@@ -49,7 +49,7 @@ pub(super) fn ensemble(given: &KeyValues, warnings: &mut Vec<String>) -> Result<
     }
 }
 
-/// Whether these members vote among themselves; otherwise the server stands alone, whoever is named (Java:
+/// Whether these members form a quorum ensemble. If not, the server runs standalone, whichever servers are listed (Java:
 /// `QuorumPeerConfig.isDistributed`).
 pub(super) fn is_distributed(given: &KeyValues, ensemble: &Ensemble) -> bool {
     !ensemble.servers.is_empty() && (!given.is("standaloneEnabled") || ensemble.configuration().voters.len() > 1)
@@ -80,7 +80,7 @@ pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<R
         let voters_min = if given.is("standaloneEnabled") { 2 } else { 1 };
         return Ok(Some(ReconfigSettings { file: file.to_owned(), pending, voters_min }));
     }
-    // Which of the two lists counts, only somebody can find out who may change it.
+    // Only a server with reconfig enabled can find out which of the two lists is in force.
     match (next, pending) {
         (Some(next), Some(_)) => Err(Fault::Rule(format!(
             "{} says that the servers were being changed when this one stopped, so reconfigEnabled should be true",

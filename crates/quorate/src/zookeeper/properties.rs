@@ -22,7 +22,7 @@ pub(super) struct Property {
     pub(super) line: usize,
 }
 
-/// A line that Java does not take, either.
+/// A line with an invalid escape, which Java rejects too.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct BadEscape {
     pub(super) line: usize,

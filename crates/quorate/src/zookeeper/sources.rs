@@ -1,4 +1,4 @@
-//! What a server was given, key by key, and which of it can be done.
+//! The values that a server was given, by key, and the check that they are supported.
 
 use super::container::Files;
 use super::fault::{Fault, KeySource};
@@ -33,7 +33,7 @@ pub(super) struct KeyValues {
     pub(super) warnings: Vec<String>,
 }
 
-/// A value, and where it stands.
+/// A value and its source location.
 #[derive(Clone, Debug)]
 struct LocatedValue {
     /// The key as it stands there.
@@ -43,13 +43,13 @@ struct LocatedValue {
 }
 
 impl KeyValues {
-    /// What a file says, and what Java's server would be told beside it.
+    /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
     pub(super) fn read(path: &Path, flags: Flags) -> Result<KeyValues, Fault> {
         let given = KeyValues { file: Some(path.to_owned()), ..KeyValues::default() };
         given.with(load(path)?)?.with_flags(flags)
     }
 
-    /// What arguments say, and what Java's server would be told beside them.
+    /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.
     pub(super) fn of(arguments: Vec<Property>, flags: Flags) -> Result<KeyValues, Fault> {
         KeyValues::default().with(arguments)?.with_flags(flags)
     }
@@ -169,7 +169,7 @@ impl KeyValues {
         self.providers.contains(class)
     }
 
-    /// Whom `superUser` and `superUser.N` name.
+    /// The users that `superUser` and `superUser.N` name.
     pub(super) fn super_users(&self) -> Vec<String> {
         let names = self.super_users.values().map(String::as_str).chain([self.text("superUser")]);
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()

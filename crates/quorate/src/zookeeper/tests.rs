@@ -1,4 +1,4 @@
-//! Whole files, and what becomes of them.
+//! Tests that read whole configuration files.
 
 use super::config::config;
 use super::fault::Fault;
@@ -77,7 +77,7 @@ fn a_server_that_stands_alone() {
     let (config, warnings) = Folder::new(Some("7")).read("server.7=localhost:2888:3888;127.0.0.1:2182").unwrap();
     assert!(config.is_standalone() && warnings.len() == 1, "{warnings:?}");
     assert_eq!(config.client_address, Some("127.0.0.1:2182".parse().unwrap()));
-    // Unless it is told not to.
+    // Unless `standaloneEnabled=false` is set.
     let text = "server.7=localhost:2888:3888;2182\nstandaloneEnabled=false\ninitLimit=1\nsyncLimit=1";
     let (config, _) = Folder::new(Some("7")).read(text).unwrap();
     assert_eq!((config.id, config.ensemble.servers.len()), (7, 1));

@@ -1,6 +1,6 @@
-//! What the values of keys look like.
+//! The value types of keys.
 
-/// What a key's values look like.
+/// The type of a key's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ValueKind {
     /// Any text.

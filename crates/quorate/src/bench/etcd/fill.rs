@@ -1,4 +1,4 @@
-//! Many keys: written in big transactions, because what is asked is what it is like when they are there.
+//! Fills a cluster with many keys. They are written in big transactions, because the subject is the filled cluster, not the writing.
 
 use super::requests::connect;
 use super::servers::{Servers, whose};
@@ -39,7 +39,7 @@ pub(super) async fn started(options: &FillArgs) -> Result<Servers, String> {
     Servers::find(&options.servers, 1, &FLAGS).await
 }
 
-/// A member without keys, and with them.
+/// A member's resource usage before and after the keys are written.
 struct MemberMemory {
     server: String,
     empty: Usage,

@@ -1,4 +1,4 @@
-//! Members that have nothing to do, alone and with watchers who are told nothing.
+//! Measures idle members, alone and with watchers that receive no events.
 
 use super::servers::{Servers, connect_all, whose};
 use super::streams::{Stream, dealt};
@@ -13,7 +13,7 @@ use std::time::Duration;
 /// After a start or new watchers, until it is quiet.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// What a member costs while nothing happens.
+/// The memory and CPU usage of an idle member.
 struct IdleCost {
     server: String,
     /// In bytes.

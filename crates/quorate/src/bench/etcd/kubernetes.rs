@@ -1,4 +1,4 @@
-//! A load as Kubernetes makes it. Each apiserver has one connection, and watches all objects on it. Of 1000 requests:
+//! A load modelled on Kubernetes. Each apiserver has one connection, and watches all objects on it. Of 1000 requests:
 //!
 //! | | |
 //! |---|---|
@@ -115,7 +115,7 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<LoadResult,
     Ok(measured)
 }
 
-/// What all clients know.
+/// State shared by all clients.
 #[derive(Default)]
 struct SharedLoadState {
     value: Bytes,
@@ -123,7 +123,7 @@ struct SharedLoadState {
     /// The newest revision, and which that was at the last compaction.
     revision: Cell<i64>,
     compact_to: Cell<i64>,
-    /// Changes of objects, and how many all watchers together were told.
+    /// The number of object changes, and the number of events that all watchers together received.
     changes: Cell<u64>,
     heard: Cell<u64>,
     events: Cell<u64>,

@@ -1,4 +1,4 @@
-//! Puts alone, and beside clients that list much again and again.
+//! Measures puts, alone and while other clients repeatedly list a large range.
 
 use super::fill::fill;
 use super::requests::{connect, told_clients};

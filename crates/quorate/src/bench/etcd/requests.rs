@@ -13,7 +13,7 @@ use load::etcd::Kind;
 use load::etcd::keys::{self, clean};
 use serde_json::{Value, json};
 
-/// Connections that clients share, if they are not told how many.
+/// The maximum number of connections that clients share, unless the user gives a number.
 const CONNECTIONS_MAX: u32 = 100;
 /// How many keys a transaction has with which the keys are made that are read; etcd takes 128.
 const BATCH: u16 = 100;

@@ -6,7 +6,7 @@ use crate::cli::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::client::Member;
 use load::etcd::Connection;
 
-/// Members.
+/// The members under test.
 pub(super) struct Servers {
     /// Where clients reach them.
     pub(super) members: Vec<Member>,

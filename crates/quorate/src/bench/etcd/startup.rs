@@ -18,7 +18,7 @@ const ASKED_EVERY: Duration = Duration::from_millis(5);
 /// When it is given up.
 const SERVES_WITHIN: Duration = Duration::from_secs(600);
 
-/// One start.
+/// The measurements of one start.
 struct StartupResult {
     /// How it had ended.
     after: &'static str,

@@ -13,7 +13,7 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 /// How long a member may take to make a stream's watchers.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A stream; its watchers end with it.
+/// A watch stream. Its watchers end with it.
 pub(super) struct Stream {
     pub(super) responses: Streaming<WatchResponse>,
     /// The request's side, which has to stay open.

@@ -1,4 +1,4 @@
-//! Keys that are written and watched: how soon the watchers are told, and how many of them.
+//! Measures watches on keys that are being written: event latency, and the number of events delivered.
 
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, connect_all, whose};
@@ -75,14 +75,14 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<String, String> 
     Ok(if options.servers.json { told_json(options, &puts, &events, missing) } else { told(options, &puts, &events, missing) })
 }
 
-/// How many events the watchers are to be told.
+/// The total number of events that the watchers should receive.
 fn expected(options: &WatchArgs) -> u64 {
     let (watchers, total) = (u64::from(options.watchers), options.total);
     let share = |count: u64, key: u64| count / options.keys + u64::from(key < count % options.keys);
     (0..options.keys.min(watchers)).map(|key| share(watchers, key) * share(total, key)).sum()
 }
 
-/// What all watchers have been told.
+/// Statistics of the events that all watchers have received.
 struct WatchCounts {
     counts: RefCell<RequestStats>,
     news: Notify,

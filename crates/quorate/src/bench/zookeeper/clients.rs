@@ -1,4 +1,4 @@
-//! Many clients, each with so many requests under way.
+//! Runs many clients, each with a given number of requests in flight.
 
 use crate::bench::moving;
 use crate::cli::{ZooKeeperBench, ZooKeeperWorkload};

@@ -15,7 +15,7 @@ const SERVES_WITHIN: Duration = Duration::from_secs(60);
 /// How long a server may take to say how it is.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The servers.
+/// The running servers of a benchmark ensemble.
 pub(crate) struct Ensemble {
     members: Vec<Member>,
     /// With TLS: the addresses at which it is spoken, and how.

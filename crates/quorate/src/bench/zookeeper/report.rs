@@ -1,4 +1,4 @@
-//! What was measured, for people and for programs.
+//! Benchmark results, formatted for people and for programs.
 
 use crate::bench::measured::LoadResult;
 use crate::cli::{ZooKeeperBench, ZooKeeperWorkload};

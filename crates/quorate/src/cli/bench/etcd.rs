@@ -1,4 +1,4 @@
-//! `quorate bench etcd`'s words.
+//! The arguments of `quorate bench etcd`.
 
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! etcdctl's JSON: Go's, of the protobuf messages. Bytes are base64, and what is zero is absent.
+//! etcdctl's JSON output: Go's encoding of the protobuf messages. Bytes are base64, and zero values are omitted.
 
 use super::Statuses;
 use base64::Engine;

@@ -1,4 +1,4 @@
-//! Leases.
+//! Formats lease responses.
 
 use super::readable;
 use super::table::Table;

@@ -1,4 +1,4 @@
-//! Columns for people.
+//! Text tables with aligned columns.
 
 /// Rows under headings, each column as wide as its widest cell.
 pub(crate) struct Table {

@@ -1,4 +1,4 @@
-//! What a transaction did.
+//! Formats transaction responses.
 
 use super::{del_simple, del_table, put_simple, put_table, range_table};
 use etcd::pb::etcdserverpb::response_op::Response;

@@ -1,11 +1,11 @@
-//! Events.
+//! Formats watch events.
 
 use super::readable;
 use etcd::pb::etcdserverpb::WatchResponse;
 use etcd::pb::mvccpb::event::EventType;
 use etcd::pb::mvccpb::{Event, KeyValue};
 
-/// What happened, what was there before if it is told, and what is there now: a line each.
+/// Formats each event: its type, the previous key and value if the response has them, and the current key and value. One line each.
 pub(crate) fn watch_simple(response: &WatchResponse) -> String {
     let mut text = String::new();
     for event in &response.events {

@@ -1,4 +1,4 @@
-//! What the page shows: the members as they are, and who led and which writes waited in the last minutes.
+//! The data for the page: the members' current state, and the leaders and write delays of the last minutes.
 
 use super::super::board::{ClusterView, Member, State, wall_ms};
 use super::super::flavor::ClusterKind;
@@ -23,11 +23,11 @@ pub(in super::super) struct Feed {
     waiting: Vec<u64>,
     /// Whether writes go on by themselves.
     pub(in super::super) writes_steadily: bool,
-    /// Processes that were told to pause.
+    /// The ids of the processes that were paused.
     pub(in super::super) paused: BTreeSet<u32>,
 }
 
-/// What any page shows, and what only this one does.
+/// The common cluster view, plus the fields that only the dev page shows.
 #[derive(Serialize)]
 struct DevView<'a> {
     #[serde(flatten)]

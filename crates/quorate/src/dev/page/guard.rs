@@ -1,4 +1,4 @@
-//! Who may look at the page, and who may give orders.
+//! Access control for viewing the page and for sending commands.
 
 use crate::web;
 use hyper::header::HeaderMap;
@@ -8,7 +8,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 /// The header in which the page shows the key.
 const KEY: &str = "x-quorate-key";
 
-/// The key of this start, and where the page is.
+/// The page's port, and the access key of this run.
 pub(super) struct PageAccess {
     port: u16,
     key: String,
@@ -31,7 +31,7 @@ impl PageAccess {
         web::is_addressed(self.port, headers)
     }
 
-    /// Refuses orders that come from another page, or from somebody without the key.
+    /// Refuses orders that come from another origin or that lack the key.
     pub(super) fn check_order(&self, headers: &HeaderMap) -> Result<(), &'static str> {
         if !web::is_own_origin(self.port, headers) {
             return Err("orders are taken from this page only");

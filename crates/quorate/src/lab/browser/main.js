@@ -1,4 +1,4 @@
-// Follows the address: the list of stories, one of them, or a script that somebody made.
+// Shows what the address names: the list of stories, one story, or a user's script.
 import { offerCluster, showCatalogue } from "./catalogue.js";
 import { showKey } from "./key.js";
 import { following, momentAt, stepAt } from "./moments.js";
@@ -224,7 +224,7 @@ if (kept) {
   fillWords();
   addEventListener("hashchange", async () => {
     await follow();
-    // Whoever reads with the keyboard or by ear is at the beginning of what is new.
+    // Move the focus to the start of the new content, for keyboard and screen reader users.
     find(open ? "name" : "heading", HTMLElement).focus();
   });
   try {

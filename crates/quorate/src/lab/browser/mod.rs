@@ -1,4 +1,4 @@
-//! What runs in the browser. A module stands behind those that it imports, so that a kept file can have all of them as one.
+//! The files served to the browser. A module is listed after those that it imports, so that a saved file can join them all into one.
 
 /// Every file of the page, by its name.
 pub(super) const FILES: &[(&str, &str)] = &[

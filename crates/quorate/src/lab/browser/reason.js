@@ -35,7 +35,7 @@ const TOLD = [
   [/it is the only voter$/, "it is the only voter", "只有它有投票权"],
   [/it is no voter any more$/, "it is no voter any more", "它不再有投票权"],
   [/its (?:own )?log write has been open for ([\d.]+) (m?s)$/, "its disk has been busy for $1 $2", "它的磁盘 $1 $2 没有写完"],
-  // Whoever counts whom it hears counts itself.
+  // A member includes itself when it counts the members that it hears.
   [/heard from (\d+) of (\d+) for ([\d.]+) (m?s)$/, "for $3 $4 it was in contact with too few, $1 of $2 members, itself included", "$3 $4 内，算上它自己，$2 个成员中只有 $1 个保持联系"],
   [/the last election had no result$/, "the last election had no result", "上一次选举没有结果"],
   [/(\d+) has term (\d+)$/, "member $1 is already in term $2", "成员 $1 已在任期 $2"],
@@ -166,7 +166,7 @@ function without(film, place, now) {
   if (groups.length > 1 && deciding * 2 <= groups.length) return say("groups_few", deciding, groups.length);
   const looking = running.filter((member) => member.role === "candidate");
   if (film.era === "epoch" && looking.length > 0) return text([fallen(film, place, now), votes(looking)]);
-  // Whoever is cut off asks in vain.
+  // A member that is cut off asks for votes in vain.
   const asking = running.filter((member) => member.role.endsWith("candidate"));
   const near = asking.filter((member) => silence(now, member.id) === null);
   const heard = near.length > 0 ? near : asking;

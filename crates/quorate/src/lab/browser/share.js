@@ -1,4 +1,4 @@
-// What can be sent to somebody: a link, a file, a script.
+// Sharing: as a link, a file or a script.
 import { commandsUpTo, toGolden, toLink } from "./script.js";
 import { fetchFile } from "./server.js";
 import { find } from "./svg.js";

@@ -15,7 +15,7 @@ const GATES: [(&str, Option<&str>); 9] = [
     ("AllBeta", Some("gates are named one by one here")),
 ];
 
-/// Which checks were switched.
+/// The checks that feature gates switched on or off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct FeatureGates {
     pub(super) initial_corrupt_check: Option<bool>,

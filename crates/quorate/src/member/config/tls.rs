@@ -1,4 +1,4 @@
-//! Certificates, keys, and who has to show one: for clients, and for the members among themselves.
+//! TLS settings for client and peer connections: certificates, keys, and whether a certificate is required.
 
 use super::{ConfigFault, FlagValues, rule};
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use tls::{AllowedNames, KeyPair, Protocol, Settings};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Which flags say it.
+/// The names of the TLS flags for client or for peer connections.
 struct TlsFlagNames {
     certificate: &'static str,
     key: &'static str,
@@ -50,7 +50,7 @@ const PEERS: TlsFlagNames = TlsFlagNames {
     listen: &["listen-peer-urls"],
 };
 
-/// What a member is told of TLS.
+/// A member's TLS configuration.
 pub(super) struct TlsConfig {
     pub(super) clients: Settings,
     pub(super) peers: Settings,
@@ -93,7 +93,7 @@ fn side(
         own,
         ..Settings::default()
     };
-    // In etcd these would be without effect, and let in whom they were to keep out.
+    // Without client certificates, etcd ignores these flags and admits the clients that they should keep out.
     let guards = [(revoked, settings.revoked.is_some()), (common_names, !given.words(common_names).is_empty())];
     let guards = guards.into_iter().chain([(hosts, !given.words(hosts).is_empty())]);
     if let Some((guard, _)) = guards.into_iter().find(|(_, given)| *given && !settings.asks_clients()) {

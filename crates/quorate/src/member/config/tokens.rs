@@ -1,4 +1,4 @@
-//! How members know again who has logged in: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
+//! Auth token and password settings: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
 
 use super::super::fault::ConfigFault;
 use super::super::flags::FlagKind;
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// What etcd takes for a cost that is none.
 const COST: u32 = 10;
 
-/// What the flags come to.
+/// The token settings parsed from the flags.
 pub(super) struct TokenSettings {
     pub(super) kind: TokenKind,
     pub(super) ttl: Duration,

@@ -1,4 +1,4 @@
-//! What a member is called, where it keeps its data and where it listens.
+//! Flags for a member's name, data folder and listen addresses.
 
 use super::{Flag, FlagKind, flag};
 

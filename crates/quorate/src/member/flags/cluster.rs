@@ -1,4 +1,4 @@
-//! How members find each other for the first time.
+//! Flags for bootstrapping a cluster: how members first find each other.
 
 use super::{Flag, FlagKind, flag};
 

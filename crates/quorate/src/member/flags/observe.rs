@@ -1,4 +1,4 @@
-//! What a member tells about itself.
+//! Flags for logging and monitoring.
 
 use super::{Flag, FlagKind, flag};
 

@@ -1,4 +1,4 @@
-//! What etcd 3.5 still knows from older days.
+//! Obsolete flags that etcd 3.5 still accepts.
 
 use super::{Flag, FlagKind, flag};
 

@@ -1,4 +1,4 @@
-//! The end of a reign, and what was written about it.
+//! The end of a leader period, and the journal entries about it.
 
 use super::super::journals::{Entry, Journals};
 use super::super::leader_period::LeaderPeriod;
@@ -34,16 +34,16 @@ const GOES: [&str; 7] = [
     "stopped by itself",
 ];
 
-/// The end of a reign.
+/// The end of a leader period.
 pub(super) struct LeadershipEnd<'a> {
     pub(super) journals: &'a Journals,
     pub(super) ended: &'a LeaderPeriod,
     pub(super) next: Option<&'a LeaderPeriod>,
     /// The first sign of it …
     pub(super) begun: Timestamp,
-    /// … and when somebody led again.
+    /// … and when the cluster had a leader again.
     pub(super) until: Timestamp,
-    /// What the leader wrote from then on, and what the others wrote until somebody led.
+    /// The leader's entries from then on, and the other members' entries until there was a leader again.
     pub(super) own: Vec<&'a Entry>,
     pub(super) others: Vec<&'a Entry>,
 }
@@ -90,7 +90,7 @@ impl<'a> LeadershipEnd<'a> {
         Cause { sentence, advice, from: Some(self.silent_since().unwrap_or(self.begun)), begun: self.begun }
     }
 
-    /// The leader's first entry with these words before somebody else led, and what follows them.
+    /// The leader's first entry with these words before the next leader took over, and the text after the words.
     pub(super) fn own(&self, words: &str) -> Option<(&'a Entry, &'a str)> {
         self.own.iter().take_while(|entry| entry.at <= self.until).find_map(|entry| Some((*entry, after(entry, words)?)))
     }
@@ -118,7 +118,7 @@ impl<'a> LeadershipEnd<'a> {
         more.is_some_and(|entry| !entry.is_first && !entry.text.starts_with("did not start"))
     }
 
-    /// Members that began anew before somebody led. Whoever followed the leader since then was back before.
+    /// Members that restarted before there was a new leader. One that followed the old leader after its restart was back earlier, and is left out.
     pub(super) fn others_back(&self) -> Vec<&'a str> {
         let follows = format!("follows {} in ", self.name());
         let followed = |first: &Entry| {
@@ -140,7 +140,7 @@ impl<'a> LeadershipEnd<'a> {
     }
 }
 
-/// Whether somebody wrote this because a leader was to go.
+/// Whether this entry is a sign that the leader was about to lose leadership.
 fn is_sign(entry: &Entry, ended: &LeaderPeriod) -> bool {
     if entry.member == ended.leader {
         return GOES.iter().any(|words| entry.text.starts_with(words));

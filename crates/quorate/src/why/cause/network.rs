@@ -1,4 +1,4 @@
-//! Ends that came from the network, or look like it from outside.
+//! Leader changes that the network caused, or that look like it from outside.
 //!
 //! A leader gives up when it has heard no majority for an election timeout, and the others stand a little later. So the two sides show which way was
 //! closed:
@@ -23,11 +23,11 @@ const OFTEN: usize = 3;
 const FLAPPING: SignedDuration = SignedDuration::from_secs(60);
 /// Looking for a silent leader takes so long at most.
 const LOOK: SignedDuration = SignedDuration::from_secs(20);
-/// Whoever did not answer so long ago is still away.
+/// A member that failed to answer within this time counts as still absent.
 const JUST_NOW: SignedDuration = SignedDuration::from_secs(5);
-/// A slow network is told of once, and a leader may bear it for so long …
+/// A slow network is reported only once. The report may come this long before the leader is lost …
 const BORNE: SignedDuration = SignedDuration::from_secs(60);
-/// … or be gone so long before it is told.
+/// … or this long after.
 const MEASURED: SignedDuration = SignedDuration::from_secs(15);
 
 impl LeadershipEnd<'_> {
@@ -170,7 +170,7 @@ impl LeadershipEnd<'_> {
         self.own.iter().any(|entry| entry.at <= until && heard.iter().any(|words| entry.text.starts_with(words)))
     }
 
-    /// The others keep no journal, or theirs are missing. Whoever comes back and finds another leader, for whom it has not voted, was missing itself.
+    /// The other members' journals are absent. If the old leader returns to find a new leader that it did not vote for, it was the one cut off.
     fn elected_without_it(&self, heard: &str) -> Option<Cause> {
         let (next, leader) = (self.next?, &self.ended.leader);
         let term = next.number;
@@ -211,7 +211,7 @@ impl LeadershipEnd<'_> {
         let own = self.journals.between(from - SOON * 5, self.until).filter(|entry| entry.member == *leader);
         let ended = own.filter_map(|entry| after(entry, "misses ")?.split(':').next());
         let ended: BTreeSet<&str> = ended.chain(self.others_back()).collect();
-        // Whoever runs without a leader writes of it.
+        // A member that runs without a leader writes that to its journal.
         let wrote: BTreeSet<&str> = self.journals.between(gave_up.at, self.until).map(|entry| entry.member.as_str()).collect();
         let silent = self.unanswering();
         if ended.is_empty() && silent.is_empty() && self.journals.members().all(|member| wrote.contains(member)) {

@@ -1,4 +1,4 @@
-//! Ends that came from the leader's own process, machine or disk, or from people.
+//! Leader changes caused by the leader's own process, machine or disk, or by an operator.
 
 use super::super::{shown, span, span_of};
 use super::Cause;
@@ -71,7 +71,7 @@ impl LeadershipEnd<'_> {
     /// A leader gives up when it has heard nothing for an election timeout, or soon after. One that took much longer did not run meanwhile. It
     /// says so itself unless it had no time to recover from the pause before.
     fn gave_up_late(&self) -> Option<String> {
-        // By then somebody else may lead.
+        // By then another member may be the leader.
         let mut this_process = self.own.iter().take_while(|entry| !entry.is_first);
         let (at, said) = this_process.find_map(|entry| Some((entry.at, after(entry, "heard from ")?)))?;
         let lasted = span_of(said.split_once(" for ")?.1).filter(|lasted| at - *lasted <= self.begun + SOON)?;
@@ -81,10 +81,10 @@ impl LeadershipEnd<'_> {
         (lasted > limit * 3).then(|| format!("about {}", span(lasted - limit)))
     }
 
-    /// Somebody stopped its process as it should be done.
+    /// The leader's process was shut down gracefully.
     pub(super) fn was_stopped(&self) -> Option<Cause> {
         let (stopped, _) = self.own("was told to stop")?;
-        // Whoever stops a member that has been in trouble for long is not its trouble.
+        // If the member had been in trouble long before it was stopped, the stop is not the cause.
         (stopped.at <= self.begun + SOON).then(|| {
             let leader = &self.ended.leader;
             let sentence = match self.own("hands ") {

@@ -2,7 +2,7 @@ use super::super::journals::{Journals, parse};
 use super::super::leader_period::{self, LeaderEvidence};
 use super::*;
 
-/// A member, and what it wrote at which second. An empty text: its process began anew.
+/// A member's name and its journal entries, each with its time in seconds. An empty text marks a restart.
 type MemberJournal<'a> = (&'a str, &'a [(u32, &'a str)]);
 
 fn journals(told: &[MemberJournal<'_>]) -> Journals {

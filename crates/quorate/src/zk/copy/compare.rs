@@ -1,4 +1,4 @@
-//! Compares nodes of the source with the target's, many at a time, and makes these the same.
+//! Compares source nodes with target nodes, many at a time, and updates the target to match.
 
 use super::{CompareMode, Copier};
 use crate::zk::access;
@@ -31,7 +31,7 @@ pub(super) struct PendingParent {
     pub(super) fresh: bool,
 }
 
-/// What came of comparing.
+/// The result of a comparison.
 #[derive(Default)]
 pub(super) struct Comparison {
     pub(super) parents: Vec<PendingParent>,
@@ -196,7 +196,7 @@ impl Copier {
             }
             CompareMode::Copy => {}
         }
-        // A watch tells of a change before anybody reads it.
+        // ZooKeeper delivers a watch event before a read can return the change.
         self.listen();
         while !writes.is_empty() {
             let mut calls: Vec<Call> = writes.iter().map(|write| Call::write(0, write.op.clone())).collect();
@@ -208,7 +208,7 @@ impl Copier {
                     continue;
                 };
                 if refusal.is(ErrorCode::NodeExists) {
-                    // Written before a connection was lost, or by somebody else: it is compared once more.
+                    // Written by us before a connection was lost, or by another client. Compare it again.
                     self.put_off(write);
                     continue;
                 }

@@ -1,4 +1,4 @@
-//! Sequential names go on where the source's are.
+//! Raises the target's sequence counters, so that sequential names continue from the source's numbers.
 //!
 //! A node numbers its sequential children by how many were ever created below it. Nothing sets that number, so children are created and
 //! deleted until it is reached, each pair within one transaction: nobody sees them.
@@ -63,7 +63,7 @@ impl Copier {
     }
 }
 
-/// How many children were ever created below a node. What is told counts deletions, too (Java: `DataNode.copyStat`).
+/// How many children were ever created below a node. The reported `cversion` counts deletions, too (Java: `DataNode.copyStat`).
 fn creations(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
@@ -89,7 +89,7 @@ mod tests {
         // Five were created and two of them deleted.
         assert_eq!(creations(&stat(7, 3)), 5);
         assert_eq!(creations(&stat(0, 0)), 0);
-        // After more than 2^30 the number that is told has run over.
+        // After more than 2^30 creations the reported `cversion` has overflowed.
         assert_eq!(creations(&stat(i32::MIN + 6, 0)), (1 << 30) + 3);
     }
 }

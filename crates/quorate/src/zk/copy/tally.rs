@@ -1,4 +1,4 @@
-//! What was done, and how people and programs are told of it.
+//! The statistics of a copy, and their output for people and for programs.
 
 use crate::snapshot::size;
 use crate::zk::actions;
@@ -11,7 +11,7 @@ use znodes::Op;
 /// So many nodes are named, and the others counted.
 const NAMED_MAX: usize = 10;
 
-/// Nodes of which something is to be said.
+/// Nodes to report: their count, and the first few names.
 #[derive(Default)]
 struct NodeList {
     count: usize,
@@ -64,7 +64,7 @@ pub(super) struct CopyCounts {
     pub(super) ephemeral: u64,
     /// Nodes that were written.
     pub(super) written: u64,
-    /// Those among them of which no watch had told: an earlier pass should have written them, if there was one.
+    /// Written nodes that no watch had reported. An earlier pass should have written them, if there was one.
     pub(super) stale: u64,
     other_kind: NodeList,
     only_there: NodeList,

@@ -1,4 +1,4 @@
-//! The way through the source's tree: parents before their children, many nodes at a time, and never all of them in memory.
+//! Walks the source tree: parents before their children, many nodes at a time, and never all of them in memory.
 
 use super::compare::{NodeToCompare, PendingParent, is_ephemeral};
 use super::{CompareMode, Copier};
@@ -15,7 +15,7 @@ const NAMES: usize = 20_000;
 /// How often changes are looked for that came while others were copied.
 const ROUNDS: usize = 10;
 
-/// What is still to be done, the next thing last.
+/// A pending step of the walk. The next step is last in the list.
 enum WalkStep {
     /// Ask for the children of a node.
     List(PendingParent),

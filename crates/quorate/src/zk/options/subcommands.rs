@@ -1,4 +1,4 @@
-//! Options of the commands that have words of their own: `acl`, `quota`, `multi`, `config` and `reconfig`.
+//! Options of the commands that have their own syntax: `acl`, `quota`, `multi`, `config` and `reconfig`.
 
 use super::{CreateArgs, path};
 use crate::zk::{access, script};
@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand};
 use std::path::PathBuf;
 use znodes::{Acl, QuotaUsage};
 
-/// An access list, in one word.
+/// An ACL, given as one argument.
 #[derive(Clone, Debug)]
 pub(crate) struct AccessList(pub(crate) Vec<Acl>);
 

@@ -1,9 +1,9 @@
-//! The commands of zkCli.sh, and the words that they are made of.
+//! The commands of zkCli.sh and their arguments.
 
 use super::Failure;
 use std::collections::BTreeMap;
 
-/// A command that is known.
+/// The syntax of a supported command.
 struct KnownCommand {
     name: &'static str,
     /// Its options, which stand anywhere; a colon follows those that have a value.
@@ -64,7 +64,7 @@ const WITHOUT_PATH: [&str; 5] = ["addauth", "connect", "listquota", "printwatche
 /// Those of whose options only one may be given.
 const ONE_OPTION: [&str; 2] = ["delquota", "setquota"];
 
-/// What is to be done.
+/// A parsed command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Command {
     pub(super) name: &'static str,

@@ -1,4 +1,4 @@
-//! Does what a command says.
+//! Runs a command.
 
 use super::client::Client;
 use super::command::Command;
@@ -15,7 +15,7 @@ use znodes::{Acl, AddMode, Answer, CreateMode, ErrorCode, Op, ReadOp, Stat, Watc
 use zookeeper::client::{ClientRequest, Reply};
 use zookeeper::opcode;
 
-/// What there is to say. Java says some of it on standard error, though nothing went wrong.
+/// The output of a command. Java prints some of it on standard error, though nothing went wrong.
 #[derive(Default)]
 pub(super) struct CommandOutput {
     pub(super) text: String,

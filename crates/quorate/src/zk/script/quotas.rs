@@ -1,4 +1,4 @@
-//! `setquota`, `delquota` and `listquota`, in Java's words.
+//! `setquota`, `delquota` and `listquota`, with the messages of Java's client.
 
 use super::Failure;
 use super::client::Client;

@@ -1,4 +1,4 @@
-//! Java's words for what was found, and for what went wrong.
+//! Formats results and errors as Java's client does.
 
 use crate::zk::access;
 use jiff::{Timestamp, tz::TimeZone};

@@ -1,4 +1,4 @@
-//! What this client watches (Java: `ZKWatchManager`).
+//! The watches of this client (Java: `ZKWatchManager`).
 
 use std::collections::BTreeSet;
 use znodes::{AddMode, SetWatches, WatchEvent, WatcherType};

@@ -10,10 +10,10 @@ use std::path::Path;
 /// Stands for what only a running script could know.
 pub(in super::super) const UNKNOWN: char = '\u{fffd}';
 
-/// A character, and the number of the place that it comes from.
+/// A character, and the index of its source location.
 type SourceChar = (char, usize);
 
-/// What scripts have set so far, above the environment.
+/// The variables that scripts have set so far. They override the environment.
 pub(super) struct ShellVariables<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
     /// `None`: it was taken away.
@@ -73,7 +73,7 @@ impl<'a> ShellVariables<'a> {
     }
 }
 
-/// How far a script was read.
+/// The parser's state within a script.
 struct ScriptParser<'r, 'a> {
     script: &'r mut ShellVariables<'a>,
     path: &'r Path,

@@ -1,4 +1,4 @@
-//! Who else there is, and how servers agree.
+//! Keys for the ensemble: its servers, and how they reach agreement.
 
 use super::super::value::{COUNT, PORT, SOME, UNLESS, ValueKind};
 use super::{ZooCfgKey, file_key, key};

@@ -1,4 +1,4 @@
-//! The log, snapshots, and what becomes of old ones.
+//! Keys for the transaction log, snapshots, and purging old files.
 
 use super::super::value::{COUNT, LONG, ValueKind};
 use super::{ZooCfgKey, file_key, key};

@@ -1,4 +1,4 @@
-//! What only a JVM has.
+//! Keys that apply only to a JVM.
 
 use super::super::value::ValueKind;
 use super::{ZooCfgKey, file_key, key};

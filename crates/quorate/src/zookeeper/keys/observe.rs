@@ -1,4 +1,4 @@
-//! How operators look at a server, and what they may tell it.
+//! Keys for monitoring and admin commands.
 
 use super::super::value::{COUNT, LONG, PORT, ValueKind};
 use super::{ZooCfgKey, file_key, key};

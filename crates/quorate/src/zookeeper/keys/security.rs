@@ -1,4 +1,4 @@
-//! Who may do what, and which connections are encrypted.
+//! Keys for authentication, authorization and encryption.
 
 use super::super::value::ValueKind;
 use super::{JavaSource, ZooCfgKey, file_key, key};

@@ -1,4 +1,4 @@
-//! What a server is and where its clients reach it.
+//! Keys for a server's basic settings and client addresses.
 
 use super::super::value::{PORT, SOME, UNLESS, ValueKind};
 use super::{JavaSource, ZooCfgKey, file_key, key};

@@ -1,4 +1,4 @@
-//! How threads and queues are cut.
+//! Keys for tuning threads and queues.
 
 use super::super::value::{COUNT, ValueKind};
 use super::{ZooCfgKey, key};

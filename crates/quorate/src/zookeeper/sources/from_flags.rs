@@ -1,4 +1,4 @@
-//! What Java's flags add to the file.
+//! Merges the JVM flags with the keys from the file.
 
 use super::super::flags::UNKNOWN;
 use super::{Fault, Flag, Flags, JavaSource, KeySource, KeyValues, LocatedValue, ZooCfgKey, keys};
