@@ -1,8 +1,8 @@
-//! What can be wrong with a file.
+//! Errors from reading a bbolt file.
 
 use std::io;
 
-/// Why a file cannot be read. Whoever knows the file's name says it, too.
+/// An error from reading a file. The caller adds the file's name to the message, if it knows the name.
 #[derive(Debug, thiserror::Error)]
 pub enum BoltError {
     /// The disk failed.

@@ -1,5 +1,5 @@
-//! The two pages that say where everything is. A transaction writes the one that the transaction before it did not, so that one of them is whole after
-//! any crash; the newer one counts.
+//! The two meta pages, which locate everything else in the file. A transaction writes the one that the transaction before it did
+//! not, so that one of them is whole after any crash; the newer one counts.
 //!
 //! ```text
 //!   magic u32 │ version u32 │ page size u32 │ flags u32 │ root page u64 │ root's sequence u64 │ freelist page u64 │ pages in use u64 │

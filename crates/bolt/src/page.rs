@@ -1,4 +1,4 @@
-//! Pages as bytes.
+//! The byte layout of pages.
 
 /// The length of a page's header, and of each element behind it.
 pub(crate) const HEADER: usize = 16;
@@ -35,7 +35,7 @@ impl Kind {
     }
 }
 
-/// What a page says of itself.
+/// The header of a page.
 pub(crate) struct Header {
     pub(crate) id: u64,
     pub(crate) kind: Option<Kind>,

@@ -1,4 +1,4 @@
-//! A file that nobody writes.
+//! Reads a bbolt file that no process is writing.
 
 use crate::error::{BoltError, damaged};
 use crate::meta::Meta;
@@ -13,14 +13,14 @@ const HEAD_BYTES: u64 = 64 << 10;
 /// The first pages: both meta pages.
 const FIRST: u64 = 2;
 
-/// A file of bbolt's: one that was closed, or a snapshot. What is behind its last page does not matter.
+/// A bbolt file: a closed database or a snapshot. Bytes after its last page are ignored.
 #[derive(Debug)]
 pub struct BoltFile<S> {
     source: S,
     meta: Meta,
 }
 
-/// Where a bucket is.
+/// The location of a bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Bucket {
     pub(crate) root: Root,
@@ -34,7 +34,7 @@ pub(crate) enum Root {
     Inline { within: u64, leaf: Bytes },
 }
 
-/// A page, as far as it was read.
+/// A page, which may be only partly read.
 #[derive(Debug)]
 pub(crate) struct Page {
     /// Its number; of a leaf within a row, that of the page with the row.

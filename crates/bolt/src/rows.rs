@@ -25,7 +25,7 @@ pub struct Row {
     pub value: Value,
 }
 
-/// What a key stands for.
+/// The value of a row: bytes or a nested bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Value {
     /// Bytes.
@@ -46,7 +46,7 @@ pub struct RowReader<'a, S> {
     last: Option<Bytes>,
 }
 
-/// A page on the way.
+/// A cursor in one page on the path from the root to the current leaf.
 #[derive(Debug)]
 struct PageCursor {
     page: Page,

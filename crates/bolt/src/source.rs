@@ -1,10 +1,10 @@
-//! Where the bytes come from.
+//! Random access to the bytes of a file.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// Bytes that can be read anywhere.
+/// A source of bytes that can be read at any offset.
 pub trait ReadAt {
     /// Fills the buffer with what is at `offset`; an error if there is less.
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;

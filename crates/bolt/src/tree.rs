@@ -1,4 +1,4 @@
-//! A bucket in the making: rows come in order, full pages leave.
+//! Builds the tree of a bucket. Rows arrive in order, and full pages are written out.
 //!
 //! ```text
 //!   row ──▶ leaf ── full ──▶ branch ── full ──▶ held back ── next one full ──▶ branch above …
@@ -14,7 +14,7 @@ use std::io::{self, Seek, Write};
 /// A branch has so many pages below it before it is full, however long their keys are. It can give one away.
 const MIN_CHILDREN: usize = 3;
 
-/// Rows of a page in the making.
+/// Collects the rows of one page.
 #[derive(Default)]
 pub(crate) struct PageBuilder {
     items: Vec<PageItem>,
@@ -83,7 +83,7 @@ impl PageBuilder {
     }
 }
 
-/// A bucket in the making.
+/// Builds the tree of one bucket.
 #[derive(Default)]
 pub(crate) struct BucketBuilder {
     leaf: PageBuilder,

@@ -1,4 +1,4 @@
-//! A new file, from front to back.
+//! Writes a new bbolt file sequentially.
 
 use crate::meta::Meta;
 use crate::page::{BUCKET, Kind};
@@ -15,16 +15,16 @@ const FIRST_FREE: u64 = 3;
 /// How much is written at a time.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Writes a file that Go's bbolt can go on with.
+/// Writes a file that Go's bbolt can open and update.
 ///
-/// Buckets come in order of name, and the rows of each in order of key: whoever gives them otherwise has a bug, and panics.
+/// The caller must add buckets in order of name, and their rows in order of key. Any other order is a bug and causes a panic.
 pub struct Writer<W: Write + Seek> {
     pages: PageWriter<W>,
     root: BucketBuilder,
     bucket: Option<(Vec<u8>, BucketBuilder)>,
 }
 
-/// Pages on their way out.
+/// Writes pages to the output.
 pub(crate) struct PageWriter<W: Write> {
     out: BufWriter<W>,
     next: u64,

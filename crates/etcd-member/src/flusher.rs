@@ -1,4 +1,4 @@
-//! When the machine's changes go to the data file, and what may happen once they are there.
+//! Decides when the state machine's changes are flushed to the data file, and what may be released afterwards.
 //!
 //! ```text
 //!   machine ── waits long, or is much ──▶ Flush ──▶ driver ──▶ on_flushed ──▶ memory may go
@@ -15,7 +15,7 @@ use crate::mutant::Mutant;
 use consensus::{Instant, Position, Snapshot, StateMachine};
 use keyspace::{Flush, Keyspace, Values};
 
-/// What is known about the data file.
+/// The flush state of the data file.
 #[derive(Debug)]
 pub(crate) struct Flusher<Proof> {
     options: Options,
@@ -52,7 +52,7 @@ impl<Proof: Copy> Flusher<Proof> {
         }
     }
 
-    /// Whether something is to be written now. `hurry`: somebody waits for it.
+    /// Whether a flush should start now. `hurry`: a request is waiting for the flush.
     pub(crate) fn is_due<V: Values>(&mut self, now: Instant, machine: &Keyspace<V>, hurry: bool) -> bool {
         if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_settled(machine) {
             return false;
@@ -173,7 +173,7 @@ mod tests {
             position
         }
 
-        /// The index of what the replica is told of.
+        /// Ends the flush. Returns the index that is reported to the replica as durable, if any.
         fn end(&mut self, position: Position) -> Option<u64> {
             self.flusher.on_flushed(position, (), &mut self.machine).map(|standing| standing.position.index)
         }

@@ -1,11 +1,11 @@
-//! The rules of an etcd member beside its replica: what it does after each turn, in which order, and which messages of a link count. No IO,
-//! no clock: a [`Driver`] carries out the [`HousekeepingTask`]s.
+//! The housekeeping rules of an etcd member: what it does after each turn of its replica, in which order, and which messages of a
+//! link are accepted. There is no IO and no clock here: a [`Driver`] carries out the [`HousekeepingTask`]s.
 //!
 //! ```text
 //!   events ──▶ Replica ──▶ a view is published for readers (Publisher) ──▶ effects, carried out
 //!                 │
 //!                 ▼            Housekeeping::turn
-//!              watches         whoever watches is told what was applied
+//!              watches         watchers get the events that were applied
 //!              sweeper         a part of what compactions left is freed, checksums are begun
 //!              flusher         what changed goes to the data file, when it is time
 //! ```
@@ -48,7 +48,7 @@ use watchers::Watchers;
 
 /// A state machine that is etcd's keyspace, or has one inside.
 pub trait Machine: StateMachine {
-    /// Where the keyspace keeps its values.
+    /// The store for the keyspace's values.
     type Values: Values;
 
     /// The keyspace.
@@ -69,7 +69,7 @@ impl<V: Values> Machine for Keyspace<V> {
     }
 }
 
-/// Something for the driver to do.
+/// A task for the driver.
 #[derive(Debug)]
 pub enum HousekeepingTask {
     /// Give a stream the answer to its oldest request that has none; some requests are answered with nothing.
@@ -86,7 +86,7 @@ pub enum HousekeepingTask {
     Answer(Token, Answer<Response>),
 }
 
-/// Which data file is meant: the first, or how many have taken its place since.
+/// Identifies a data file by the number of times that the file was replaced.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct DataFileId(pub u64);
 
@@ -101,7 +101,7 @@ pub trait Driver<V: Values> {
     /// So many steps were taken.
     fn spent(&mut self, steps: usize);
 
-    /// Whether anybody still waits for the answer to this.
+    /// Whether a caller is still waiting for the answer to this request.
     fn is_waited_for(&self, token: Token) -> bool;
 }
 
@@ -109,7 +109,7 @@ pub trait Driver<V: Values> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct UnreadableDataFile;
 
-/// Everything beside the replica. `Proof` stands for something that is durable in the data file.
+/// The member's state outside the replica. `Proof` stands for something that is durable in the data file.
 #[derive(Debug)]
 pub struct Housekeeping<Proof> {
     watchers: Watchers,
@@ -134,7 +134,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
         }
     }
 
-    /// All that follows a turn of the replica, whose effects were carried out. `busy`: somebody was served in it.
+    /// Does the housekeeping after a turn of the replica, once its effects were carried out. `busy`: a client or peer was served in it.
     pub fn turn<C: Consensus, M: Machine, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
@@ -277,7 +277,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 }
 
-/// The answer to whoever waited until something was done here, with what was applied by then.
+/// The answer to a request that waited for local work to finish. It carries the position applied at that time.
 fn done(applied: Position) -> Answer<Response> {
     Answer::Read(applied, Ok(keyspace::Answer::Done))
 }

@@ -1,4 +1,4 @@
-//! What one end of the link to another member knows of it, and which messages count.
+//! The state of one end of a link to another member. It decides which messages are accepted.
 //!
 //! After a link was reported as lost nothing may come over it: a dead leader's heartbeat would bind its followers for another election
 //! timeout. What was sent before, and is handed in late, is void.
@@ -13,7 +13,7 @@ pub struct LinkRecord {
     generation: u64,
 }
 
-/// Whether there is a connection.
+/// The connection state of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LinkState {
     /// There was none yet.

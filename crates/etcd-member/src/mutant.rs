@@ -1,8 +1,8 @@
-//! Known mistakes, to be put back one at a time: the proof that the simulator would notice.
+//! Known bugs that can be switched on one at a time, to prove that the simulator detects them.
 
 use crate::Options;
 
-/// A mistake.
+/// A deliberate bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the simulator makes mistakes"))]
 pub enum Mutant {
@@ -12,7 +12,7 @@ pub enum Mutant {
     CutsAheadOfFlush,
     /// A flush into a file that a snapshot has replaced counts for the new one.
     TakesOldFlush,
-    /// Watchers are told what was read from a file that cannot be read.
+    /// Watchers get events that were read from an unreadable data file.
     TellsWhatCannotBeRead,
     /// Streams that ask for a leader end as soon as none is known.
     EndsStreamsAtOnce,

@@ -1,8 +1,8 @@
-//! Which of the other members are Quorate's, as far as they said: only those know entries that etcd does not have.
+//! Tracks which peers have announced that they run Quorate. Only those understand log entries that etcd does not have.
 
 use consensus::{NodeId, SmallSet};
 
-/// What the other members are.
+/// The members, and which of them are known to run Quorate.
 #[derive(Debug)]
 pub struct PeerKinds {
     members: SmallSet<NodeId>,

@@ -1,4 +1,4 @@
-//! When readers get a new view of the keys.
+//! Decides when readers get a new view of the keys.
 //!
 //! The rule: the published view is never older than any answer or watch event that this member has sent. So a client that was answered, or told of a change,
 //! finds that in any view that it gets afterwards. A linearizable read takes its view after its read index was confirmed.

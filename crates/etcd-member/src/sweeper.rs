@@ -1,11 +1,11 @@
-//! Work that can wait: what compactions left is freed, and checksums are taken.
+//! Background work: frees the data that compactions left behind, and computes checksums.
 //!
 //! A checksum reads the whole history: it is begun and ended here, and taken of a view on another thread. The sweep changes the index, so it
 //! goes on here, a few steps at a time. Between two turns there is a pause in which clients are served.
 //!
 //! ```text
 //!   clients   ████░██░░███████░░░██████
-//!   sweeper       ▓     ▓     ▓      ▓      little while anybody is served, and more else
+//!   sweeper       ▓     ▓     ▓      ▓      little work while clients or peers are served, more when idle
 //! ```
 
 use crate::{DataFileId, Driver, HousekeepingTask, done};
@@ -26,7 +26,7 @@ const SHARE: usize = 256;
 /// More checksums than this do not wait in a row.
 const CHECKSUMS_MAX: usize = 64;
 
-/// Of what a checksum is wanted.
+/// The data that a checksum should cover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ChecksumRequest {
     /// The history up to a revision, as etcd's HashKV has it; 0: now.
@@ -41,7 +41,7 @@ pub(crate) struct Sweeper {
     step: usize,
     /// Until then it is a pause.
     pause: Option<Instant>,
-    /// Somebody was served since the last turn.
+    /// A client or peer was served since the last turn.
     busy: bool,
     /// Who waits until nothing is left of compactions.
     sweeping: Vec<Token>,
@@ -61,7 +61,7 @@ pub(crate) struct Sweeper {
     taken: Vec<(Token, Response)>,
 }
 
-/// A checksum that is to be taken.
+/// A checksum to compute.
 #[derive(Debug)]
 pub struct HashJob {
     hashing: HashInProgress,
@@ -161,7 +161,7 @@ impl Sweeper {
         self.share = SHARE;
     }
 
-    /// Whether somebody waits for a flush.
+    /// Whether a request is waiting for a flush.
     pub(crate) fn is_hurried(&self) -> bool {
         !self.swept.is_empty()
     }

@@ -1,4 +1,4 @@
-//! A machine whose values are written behind it, and a driver that writes down what it is to do.
+//! Test helpers: a state machine whose values are flushed later, and a driver that records its tasks.
 
 use crate::{Driver, HousekeepingTask};
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use keyspace::{
 };
 use replica::{Codec, DecodedEntry, RequestId, Token, Undecodable};
 
-/// Values in memory that count what a disk would still have to write.
+/// In-memory values that count what a disk would still have to write.
 #[derive(Default)]
 pub(crate) struct LaggingValues {
     values: MemoryValues,
@@ -94,7 +94,7 @@ fn apply(machine: &mut Machine, command: Command) {
     machine.apply(next, command, &mut Vec::new()).expect("it is applied");
 }
 
-/// Has room for so many steps a turn.
+/// A test driver that allows a fixed number of steps per turn.
 #[derive(Default)]
 pub(crate) struct LimitedDriver {
     pub(crate) room: usize,
@@ -121,7 +121,7 @@ impl<V: Values> Driver<V> for LimitedDriver {
     }
 }
 
-/// A protocol in which nothing ever happens.
+/// A consensus protocol that does nothing.
 pub(crate) struct IdleProtocol;
 
 impl Consensus for IdleProtocol {
@@ -147,7 +147,7 @@ impl Consensus for IdleProtocol {
     }
 }
 
-/// Nothing is logged.
+/// A codec for tests that log nothing.
 pub(crate) struct NoLog;
 
 impl Codec for NoLog {

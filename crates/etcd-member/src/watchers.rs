@@ -1,4 +1,4 @@
-//! All watches of the member, and what their streams asked for.
+//! All watches of the member, and the requests of their streams.
 
 use crate::{DataFileId, Driver, HousekeepingTask};
 use alloc::vec::Vec;
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use consensus::Instant;
 use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchRefusal, WatchRequest, Watches};
 
-/// What a client's stream says.
+/// A request from a client's watch stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WatchStreamRequest {
     /// It is opened.

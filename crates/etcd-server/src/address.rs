@@ -1,4 +1,4 @@
-//! From URLs to sockets.
+//! Resolves URLs to sockets.
 
 use super::error::StartError;
 use etcd::url::{Address, Url};
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 /// How many connections may wait to be accepted.
 const BACKLOG: u32 = 4096;
 
-/// One of the places to which a URL leads.
+/// One address that a URL resolves to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Endpoint {
     Tcp(SocketAddr),
@@ -40,14 +40,14 @@ impl Endpoint {
 /// Where clients of a Unix socket are.
 const THIS_MACHINE: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
-/// Where connections come in.
+/// A listening socket.
 #[derive(Debug)]
 pub(crate) enum Listener {
     Tcp(TcpListener),
     Unix(SocketFile),
 }
 
-/// A Unix socket. Its file goes with it.
+/// A Unix socket. Its file is removed when it is dropped.
 #[derive(Debug)]
 pub(crate) struct SocketFile {
     listener: UnixListener,
@@ -87,7 +87,7 @@ pub(crate) fn authority(url: &Url) -> String {
     }
 }
 
-/// All addresses of a URL, without asking anybody if the host is an address already.
+/// All addresses of a URL. There is no DNS lookup if the host is already an IP address.
 pub(crate) async fn resolve(url: &Url) -> Result<Vec<Endpoint>> {
     let (host, port) = match url.address() {
         Address::Tcp { host, port } => (host, *port),
@@ -181,7 +181,7 @@ mod tests {
         assert!(matches!(listen(&url).await, Err(StartError::Listen { .. })));
 
         let mut client = UnixStream::connect(&path).await.unwrap();
-        // The first connection was that of the second listener, which looked whether somebody is there.
+        // The first connection came from the second listener, which checked whether the socket is in use.
         let _ = listeners[0].accept().await.unwrap();
         let (mut socket, _) = listeners[0].accept().await.unwrap();
         client.write_all(b"question").await.unwrap();

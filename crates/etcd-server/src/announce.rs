@@ -1,4 +1,4 @@
-//! What a running member does by itself: it announces its name and client URLs, and the leader keeps the cluster's version.
+//! Background tasks of a running member: it announces its name and client URLs, and the leader maintains the cluster version.
 
 use super::config::Config;
 use super::handle::{Operation, ReplicaHandle};

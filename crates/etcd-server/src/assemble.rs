@@ -1,4 +1,4 @@
-//! From what was found on the disk to a replica that goes on from there.
+//! Builds a replica from the state that was recovered from disk.
 
 use super::codec::EtcdCodec;
 use super::config::Config;
@@ -16,7 +16,7 @@ use storage::{KeyspaceStore, Recovered};
 /// How many bytes of the log's beginning are read at a time.
 pub(crate) const READ_BYTES: usize = 1 << 20;
 
-/// Who is in the cluster, as far as the disk says.
+/// The cluster's members as stored on disk.
 #[derive(Clone)]
 pub(crate) struct StoredCluster {
     members: SmallMap<u64, Member>,

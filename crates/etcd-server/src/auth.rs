@@ -1,4 +1,4 @@
-//! Who calls: tokens and passwords. What a user may do is the keyspace's business.
+//! Authentication: tokens and passwords. The keyspace checks permissions.
 //!
 //! ```text
 //!   name, password ──▶ passwords (threads of their own) ──▶ a log-in, through the log ──▶ every member: tokens

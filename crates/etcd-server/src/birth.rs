@@ -55,7 +55,7 @@ pub(crate) fn who_am_i(config: &Config, bootstrap: &Bootstrap) -> Result<NodeId,
 /// it must not run again under the same id (etcd: "member … has already been bootstrapped").
 ///
 /// It asks until a quorum, itself included, has answered: with the others out of reach it might be let in by those that were, like
-/// itself, never heard of. (Whoever founds a cluster needs a quorum anyway.)
+/// itself, never heard of. (A new cluster needs a quorum anyway.)
 ///
 /// A member that is back with its data, and has no quorum to ask, is waited for: to found the cluster anew beside it would leave two
 /// histories of one cluster. Only an operator may give its data up, and only if that member can tell the two histories apart: one that does not
@@ -146,7 +146,7 @@ fn tell(waiting: &[&str], with_data: &[&str]) {
     );
 }
 
-/// What another member says of this one.
+/// A peer's answer to whether it knows this member.
 #[derive(PartialEq, Eq, Debug)]
 enum PeerAnswer {
     /// It has seen it run.
@@ -202,7 +202,7 @@ fn understand(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity, own: &[
     let runs = members.iter().any(|member| !member.client_urls.is_empty());
     let here =
         |member: &&Member| !own.is_empty() && own.iter().all(|url| member.peer_urls.iter().any(|known| known == url.as_str()));
-    // First: whoever was replaced is still remembered under its old id.
+    // Check this first: a member that was replaced is still remembered under its old id.
     if let Some(member) = members.iter().find(here).filter(|member| runs && member.id != me.member().0) {
         return PeerAnswer::Added { peer: url.clone(), id: NodeId(member.id), ran: !member.client_urls.is_empty() };
     }

@@ -1,10 +1,10 @@
-//! A bound in bytes on what is held for others: what peers and clients have begun to send, what clients have not taken yet.
+//! A byte limit on memory held for peers and clients: partly received requests, and responses that clients have not read yet.
 
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// So many bytes may be held in all. Clones are the same budget.
+/// A limit on the total bytes held. Clones share the budget.
 #[derive(Clone, Debug)]
 pub(crate) struct ByteBudget {
     held: Arc<AtomicUsize>,
@@ -69,7 +69,7 @@ impl Drop for BudgetShare {
     }
 }
 
-/// Bytes that hold a share for as long as anybody holds them.
+/// Wraps `bytes` so that the share is held until the last clone of them is dropped.
 pub(crate) fn shared(bytes: Bytes, share: Arc<BudgetShare>) -> Bytes {
     Bytes::from_owner(BudgetState { bytes, _share: share })
 }

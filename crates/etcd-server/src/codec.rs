@@ -1,4 +1,4 @@
-//! Between the replica's codec and etcd's bytes.
+//! Implements the replica's codec with etcd's encoding.
 
 use super::engine::Machine;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use raft::{Body, Message};
 use replica::{DecodedEntry, RequestId, Undecodable};
 use std::time::Duration;
 
-/// etcd's log entries.
+/// The codec for etcd's log entries.
 pub(crate) struct EtcdCodec {
     ids: RequestIds,
 }

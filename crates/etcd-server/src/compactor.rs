@@ -1,7 +1,7 @@
-//! Auto-compaction: the leader compacts by itself, behind so many revisions or behind so much time.
+//! Auto-compaction: the leader compacts history older than a number of revisions or a period of time.
 //!
-//! As etcd does it (server/etcdserver/api/v3compactor): every member looks at the revision now and then, so that whoever comes to
-//! lead knows what the revision was; the leader alone compacts.
+//! It works as in etcd (server/etcdserver/api/v3compactor). Every member samples the revision regularly, so a new leader knows the
+//! past revisions. Only the leader compacts.
 //!
 //! ```text
 //!   revision  every 5 minutes: at the revision now less the retention

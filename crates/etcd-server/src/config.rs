@@ -1,4 +1,4 @@
-//! What a member is told before it starts.
+//! The configuration of a member.
 
 use super::auth::TokenKind;
 use super::compactor::Retention;
@@ -89,7 +89,7 @@ pub struct Config {
     pub auth_token_ttl: Duration,
     /// The work of making and comparing a password's hash is doubled so many times: 4 to 31.
     pub bcrypt_cost: u32,
-    /// How often idle watches that ask for it are told how far they have come.
+    /// How often idle watches get a progress notification, if they asked for it.
     pub watch_progress_notify_interval: Duration,
     /// With so many bytes of answers that clients have not taken yet, no more large ones are made; with twice as many, none.
     pub unsent_bytes_max: usize,
@@ -97,15 +97,15 @@ pub struct Config {
     pub threads: NonZeroUsize,
     /// How clients' ports speak TLS, and with whom.
     pub client_tls: Settings,
-    /// The same for the members among themselves, whoever calls.
+    /// The same for connections between members, both incoming and outgoing.
     pub peer_tls: Settings,
     /// Without a certificate for clients, make one that is good for so long.
     pub client_auto_tls: Option<Duration>,
     /// Without a certificate for members, make one that is good for so long.
     pub peer_auto_tls: Option<Duration>,
-    /// Use a disk that forgets what was not synced when the process ends. For tests only; the binary sets it from
-    /// For how long there has to be room again before the alarm NOSPACE is cleared without anybody's word.
+    /// How long the member must be below its quota before it clears the NOSPACE alarm automatically.
     pub alarm_patience: Duration,
+    /// Use a disk that forgets what was not synced when the process ends. For tests only; the binary sets it from
     /// `QUORATE_TEST_DISK=lossy`.
     pub lossy_disk: bool,
 }

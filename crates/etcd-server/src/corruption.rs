@@ -1,7 +1,7 @@
-//! Whether all members hold the same: their HashKV compared.
+//! Corruption checks: compares the HashKV checksums of all members.
 //!
 //! ```text
-//!   at the start    before a member serves, if it is told to: its own history against the others'
+//!   at the start    before a member serves, if configured: its own history against the others'
 //!   compactions     every minute the leader compares the checksums that all members took of the latest compactions: free, since
 //!                   they were taken anyway
 //!   whole           now and then the leader takes its own checksum and asks the others for theirs: reads everything, so by itself
@@ -35,7 +35,7 @@ const WHOLE_SHARE: u32 = 200;
 /// would read its whole history each time for one that cannot be compared.
 const TRIES: u32 = 3;
 
-/// How often to check what.
+/// The schedule of the corruption checks.
 pub(crate) struct CheckSchedule {
     /// The compactions.
     pub(crate) compactions: Duration,
@@ -45,7 +45,7 @@ pub(crate) struct CheckSchedule {
     pub(crate) patience: Duration,
 }
 
-/// Which compactions need no check any more.
+/// Tracks which compactions need no further check.
 #[derive(Debug, Default)]
 struct CheckedCompactions {
     upto: i64,
@@ -66,7 +66,7 @@ impl CheckedCompactions {
     }
 }
 
-/// What a member answered.
+/// A peer's answer to a checksum request.
 struct PeerHash {
     member: NodeId,
     hash: Result<HashKv, NoHash>,
@@ -132,8 +132,8 @@ impl CorruptionCheck<'_> {
 
     /// Compares everything (etcd: PeriodicCheck).
     async fn whole(&self) -> Option<()> {
-        // Where no key exists, the checksum of a compaction and the one that somebody asks for differ in etcd by what they count, and
-        // another member may answer with either.
+        // Skip the check if there are no keys. In etcd the checksum of a compaction and a requested checksum then cover different
+        // data, and a peer may answer with either.
         if self.handle.machine_status().await?.keys == 0 {
             return None;
         }
@@ -237,8 +237,8 @@ async fn ask(shared: &Arc<TransportState>, members: &[Member], revision: i64, pa
     answers
 }
 
-/// The check at the start: before this member serves anybody, its history against that of every member that answers. One that does
-/// not, or that was compacted elsewhere, says nothing against it.
+/// The startup check: compares this member's history with that of every peer that answers, before any request is served. A peer
+/// that does not answer, or that was compacted at another revision, is ignored.
 pub(crate) async fn check_at_start<V: Values>(
     machine: &Keyspace<V>,
     members: &[Member],

@@ -1,7 +1,6 @@
-//! What a member writes down: for whoever asks it, in its log, and in its journal for the morning after.
+//! Records a member's decisions in its status, in its log, and in its journal for later diagnosis.
 //!
-//! Beside the protocol's decisions that is what befell the member: who led, that it was told to stop, that its clock jumped, how a leader
-//! was found that said nothing.
+//! Besides the protocol's decisions it records events: leader changes, stop requests, clock jumps, and probes of a silent leader.
 
 use super::disk::DataCommand;
 use super::peer::Transport;
@@ -80,7 +79,7 @@ impl DecisionLog {
         self.put(note);
     }
 
-    /// For whoever reads it in the morning.
+    /// Prefixes the text with this member and replaces ids with names, for the operator who reads it later.
     fn in_names(&self, text: &str) -> String {
         self.transport.shared.known_members.in_names(&format!("{} {text}", self.me))
     }

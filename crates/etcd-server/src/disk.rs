@@ -32,7 +32,7 @@ use keyspace::{HashKv, Page};
 use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// What the disk's threads tell the replica.
+/// An event from the disk threads to the replica.
 pub(crate) enum DiskEvent {
     /// Everything up to this ticket is synced.
     Persisted(Ticket),

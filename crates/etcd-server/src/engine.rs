@@ -1,4 +1,4 @@
-//! The pure parts of which an etcd member is made.
+//! Type aliases for the IO-free parts of an etcd member.
 
 use std::convert::Infallible;
 
@@ -6,11 +6,11 @@ use std::convert::Infallible;
 pub(crate) type Protocol = raft::Raft;
 /// The state machine, over the member's data file.
 pub(crate) type Machine = storage::Machine;
-/// Between the machine's commands and the log's bytes.
+/// Converts between the state machine's commands and the log's bytes.
 pub(crate) type Codec = super::codec::EtcdCodec;
 /// One member.
 pub(crate) type Replica = replica::Replica<Protocol, Machine, Codec>;
-/// What it is told.
+/// An input to the replica.
 pub(crate) type Event = replica::Event<raft::Message, Machine, keyspace::Command, keyspace::Query>;
-/// What it asks for.
+/// An action that the replica requests.
 pub(crate) type Effect = replica::Effect<raft::Message, raft::Decision, keyspace::Response, Infallible>;

@@ -1,9 +1,9 @@
-//! Why a member does not start, or stops.
+//! Errors that prevent a member from starting, or that stop it.
 
 use super::import::ImportError;
 use storage::{DataError, Fault, OpenError};
 
-/// Why a member does not start.
+/// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The initial cluster does not name this member, or names it with other URLs than those that it advertises.
@@ -84,7 +84,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether the next start would end in the same way until somebody changes the settings or the folder.
+    /// Whether every start will fail in the same way until the operator changes the settings or the folder.
     pub fn is_lasting(&self) -> bool {
         match self {
             StartError::NotInCluster(_)
@@ -113,7 +113,7 @@ fn is_lasting(error: &OpenError) -> bool {
     }
 }
 
-/// Why a member stopped by itself.
+/// An error that stopped a running member.
 #[derive(Debug, thiserror::Error)]
 pub enum StopError {
     /// The disk failed: nothing that follows could be trusted.
@@ -133,7 +133,7 @@ pub enum StopError {
     Panicked,
 }
 
-/// Either.
+/// A start error or a stop error.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// It did not start.

@@ -1,4 +1,4 @@
-//! Keeps Go etcd from beginning anew on the folder of a member.
+//! Prevents Go etcd from starting as an empty member on a Quorate data folder.
 //!
 //! Go etcd looks for its data in the folder `member`. On a folder of ours it finds none, and begins as an empty member with the same id: who goes back
 //! to it without [`give_to_etcd`](crate::give_to_etcd) gets a healthy cluster without any keys. A file of that name stops it.

@@ -1,4 +1,4 @@
-//! How clients' requests reach the replica, and answers come back.
+//! Passes clients' requests to the replica and returns its answers.
 //!
 //! Clients' threads may fill the queue faster than the replica empties it. So a request counts until the replica has taken it, also if its
 //! client has left. From then on the replica's own bounds apply.
@@ -22,10 +22,10 @@ const READ_BYTES_MAX: usize = 128 << 20;
 /// About what a request takes beside its keys and values.
 const REQUEST_BYTES: usize = 1 << 10;
 
-/// What a request came to: where it was answered, and what.
+/// The outcome of a request: the answer, and the log position at which it was given.
 pub(crate) type RequestOutcome = replica::Answer<Response>;
 
-/// A request with the way back.
+/// A request and the channel for its answer.
 #[derive(Debug)]
 pub(crate) struct ReplicaRequest {
     pub(crate) what: Operation,
@@ -36,7 +36,7 @@ pub(crate) struct ReplicaRequest {
     pub(crate) place: BudgetShare,
 }
 
-/// A request.
+/// The operation that a request asks for.
 #[derive(Debug)]
 pub(crate) enum Operation {
     /// For the log.
@@ -57,7 +57,7 @@ pub(crate) enum Operation {
     Checksum(ChecksumRequest),
 }
 
-/// Why there is no answer of the machine's.
+/// The reason why the state machine gave no answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum NoAnswer {
     /// The replica refused.
@@ -66,7 +66,7 @@ pub(crate) enum NoAnswer {
     Stopped,
 }
 
-/// Where the replica is asked.
+/// A handle for sending requests to the replica.
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaHandle {
     asks: mpsc::UnboundedSender<ReplicaRequest>,
@@ -75,7 +75,7 @@ pub(crate) struct ReplicaHandle {
     confirmation: Arc<Mutex<Option<SharedReadIndex>>>,
 }
 
-/// The latest question to the quorum.
+/// The latest read index request, which several readers can share.
 #[derive(Debug)]
 struct SharedReadIndex {
     is_taken: Arc<AtomicBool>,

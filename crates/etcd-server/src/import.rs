@@ -1,4 +1,4 @@
-//! The first start on the data folder of a stopped Go member, which then goes on under its own id: with its keys, its term, its vote, and
+//! Imports the data folder of a stopped Go member at the first start. The member keeps its id, its keys, its term, its vote, and
 //! every entry that it had synced.
 //!
 //! ```text
@@ -47,7 +47,7 @@ const ENTRIES_KEPT: u64 = 5000;
 /// How many bytes of entries are written at a time.
 const BATCH_BYTES: usize = 8 << 20;
 
-/// Why a Go member cannot go on here.
+/// An error from importing a Go member's folder.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     /// It runs.

@@ -46,7 +46,7 @@ pub(crate) async fn join(
     Ok((created.map_err(StopError::from)?, StoredCluster::of(members)))
 }
 
-/// What a member of the cluster says.
+/// A peer's description of the cluster.
 struct ClusterInfo {
     cluster: u64,
     members: Vec<Member>,

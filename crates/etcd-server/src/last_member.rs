@@ -1,4 +1,4 @@
-//! A cluster that lost its majority goes on with one of its members: `--force-new-cluster`, and `quorate recover`.
+//! Recovers a cluster that lost its majority from one of its members: `--force-new-cluster` and `quorate recover`.
 //!
 //! ```text
 //!   log   … applied … committed … last │ remove m2 │ remove m3 │
@@ -21,7 +21,7 @@ use std::time::SystemTime;
 use storage::{BirthsFile, Disk, Identity, KeyspaceStore};
 use tracing::{info, warn};
 
-/// What the folder of a stopped member tells of it and its cluster.
+/// A stopped member and its cluster, as read from its folder.
 #[derive(Debug)]
 pub struct LastMember {
     /// Whose folder it is.
@@ -40,7 +40,7 @@ pub struct LastMember {
     pub written: Option<SystemTime>,
 }
 
-/// Why a member cannot go on alone.
+/// An error from recovering a cluster from one member.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     /// The folder cannot be opened.

@@ -1,4 +1,4 @@
-//! Signs of life for leases, and how long leases have left: only the leader knows, so it is asked, be it this member or another.
+//! Lease renewals and time-to-live queries. Only the leader can answer them, so they go to the leader, which may be this member.
 //!
 //! ```text
 //!   client ──▶ listen/lease ──▶ Lessor ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
@@ -26,7 +26,7 @@ const AGAIN_EXPIRED: Duration = Duration::from_millis(250);
 /// far. Each takes a connection of its own.
 const FORWARDED_MAX: usize = 64;
 
-/// Asks about leases.
+/// Sends lease queries to the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Lessor {
     handle: ReplicaHandle,
@@ -36,7 +36,7 @@ pub(crate) struct Lessor {
     forwarding: Arc<Semaphore>,
 }
 
-/// What is asked.
+/// A query about a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LeaseQuery {
     /// A sign of life.
@@ -53,20 +53,20 @@ pub(crate) enum LeaseQuery {
     },
 }
 
-/// What the leader says.
+/// The leader's reply to a lease query.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum LeaderReply {
     /// There is no such lease.
     NoLease,
     /// It lives for so many seconds from now on.
     Renewed(i64),
-    /// It has run out, and is not gone yet; or whoever leads lags, and says so in the same words. To be asked again.
+    /// The lease has expired but is not revoked yet. A lagging leader gives the same reply. The caller should retry.
     Expired,
     /// It is like this; how long it has left is known.
     Lease(LeaseAnswer),
 }
 
-/// Why this member cannot say anything about a lease.
+/// The reason why this member cannot answer a lease query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LeaseUnavailable {
     /// It does not lead, or does not any more.
@@ -75,12 +75,12 @@ pub(crate) enum LeaseUnavailable {
     NoAnswer(NoAnswer),
 }
 
-/// Why nobody did.
+/// The reason why no member answered a lease query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LeaseQueryError {
     /// Nobody led.
     NoLeader,
-    /// Whoever led did not answer in time.
+    /// The leader did not answer in time.
     TimedOut,
     /// This member is stopping.
     Stopped,
@@ -91,7 +91,7 @@ impl Lessor {
         Lessor { handle, board, transport, patience, forwarding: Arc::new(Semaphore::new(FORWARDED_MAX)) }
     }
 
-    /// Asks whoever leads, again and again, and another as soon as another leads, until there is an answer or no more patience.
+    /// Asks the leader, and retries until it gets an answer or times out. Switches to a new leader at once.
     pub(crate) async fn ask(&self, question: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
         let deadline = Instant::now() + self.patience;
         let mut leadership = self.board.leadership();
@@ -105,7 +105,7 @@ impl Lessor {
                 _ = led_by_another(&mut leadership, leader) => continue,
             };
             match answered {
-                // As in etcd, whoever is too late hears of it when the lease is gone and not before.
+                // As in etcd, a client that is too late gets its answer only after the lease is revoked.
                 Ok(LeaderReply::Expired) => sleep(AGAIN_EXPIRED).await,
                 Ok(word) => return Ok(word),
                 Err(LeaseUnavailable::NoAnswer(NoAnswer::Stopped)) => return Err(LeaseQueryError::Stopped),
@@ -186,7 +186,7 @@ impl Lessor {
     }
 }
 
-/// Returns when somebody else leads, or nobody.
+/// Returns when another member becomes the leader, or when there is no leader.
 async fn led_by_another(leadership: &mut watch::Receiver<Leadership>, leader: NodeId) {
     let _ = leadership.wait_for(|known| known.leader != Some(leader)).await;
 }

@@ -62,7 +62,7 @@ use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
 use tracing::warn;
 
-/// What a client port answers.
+/// The services that a client port offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum PortService {
     Everything,
@@ -92,7 +92,7 @@ struct Port {
     speech: Schemes,
 }
 
-/// What serves clients' connections.
+/// Serves clients' connections.
 #[derive(Clone)]
 struct ConnectionServer {
     entrance: PortAcceptor,
@@ -105,8 +105,8 @@ struct ConnectionServer {
 }
 
 impl Listeners {
-    /// Listens. Peers are asked to come again later, clients wait, until [`Listeners::open`]. Whoever asks at a port for metrics whether
-    /// this process is alive is answered at once: members wait for each other when a cluster begins.
+    /// Binds the ports. Until [`Listeners::open`], peers are asked to retry later and clients wait. Liveness probes on a metrics
+    /// port are answered at once, because members wait for each other when a cluster starts.
     pub(crate) async fn bind(config: &Arc<Config>, panic_watch: &PanicWatch) -> Result<Listeners, StartError> {
         let gate = Arc::new(StartGate::default());
         let separate = !config.listen_client_http_urls.is_empty();

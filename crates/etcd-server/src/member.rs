@@ -79,14 +79,14 @@ pub struct Member {
     cluster: u64,
 }
 
-/// What a running member can be told.
+/// A command for a running member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum MemberCommand {
     Stop,
     Kill,
 }
 
-/// What the member's thread says once it runs.
+/// The ids that the member's thread reports once it has started.
 struct StartedMember {
     id: u64,
     cluster: u64,
@@ -169,7 +169,7 @@ impl Drop for Member {
     }
 }
 
-/// The life of a member, on its own thread.
+/// Runs a member from start to stop, on its own thread.
 struct MemberThread {
     config: Arc<Config>,
     started: oneshot::Sender<Result<StartedMember, StartError>>,
@@ -177,11 +177,11 @@ struct MemberThread {
     orders: mpsc::UnboundedReceiver<MemberCommand>,
 }
 
-/// The disk's threads, to be waited for.
+/// The join handles of the disk threads.
 type DiskThreads = Vec<JoinHandle<()>>;
 
 impl MemberThread {
-    /// Lives on a thread of its own. No `async fn`: those are compiled by whoever calls them, with all that they call.
+    /// Runs the member on its own thread. This is not an `async fn`, because that is compiled in the calling crate, with all that it calls.
     fn spawn(self, ended: oneshot::Sender<Result<(), StopError>>) -> io::Result<JoinHandle<()>> {
         std::thread::Builder::new().name(self.config.name.clone()).spawn(move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(8).build() {
@@ -220,7 +220,7 @@ impl MemberThread {
     }
 }
 
-/// Whoever asks later why the member was away finds the reason where all others are.
+/// Writes the reason for a failed start to the journal, where the operator finds all other reasons for downtime.
 fn note_refusal(config: &Config, why: &StartError) {
     let disk = Disk::private(&config.data_dir);
     if let Err(fault) = Journal::add(&disk, &moment(wall().0), &format!("{} did not start: {why}", config.name)) {
@@ -228,7 +228,7 @@ fn note_refusal(config: &Config, why: &StartError) {
     }
 }
 
-/// What is alive of a member.
+/// The running parts of a member.
 struct RunningMember {
     me: NodeId,
     cluster: u64,
@@ -246,7 +246,7 @@ struct RunningMember {
 
 /// Everything up to the moment from which the member takes part.
 async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
-    // First the ports: two members that were told the same ones are told apart before either touches its data.
+    // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
     let client = HttpClient::new(listeners.connector(), config.dial_timeout());
@@ -254,7 +254,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
     }
     let new_disk = if config.lossy_disk { Disk::lossy } else { Disk::private };
-    // Whoever reads of it in the log folder may look for it from anywhere.
+    // The path must be absolute: it is recorded in the log folder, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let disk = new_disk(&data_dir);
     let log = config.wal_dir.as_deref().map(|folder| LogFolder { disk: new_disk(folder), draw: unforeseen });
@@ -327,7 +327,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
     connect(config, MemberParts { disk, cluster_id, replica, cluster, clock, board, shared }, listeners)
 }
 
-/// The parts of a member, each of which knows only itself.
+/// The parts of a member, before they are connected to each other.
 struct MemberParts {
     disk: RecoveredMember,
     cluster_id: u64,
@@ -338,7 +338,7 @@ struct MemberParts {
     shared: Arc<TransportState>,
 }
 
-/// What was found on the disk, beside the machine.
+/// The state recovered from disk, apart from the state machine.
 struct RecoveredMember {
     log: Log,
     snapshotting: SnapshotTransfers,

@@ -1,6 +1,6 @@
-//! Changes of the members that operators ask for: judged as etcd judges them, then put into the log.
+//! Membership changes that operators request. They are validated as in etcd, then proposed to the log.
 //!
-//! One thing differs. Whoever is added as a voter is a learner first, and becomes a voter by itself as soon as it has caught up
+//! One thing differs. A member that is added as a voter starts as a learner, and is promoted automatically once it has caught up
 //! ([`keep_promoting`]). So a member that never starts takes no quorum away, least of all from a cluster of one.
 
 use super::handle::{NoAnswer, Operation, ReplicaHandle};
@@ -30,7 +30,7 @@ const PROMOTING: Duration = Duration::from_millis(200);
 /// How often a leader that is not Quorate's is asked for a promotion.
 const ASKING: Duration = Duration::from_secs(1);
 
-/// Why the members stay as they are.
+/// The reason why a membership change was refused.
 #[derive(Debug)]
 pub(crate) enum MembershipRefusal {
     /// For a reason that etcd's clients know.
@@ -47,7 +47,7 @@ impl From<Known> for MembershipRefusal {
     }
 }
 
-/// Where changes are asked for.
+/// A handle for requesting membership changes.
 #[derive(Clone)]
 pub(crate) struct Membership {
     pub(crate) handle: ReplicaHandle,
@@ -107,7 +107,7 @@ impl Membership {
     async fn try_remove(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
         let members = self.members().await?;
         let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
-        // Without the last voter nobody could ever change anything again, whoever vouches for it.
+        // Always check the removal of the last voter, even without the strict check: no change could ever be committed after it.
         if !is_learner && (self.strict || voters(&members).count() == 1) {
             self.check_removal(&members, id)?;
         }
@@ -253,7 +253,7 @@ impl Membership {
     }
 }
 
-/// How far a leader's learner has come.
+/// A learner's progress, as the leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LearnerProgress {
     pub(crate) id: NodeId,

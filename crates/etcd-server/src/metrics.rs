@@ -51,7 +51,7 @@ type Histograms<L> = Family<L, Histogram, fn() -> Histogram>;
 /// What takes longer to apply is slow (etcd: warning-apply-duration).
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Everything that one member counts.
+/// All metrics of one member.
 pub(crate) struct Metrics {
     registry: Registry,
     has_leader: Number,

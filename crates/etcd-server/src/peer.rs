@@ -1,4 +1,4 @@
-//! Other members: etcd's peer protocol over HTTP/1.1 (rafthttp).
+//! The transport to other members: etcd's peer protocol over HTTP/1.1 (rafthttp).
 //!
 //! For each other member this one *dials* two streams, from which it only reads (`dial`), and *serves* the two that the other
 //! dials, into which it writes (`listen`, `stream`). What has no stream goes by POST (`post`); snapshots go by a POST of their
@@ -64,7 +64,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 use urls::UrlPicker;
 
-/// What every part of the transport knows.
+/// The state that all parts of the transport share.
 #[derive(Debug)]
 pub(crate) struct TransportState {
     pub(crate) identity: Identity,
@@ -150,7 +150,7 @@ impl Peer {
     }
 }
 
-/// All other members.
+/// The transport to all other members.
 #[derive(Debug)]
 pub(crate) struct Transport {
     pub(crate) shared: Arc<TransportState>,

@@ -1,4 +1,4 @@
-//! Threads whose work can wait.
+//! Lowers the priority of background threads.
 
 /// How far they stand back.
 const NICENESS: i32 = 10;

@@ -22,7 +22,7 @@ const ROOMY_PART: u64 = 10;
 /// How often a member looks whether its alarm is still right.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How much may be held, and how much is.
+/// The space quota and the current usage.
 #[derive(Debug)]
 pub(crate) struct Quota {
     most: Option<u64>,
@@ -81,7 +81,7 @@ pub(crate) fn of_txn(txn: &TxnRequest) -> u64 {
     branch(&txn.success).max(branch(&txn.failure))
 }
 
-/// Raises the alarm of member `me`, unless it is raised already: whoever goes on asking for room costs no entries of the log.
+/// Raises the alarm of member `me`, unless it is already raised. So clients that keep writing add no more log entries.
 pub(crate) async fn raise(handle: &ReplicaHandle, quota: &Quota, me: NodeId) {
     if quota.raised.swap(true, Ordering::Relaxed) {
         return;

@@ -1,4 +1,4 @@
-//! Who says to be a member of this cluster, and is not taken for one.
+//! Peers that claim to be members of this cluster but are rejected.
 
 use consensus::{NodeId, SmallMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -10,11 +10,11 @@ const NOTED_MAX: usize = 1024;
 /// For how long a stranger that calls no more is still told of, and how often it is warned of at most. Another history stays until it is reconciled.
 const KEPT: Duration = Duration::from_secs(60);
 
-/// Why nothing is taken from some, in sentences, for whoever looks. Clones are the same.
+/// The rejected peers and the reasons, as text for status reports. Clones share the list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RejectedPeers(Arc<Mutex<SmallMap<(NodeId, RejectionKind), Rejection>>>);
 
-/// What is wrong with a stranger.
+/// The reason why a peer is rejected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum RejectionKind {
     /// It belongs to another founding of the cluster.

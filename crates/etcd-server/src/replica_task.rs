@@ -1,4 +1,4 @@
-//! The loop around the replica: it gathers all that has happened, lets the replica think, and carries out what it wants.
+//! The replica's event loop: it collects events, passes them to the replica, and carries out the resulting effects.
 //!
 //! Everything that is ready is handled before anything is carried out, so that what goes to one peer, and what goes to the log,
 //! goes together.
@@ -49,14 +49,14 @@ const BATCH: usize = 1024;
 /// How long a peer that could not be sent a snapshot waits for the next attempt.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 
-/// What comes in.
+/// The inputs of the replica task.
 pub(crate) struct Inputs {
     pub(crate) peers: mpsc::UnboundedReceiver<PeerEvent>,
     pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
     pub(crate) asks: mpsc::UnboundedReceiver<ReplicaRequest>,
 }
 
-/// Where things go.
+/// The outputs of the replica task.
 pub(crate) struct Outputs {
     pub(crate) me: NodeId,
     pub(crate) transport: Arc<Transport>,
@@ -77,7 +77,7 @@ pub(crate) struct Outputs {
     pub(crate) diary: DecisionLog,
 }
 
-/// The task.
+/// The task that runs the replica.
 pub(crate) struct ReplicaTask {
     replica: Replica,
     housekeeping: Housekeeping<DurablePosition>,
@@ -102,7 +102,7 @@ pub(crate) struct ReplicaTask {
     timer_at: Instant,
 }
 
-/// What was gathered in one go.
+/// The events collected in one turn.
 struct Batch {
     peers: Vec<PeerEvent>,
     disk: Vec<DiskEvent>,
@@ -228,7 +228,7 @@ impl ReplicaTask {
             self.outputs.metrics.applied(self.clock.now().since(self.now));
         }
         self.look_for_fault()?;
-        // Before anybody is answered: whoever has logged in may go on with his token at once.
+        // Record logins before sending any answer: a client that has logged in may use its token at once.
         let machine = self.replica.machine_mut();
         let news = machine.take_login_news();
         self.outputs.logins.note(machine.auth(), news);
@@ -529,7 +529,7 @@ impl ReplicaTask {
         self.replica.machine_mut().keep_lease_checkpoints(self.peer_kinds.are_all_ours());
     }
 
-    /// Notes how far learners have come, for whoever wants to promote them.
+    /// Publishes the learners' progress, which promotions depend on.
     fn note_learners(&self) {
         let raft = self.replica.consensus();
         let learners = &raft.configuration().learners;
@@ -573,7 +573,7 @@ impl ReplicaTask {
     }
 }
 
-/// Carries out what the housekeeping wants.
+/// Carries out housekeeping tasks.
 struct HousekeepingDriver<'a> {
     outputs: &'a Outputs,
     streams: &'a Streams,

@@ -1,4 +1,4 @@
-//! A cluster's second life: a member's folder made of what the stopped members of another cluster left, or of a snapshot.
+//! Restores a cluster: builds a member's folder from the folders of another cluster's stopped members, or from a snapshot.
 //!
 //! ```text
 //!   copies ── duplicate, open ──▶ the one whose log goes furthest ── apply what its data file lacks ──▶ machine
@@ -7,7 +7,7 @@
 //!   data-dir ◀── rename ── data-dir/.restoring/new ◀── as a snapshot, after which a new log begins ──────┘
 //! ```
 //!
-//! Of copies of a majority the furthest log holds all that the old cluster ever acknowledged: whoever had less was not elected.
+//! Among copies of a majority, the most advanced log holds all that the old cluster acknowledged: a member with less could not be elected.
 //!
 //! All members of the new cluster must begin with the same. They cannot ask each other, but what they begin with is in their ids: these are
 //! made, as always, of addresses and token, and of where the old log ended, or of the snapshot's checksum. Members that were restored from something else, or that were not
@@ -46,7 +46,7 @@ const BATCH_BYTES: usize = 8 << 20;
 /// How much is swept up between two looks at those.
 const SWEEP: usize = 10_000;
 
-/// What is to be restored.
+/// The options of a restore.
 #[derive(Debug)]
 pub struct RestoreOptions {
     /// Folders of stopped members of one cluster, and of their logs where those are apart. Or one snapshot file.
@@ -61,7 +61,7 @@ pub struct RestoreOptions {
     pub skip_revisions: Option<i64>,
 }
 
-/// What one of the copies holds.
+/// A summary of one copied folder.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CopyInfo {
     /// Where it is.
@@ -76,7 +76,7 @@ pub struct CopyInfo {
     pub without_log: bool,
 }
 
-/// What a new member was made of.
+/// The source that a member was restored from.
 #[derive(Debug)]
 pub enum RestoredFrom {
     /// Copies of members' folders.
@@ -95,7 +95,7 @@ pub enum RestoredFrom {
     },
 }
 
-/// What was made.
+/// The result of a restore.
 #[derive(Debug)]
 pub struct RestoreReport {
     /// Of what.
@@ -121,7 +121,7 @@ impl RestoredFrom {
     }
 }
 
-/// Why nothing was restored.
+/// An error from a restore.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreFault {
     /// The new member is not among those of the new cluster.
@@ -247,7 +247,7 @@ pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreFault> {
     Ok(RestoreReport { from, identity, keys: status.keys, revision: status.revision, hash })
 }
 
-/// What an old cluster left.
+/// The state recovered from the old cluster.
 struct OldCluster {
     machine: Machine,
     /// What tells it from all others.

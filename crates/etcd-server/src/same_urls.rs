@@ -1,10 +1,11 @@
-//! Whether two lists of URLs lead to the same places, however they are written.
+//! Compares two lists of URLs by the addresses that they resolve to.
 
 use etcd::url::{Address, Url};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-/// As many URLs, and for each one of the other list with the same scheme, port and an address in common, as etcd compares them: `localhost` and
-/// `127.0.0.1`, `[::1]` and `[0:0:0:0:0:0:0:1]`. One name is the same in capitals, and with a dot at its end, whether or not anybody knows it.
+/// Whether both lists are equally long, and each URL has a match with the same scheme, the same port and a common address. etcd
+/// compares them this way: `localhost` matches `127.0.0.1`, and `[::1]` matches `[0:0:0:0:0:0:0:1]`. Host names that differ only in
+/// case or in a trailing dot match, even if they do not resolve.
 pub fn are_same(one: &[Url], other: &[Url]) -> bool {
     one.len() == other.len() && one.iter().all(|url| other.contains(url) || other.iter().any(|other| is_same(url, other)))
 }

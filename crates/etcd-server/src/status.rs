@@ -1,4 +1,4 @@
-//! What a member knows about itself, for whoever looks.
+//! The status of a member, shared with the code that reports it.
 
 use super::membership::LearnerProgress;
 use consensus::{NodeId, SmallMap};
@@ -14,16 +14,16 @@ pub(crate) use replica::Status;
 /// How many decisions are kept in memory; the journal on the disk has more.
 const DECISIONS_KEPT: usize = 64;
 
-/// A blackboard: the replica writes, everybody else reads.
+/// The shared status. The replica writes it, and the other tasks read it.
 #[derive(Clone, Debug)]
 pub(crate) struct StatusBoard {
     inner: Arc<Mutex<StatusState>>,
     leadership: watch::Sender<Leadership>,
-    /// Somebody wants to know how far the logs are.
+    /// A reader has asked for the last index of each log.
     logs_wanted: Arc<AtomicBool>,
 }
 
-/// Who leads, in which term, and whether the leader has had an entry of its term applied here.
+/// The leader, its term, and whether an entry of that term has been applied here.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Leadership {
     pub(crate) term: u64,
@@ -53,7 +53,7 @@ struct StatusState {
     logs: SmallMap<NodeId, u64>,
 }
 
-/// A decision, as people read it.
+/// A decision in readable form.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LoggedDecision {
     /// Milliseconds since 1970.
@@ -115,13 +115,13 @@ impl StatusBoard {
         self.inner().reigns.all()
     }
 
-    /// The last entry of each log, as far as it is known here: of the moment after somebody last looked.
+    /// The last index of each log, as far as it is known here. The values were recorded just after the previous call.
     pub(crate) fn look_at_logs(&self) -> SmallMap<NodeId, u64> {
         self.logs_wanted.store(true, Ordering::Relaxed);
         self.inner().logs.clone()
     }
 
-    /// Notes how far the logs are, if somebody has looked since that was last done.
+    /// Records the last index of each log, if a reader has asked for them since they were last recorded.
     pub(crate) fn note_logs<I: Iterator<Item = (NodeId, u64)>>(&self, logs: impl FnOnce() -> I) {
         if self.logs_wanted.load(Ordering::Relaxed) {
             self.logs_wanted.store(false, Ordering::Relaxed);

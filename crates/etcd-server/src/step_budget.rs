@@ -1,4 +1,4 @@
-//! How much of the work that can wait fits into a turn of the loop.
+//! The budget for background work in one turn of the loop.
 
 use std::time::{Duration, Instant};
 

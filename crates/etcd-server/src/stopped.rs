@@ -1,4 +1,4 @@
-//! The folder of a stopped member, opened for whoever works on it: `quorate recover` and `quorate to-etcd`.
+//! Opens the folder of a stopped member for `quorate recover` and `quorate to-etcd`.
 
 use super::error::StartError;
 use rustix::process::geteuid;
@@ -12,13 +12,13 @@ use storage::{
     open_keyspace,
 };
 
-/// Why nothing can be done with a folder.
+/// An error from opening a stopped member's folder.
 #[derive(Debug, thiserror::Error)]
 pub enum StoppedError {
     /// There is no member.
     #[error("{} holds no member of Quorate; give the folder that is its --data-dir", .0.display())]
     Nobody(PathBuf),
-    /// The member runs as somebody else.
+    /// The member runs as another user.
     #[error(
         "{} belongs to user {owner}, and this runs as user {me}: the member could not read what would be written now. Run it as that user, for example \
          with `sudo -u '#{owner}'` before the command",

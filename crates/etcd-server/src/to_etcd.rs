@@ -1,4 +1,4 @@
-//! The way back: the folder of a stopped member becomes one of Go etcd's, which then goes on as that member.
+//! Converts the folder of a stopped member into a Go etcd data folder. Go etcd then continues as that member.
 //!
 //! ```text
 //!   data ──▶ member/snap/db, member/snap/*.snap     all as of the last entry that the data file holds
@@ -35,7 +35,7 @@ const LOCK: &str = "lock";
 /// How many bytes of the log are read at a time.
 const READ_BYTES: usize = 8 << 20;
 
-/// Why a folder stays as it is.
+/// An error from converting a folder for Go etcd.
 #[derive(Debug, thiserror::Error)]
 pub enum ToEtcdError {
     /// The folder cannot be opened.

@@ -1,5 +1,5 @@
-//! Answers that were made and not taken yet: they count from when the replica has made them until their clients have them, and bound
-//! what is made.
+//! Accounts for answers that clients have not read yet. An answer counts from when the replica builds it until its client has it.
+//! The total limits how many more are built.
 
 use super::budget::{BudgetShare, ByteBudget};
 use std::sync::{Arc, OnceLock};
@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 /// With so many bytes of answers on their way, no more large ones are made; with twice as many, none.
 pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
-/// All that were made. Clones are the same.
+/// The total size of the unread answers. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct UnreadAnswers {
     budget: ByteBudget,
@@ -36,7 +36,7 @@ impl UnreadAnswers {
     }
 }
 
-/// What an answer takes on its way from the replica to who asked. Goes with whoever has it last, also if nobody waits any more.
+/// The memory that an answer uses between the replica and the client. The last holder releases it, even if the client has left.
 #[derive(Clone, Debug)]
 pub(crate) struct AnswerSize(Option<Arc<OnceLock<BudgetShare>>>);
 

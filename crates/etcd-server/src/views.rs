@@ -1,4 +1,4 @@
-//! Where readers find the view of the keys that the replica's thread has published. `etcd_member::Publisher` has the rules.
+//! The published view of the keys, which the replica's thread shares with readers. `etcd_member::Publisher` has the rules.
 
 use arc_swap::{ArcSwapOption, Guard};
 use std::cell::Cell;
@@ -15,14 +15,14 @@ thread_local! {
     static PUBLISHES: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The place of the view. It is empty during some turns.
+/// The slot that holds the published view. It is empty during some turns.
 #[derive(Default)]
 pub(crate) struct PublishedView {
     view: ArcSwapOption<ReadView>,
     is_wanted: AtomicBool,
 }
 
-/// A view for a moment. Readers that borrow it write to no common memory.
+/// A briefly borrowed view. Borrowing it writes to no shared memory.
 pub(crate) struct BorrowedView(Guard<Option<Arc<ReadView>>>);
 
 impl PublishedView {

@@ -1,4 +1,4 @@
-//! Who waits for an answer of the member.
+//! Requests that are waiting for the member's answer.
 
 use super::handle::RequestOutcome;
 use super::metrics::Metrics;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::oneshot;
 
-/// Everybody who waits.
+/// All pending requests.
 pub(crate) struct PendingRequests {
     requests: HashMap<Token, PendingRequest>,
     /// Answers of this turn.
@@ -26,7 +26,7 @@ struct PendingRequest {
     by: AnswerSource,
 }
 
-/// What answers, as far as that is counted.
+/// The source of an answer, for metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum AnswerSource {
     /// The log takes it.
@@ -44,7 +44,7 @@ impl PendingRequests {
         PendingRequests { requests: HashMap::new(), made: Vec::new(), last: 0, unsent, metrics }
     }
 
-    /// Somebody waits. The token is nobody else's.
+    /// Registers a pending request and returns a unique token for it.
     pub(crate) fn add(&mut self, answer: oneshot::Sender<RequestOutcome>, held: AnswerSize, by: AnswerSource) -> Token {
         self.last += 1;
         let token = Token(self.last);

@@ -1,4 +1,4 @@
-//! Watches: between the replica's task and clients' streams.
+//! Connects clients' watch streams to the replica's task.
 //!
 //! ```text
 //!   listen/watch ── WatchAsk ──▶ Streams, beside the replica ── StreamMessage ──▶ listen/watch ──▶ HTTP/2
@@ -23,14 +23,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 
-/// What streams ask of the member.
+/// A command from a watch stream to the member.
 #[derive(Debug)]
 pub(crate) enum WatchCommand {
     /// A client opened a stream.
     Open {
         /// Its id.
         stream: StreamId,
-        /// Where it is told things.
+        /// The channel for messages to the stream.
         said: mpsc::UnboundedSender<StreamMessage>,
         /// Its place in the queue.
         _place: BudgetShare,
@@ -41,7 +41,7 @@ pub(crate) enum WatchCommand {
     Stop,
 }
 
-/// What a stream is told.
+/// A message from the member to a watch stream.
 #[derive(Debug)]
 pub(crate) enum StreamMessage {
     /// The answer to a request; some have none.
@@ -52,7 +52,7 @@ pub(crate) enum StreamMessage {
     End(Known),
 }
 
-/// Where streams ask.
+/// A handle through which watch streams send commands.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchHandle {
     asks: mpsc::UnboundedSender<WatchCommand>,

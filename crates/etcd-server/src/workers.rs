@@ -1,4 +1,4 @@
-//! Threads for what takes too long for a thread that serves others: large reads, large answers, checksums.
+//! Worker threads for jobs that would block a serving thread too long: large reads, large answers, checksums.
 
 use super::priority::give_way;
 use std::io;

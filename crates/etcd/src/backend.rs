@@ -1,4 +1,4 @@
-//! The rows of the file in which a Go member keeps everything but its log. The same file is its snapshot.
+//! The rows of a Go member's database file, which holds everything except its log. The same file is its snapshot.
 //!
 //! ```text
 //!   alarm            AlarmMember → nothing

@@ -1,12 +1,12 @@
-//! How a cluster begins, the same on every member without a word between them.
+//! Bootstraps a cluster. Every member computes the same result without communication.
 //!
 //! ```text
 //! member id  = first 8 bytes of SHA-1( its peer URLs, sorted ‖ the cluster's token [‖ unix seconds, if added later] )
 //! cluster id = first 8 bytes of SHA-1( the member ids, ascending, 8 bytes each )
 //! ```
 //!
-//! The log begins with one entry per member, in order of id, all at term 1 and committed at once: each adds that member. Members
-//! of different make must agree on these bytes, because a leader sends them to whoever joins later.
+//! The log begins with one entry per member, in order of id, all at term 1 and committed at once: each adds that member. Go and
+//! Quorate members must agree on these bytes, because the leader sends them to members that join later.
 
 use crate::conf_change::ConfChange;
 use crate::url::{Url, UrlError};
@@ -27,7 +27,7 @@ pub struct MemberSpec {
     pub peer_urls: Vec<Url>,
 }
 
-/// What a member of a new cluster begins with.
+/// The initial state of a member of a new cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Bootstrap {
     /// The cluster's id.
@@ -42,7 +42,7 @@ pub struct Bootstrap {
     pub configuration: Configuration,
 }
 
-/// What is wrong with `--initial-cluster`.
+/// An error in `--initial-cluster`.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum ClusterError {
     /// Nobody.

@@ -1,5 +1,5 @@
-//! What a Go etcd member's file holds beside the keys, as far as etcd's Hash counts it: bbolt's buckets in order of name, each its name
-//! and then its rows, key and value.
+//! The non-key contents of a Go member's file that etcd's Hash covers. These are bbolt's buckets in order of name: for each, its
+//! name and then the key and value of each row.
 //!
 //! ```text
 //!   alarm auth authRoles authUsers cluster   │ key │   lease members members_removed meta

@@ -1,4 +1,4 @@
-//! Between commands and the bytes of log entries.
+//! Converts between commands and the bytes of log entries.
 //!
 //! | entry | bytes | says |
 //! |---|---|---|
@@ -23,7 +23,7 @@ use consensus::{Entry, EntryKind, NodeId};
 use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Caller, Command, Downgrade, LeaseCheckpoint, LeaseGrantRequest};
 use prost::Message as _;
 
-/// What an entry says.
+/// A decoded log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DecodedEntry {
     /// The id of the request that it came from, if it names one.

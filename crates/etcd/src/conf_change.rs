@@ -75,7 +75,7 @@ impl ConfChange {
     }
 }
 
-/// What stands in the context of a change: the member, and whether it is only promoted.
+/// The context of a change: the member, and whether the change is only a promotion.
 #[derive(Deserialize)]
 struct Context {
     #[serde(flatten)]
@@ -86,7 +86,7 @@ struct Context {
     becomes_voter: bool,
 }
 
-/// The context of an addition. The second is Quorate's own; Go members pass over it.
+/// The context of an addition. The second field is Quorate's own; Go members ignore it.
 #[derive(Serialize)]
 struct AdditionContext {
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! What clients are told when something cannot be done: etcd's texts with etcd's gRPC codes, as of 3.5.16.
+//! The errors that clients get: etcd's texts and gRPC codes, as of 3.5.16.
 //!
 //! The texts are interface. clientv3 tells errors apart by them, and retries a write only after texts that promise that nothing
 //! was sent.
@@ -164,7 +164,7 @@ impl Known {
     }
 }
 
-/// What a client is told.
+/// An error that is returned to a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ClientError {
     /// The gRPC code.

@@ -1,5 +1,4 @@
-//! gRPC calls, by one piece of code for all methods: to it a message is bytes, and only the message's type knows how these are read and
-//! written.
+//! One implementation of gRPC calls for all methods. It treats messages as bytes; only a message's type knows how to encode and decode it.
 //!
 //! ```text
 //!   HTTP/2 ◀──▶ tonic ◀── bytes ──▶ server::Method ◀── message ──▶ a service of `pb`
@@ -66,7 +65,7 @@ pub(crate) fn prefix(length: usize) -> Vec<u8> {
     bytes
 }
 
-/// A message on its way out, of whatever type.
+/// An outgoing message of any type.
 pub struct OutgoingMessage(Box<dyn Message>);
 
 impl OutgoingMessage {
@@ -90,7 +89,7 @@ fn unreadable(error: &DecodeError) -> Status {
     Status::internal(error.to_string())
 }
 
-/// What tonic is told of messages.
+/// The codec that tonic uses for messages.
 #[derive(Clone, Copy, Default, Debug)]
 struct ProtobufCodec;
 

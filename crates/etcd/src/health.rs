@@ -1,4 +1,4 @@
-//! What `/health`, `/livez` and `/readyz` answer.
+//! The responses of `/health`, `/livez` and `/readyz`.
 //!
 //! `/health` answers JSON ([`crate::json::Health`]); the other two run named checks and answer text, one line a check:
 //!
@@ -29,7 +29,7 @@ pub struct Answer {
     pub body: String,
 }
 
-/// How a check went.
+/// The result of one health check.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CheckOutcome {
     /// Its name.

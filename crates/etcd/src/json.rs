@@ -29,7 +29,7 @@ impl From<keyspace::Member> for Member {
     }
 }
 
-/// What a member says about itself when it starts.
+/// The attributes that a member announces when it starts.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Attributes {
     /// Its name.
@@ -84,7 +84,7 @@ pub struct Probe {
     pub now: String,
 }
 
-/// The question to `/members/hashkv`.
+/// The request to `/members/hashkv`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct HashKvQuestion {
     /// Up to which revision; 0: all.

@@ -1,4 +1,4 @@
-//! Between etcd's KV messages and what [`keyspace`] understands. Keys and values are moved or shared, never copied.
+//! Converts between etcd's KV messages and the types of [`keyspace`]. Keys and values are moved or shared, never copied.
 //!
 //! From the log everything is taken as etcd takes it: a number that the protocol does not define means what it means to Go's
 //! code. What clients send is checked first, by [`keyspace::check_put`] and its siblings.
@@ -14,7 +14,7 @@ use pb::range_request;
 use pb::request_op::Request;
 use pb::response_op::Response;
 
-/// What stands in every answer's header beside the revision.
+/// The fields of every response header, apart from the revision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Header {
     /// The cluster.

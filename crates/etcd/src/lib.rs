@@ -1,8 +1,8 @@
-//! etcd's bytes: requests, answers, peer messages and log entries, without sockets.
+//! etcd's wire formats: requests, responses, peer messages and log entries. There is no network IO here.
 //!
 //! Quorate speaks to etcd's clients and stands beside etcd's servers, so every byte here is etcd's (3.5.16's, where versions
-//! differ), and what 3.6 and 3.7 say is understood, too. Whoever has bytes from a client, a peer or the log comes here for what
-//! they mean; whoever has something to say comes here for its bytes.
+//! differ), and what 3.6 and 3.7 say is understood, too. Other crates use this one to decode bytes from clients, peers and the log,
+//! and to encode what they send.
 //!
 //! | bytes | module | meaning |
 //! |---|---|---|

@@ -1,9 +1,9 @@
-//! What was wrong with bytes that somebody sent.
+//! Errors for malformed input.
 
 use consensus::Position;
 use thiserror::Error;
 
-/// Bytes that are not what they should be. Never fatal by itself: the sender's connection is closed, its request refused.
+/// Malformed input. It is never fatal by itself: the sender's connection is closed, or its request is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum Malformed {
     /// Not the protobuf message that belongs there.

@@ -1,10 +1,10 @@
-//! What the .proto files say, as Rust. `cargo xtask fix` generates the modules below; the names are etcd's.
+//! The Rust types of the .proto files. `cargo xtask fix` generates the modules below; the names are etcd's.
 #![allow(missing_docs, unreachable_pub, unused_imports, clippy::all, clippy::pedantic)]
 
 /// What a method that is not built yet answers, beside the code Unimplemented.
 pub const NOT_BUILT: &str = "Quorate does not serve this method yet; COMPATIBILITY.md lists what it serves";
 
-/// The .proto files themselves, as a google.protobuf.FileDescriptorSet: for who handles messages without knowing their types.
+/// The .proto files themselves, as a google.protobuf.FileDescriptorSet: for code that handles messages without knowing their types.
 pub const DESCRIPTORS: &[u8] = include_bytes!("pb/descriptors.bin");
 
 /// Requests and answers of clients, and what log entries carry.
@@ -27,7 +27,7 @@ pub mod membershippb;
 /// Peer messages, for decoding. The encoder is [`crate::peer`]'s own.
 pub mod raftpb;
 
-/// What members ask each other about leases.
+/// Lease queries between members.
 pub mod leasepb;
 
 /// Locks.
@@ -36,6 +36,6 @@ pub mod v3lockpb;
 /// Elections.
 pub mod v3electionpb;
 
-/// gRPC's own question to any server.
+/// gRPC's standard health check.
 #[cfg(feature = "grpc")]
 pub mod health;

@@ -1,4 +1,4 @@
-//! What members say to each other, byte for byte as Go etcd says it (rafthttp, raftpb).
+//! The peer protocol, byte for byte the same as Go etcd's (rafthttp, raftpb).
 //!
 //! ```text
 //!             raft::Message

@@ -1,4 +1,4 @@
-//! Ids for requests and leases, unique in the cluster without asking anybody.
+//! Ids for requests and leases. They are unique in the cluster without coordination.
 //!
 //! ```text
 //! │ 2 bytes: low end of the member id │ 5 bytes: milliseconds since 1970 at the start │ 1 byte: counter │
@@ -14,7 +14,7 @@ const COUNTER_BITS: u32 = 8;
 const SUFFIX_BITS: u32 = 40 + COUNTER_BITS;
 const SUFFIX: u64 = (1 << SUFFIX_BITS) - 1;
 
-/// Gives ids, each once.
+/// Generates unique ids.
 #[derive(Clone, Debug)]
 pub struct RequestIds {
     prefix: u64,

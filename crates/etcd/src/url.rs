@@ -6,7 +6,7 @@
 use core::fmt;
 use thiserror::Error;
 
-/// An address to listen on or to be found at.
+/// A URL to listen on or to advertise.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Url {
     text: String,
@@ -14,7 +14,7 @@ pub struct Url {
     address: Address,
 }
 
-/// How to talk there.
+/// The scheme of a URL.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Scheme {
     /// In the clear.
@@ -27,7 +27,7 @@ pub enum Scheme {
     Unixs,
 }
 
-/// Where to talk.
+/// The address part of a URL.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Address {
     /// Over TCP.
@@ -41,7 +41,7 @@ pub enum Address {
     Unix(String),
 }
 
-/// Why a text is no URL that etcd takes.
+/// The reason why a text is not a valid URL for etcd.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum UrlError {
     /// No scheme, or one that etcd does not know.

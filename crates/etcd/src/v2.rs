@@ -1,4 +1,4 @@
-//! The two requests of etcd's first interface that 3.5 still writes to the log.
+//! The two requests of etcd's v2 API that 3.5 still writes to the log.
 //!
 //! | method, path | value |
 //! |---|---|

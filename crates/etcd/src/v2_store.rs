@@ -1,5 +1,5 @@
-//! Who is in a cluster, as Go members write it down and tell each other: a dump of the store of etcd's first interface. It is in their `*.snap` files, and
-//! in the message before each snapshot that one sends to another.
+//! The cluster's membership as Go members store and exchange it: a dump of etcd's v2 store. It is in their `*.snap` files, and in
+//! the message before each snapshot that one sends to another.
 //!
 //! ```text
 //!   file: snappb.snapshot: CRC-32C │ raftpb.Snapshot: metadata │ JSON
@@ -21,7 +21,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Who is in a cluster after some entry.
+/// The cluster's membership as of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Membership {
     /// The last entry whose effect this holds.
@@ -42,7 +42,7 @@ struct StoreJson {
     data: Option<Bytes>,
 }
 
-/// With children it is a folder, even with none of them.
+/// A node of the v2 store. A node with a list of children is a directory, even if the list is empty.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
 struct Node {

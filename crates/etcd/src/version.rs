@@ -1,4 +1,4 @@
-//! Which etcd this is, as far as clients and peers ask.
+//! The etcd version that is reported to clients and peers.
 
 use core::fmt;
 

@@ -29,7 +29,7 @@ const SECTOR: u64 = 512;
 /// The length before a record.
 const FRAME: u64 = 8;
 
-/// What a record holds.
+/// The record types.
 mod kind {
     pub(super) const OWNER: i64 = 1;
     pub(super) const ENTRY: i64 = 2;
@@ -38,7 +38,7 @@ mod kind {
     pub(super) const SNAPSHOT: i64 = 5;
 }
 
-/// A record, as far as it matters.
+/// A record, with only the fields that are needed here.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Record {
     /// Whose log it is.
@@ -56,7 +56,7 @@ pub enum Record {
     Snapshot(Position),
 }
 
-/// Why a log cannot be read.
+/// An error from reading a log.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
     /// The disk failed.

@@ -1,4 +1,4 @@
-//! Between etcd's Watch messages and what [`keyspace`] understands.
+//! Converts between etcd's Watch messages and the types of [`keyspace`].
 
 use crate::kv::Header;
 use crate::pb::etcdserverpb as pb;
@@ -23,7 +23,7 @@ pub fn watch_request(request: pb::WatchCreateRequest) -> WatchRequest {
     }
 }
 
-/// What it is told.
+/// Builds the watch response that the client gets.
 pub fn watch_response(header: Header, response: &WatchResponse) -> pb::WatchResponse {
     let mut message =
         pb::WatchResponse { header: Some(header.at(response.revision)), watch_id: response.watch_id, ..Default::default() };

@@ -14,7 +14,7 @@ pub struct RequestBody {
     pub(crate) stream: u32,
 }
 
-/// The call has ended, or its connection.
+/// The error when the call or its connection has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Cancelled;
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use tokio::task::coop::has_budget_remaining;
 
-/// What a connection's task shares with its calls. Both locks are nearly always taken by that task.
+/// The state that a connection's task shares with its calls. Both locks are nearly always taken by that task.
 pub(crate) struct SharedConnection {
     state: Mutex<State>,
     woken: Mutex<WokenCalls>,

@@ -35,12 +35,12 @@ thread_local! {
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
 }
 
-/// What bytes travel on.
+/// The byte stream under a connection.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
 
-/// Makes a call of each request.
+/// Creates a call for each request.
 pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> Call + Send>;
 
 /// A client's connection. The future ends with it, and drops the calls that are left.

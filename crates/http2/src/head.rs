@@ -13,7 +13,7 @@ const OVERHEAD: usize = 32;
 /// A request may have so many fields. One byte of a block is enough for one, and each takes 72 here.
 const FIELDS_MAX: usize = 256;
 
-/// A header, judged once, when it was first sent.
+/// A header. It is validated once, when the client first sends it.
 #[derive(Clone, Debug)]
 pub(crate) struct Header {
     pub(crate) name: ClassifiedName,

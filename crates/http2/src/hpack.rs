@@ -86,7 +86,7 @@ const STATIC: [(&str, &str); 61] = [
 static STATIC_HEADERS: LazyLock<Vec<Header>> =
     LazyLock::new(|| STATIC.iter().map(|(name, value)| Header::fixed(name, value)).collect());
 
-/// What a server remembers of the headers that a client has sent (§2.3.2): the newest first.
+/// The dynamic table: the headers that the server remembers from a client (§2.3.2), newest first.
 #[derive(Debug)]
 pub(crate) struct DynamicTable {
     headers: VecDeque<Header>,

@@ -36,7 +36,7 @@ use std::time::Duration;
 /// A call that is being answered. It is dropped if its client cancels it or leaves.
 pub type Call = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// What a client is allowed.
+/// The limits that apply to a client.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// So many bytes may wait unread on one stream. At least 65,535.

@@ -1,4 +1,4 @@
-//! What a client's frames do (RFC 9113 §6).
+//! Handles the frames that a client sends (RFC 9113 §6).
 
 use crate::frame::{
     self, ACK, CONTINUATION, ConnectionError, DATA, ENABLE_PUSH, END_HEADERS, END_STREAM, ErrorCode, Frame, GOAWAY, HEAD_BYTES,

@@ -1,4 +1,4 @@
-//! How a call answers.
+//! Sends the response of a call.
 
 use crate::calls::SharedConnection;
 use crate::frame::ErrorCode;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::task::coop::consume_budget;
 
-/// The way back to a client. If it is dropped before the answer has ended, the client is told of an internal error.
+/// Sends a response to the client. If it is dropped before the response has ended, the client gets an internal error.
 pub struct Responder {
     shared: Arc<SharedConnection>,
     stream: u32,

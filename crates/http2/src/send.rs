@@ -97,7 +97,7 @@ impl State {
         }
     }
 
-    /// A client that has not sent all of its request is told that it need not (§8.1).
+    /// Closes an answered stream. If the client is still sending its request, RST_STREAM with NO_ERROR asks it to stop (§8.1).
     fn answered(&mut self, id: u32) {
         if self.close(id) == Some(false) {
             frame::write(&mut self.out, RST_STREAM, 0, id, &(ErrorCode::NoError as u32).to_be_bytes());

@@ -1,4 +1,4 @@
-//! What is known of a connection and its streams. `receive` and `send` change it.
+//! The state of a connection and its streams. `receive` and `send` change it.
 
 use crate::Settings;
 use crate::frame::{self, ErrorCode, RST_STREAM, WINDOW_UPDATE};
@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 /// Every window is this large until a setting or an update says otherwise (RFC 9113 §6.9.2).
 pub(crate) const FIRST_WINDOW: u32 = 65_535;
 
-/// Something for each open stream.
+/// A map from stream id to a value.
 pub(crate) type ByStream<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
 /// A connection.
@@ -42,7 +42,7 @@ pub(crate) struct State {
     pub(crate) owes_table_size: bool,
 }
 
-/// How far a connection has come.
+/// The phase of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Phase {
     /// The client's settings have not arrived.
@@ -81,7 +81,7 @@ pub(crate) enum Event {
     Reset(u32),
 }
 
-/// What a client may send, on a stream or on the connection (§5.2).
+/// The flow-control window for data from the client, on a stream or on the connection (§5.2).
 pub(crate) struct Window {
     size: u32,
     /// Bytes that have arrived since the client last got room for them …

@@ -1,4 +1,4 @@
-//! What keeps a start busy is said in the log if it takes long: until then nobody else is answered, and people wonder why.
+//! Logs startup steps that take long. No request is answered during them, and the operator needs to know why.
 
 use std::fmt::Display;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -32,7 +32,7 @@ fn telling<T>(patience: Duration, tell: impl Fn() + Send + 'static, work: impl F
             patience = AGAIN;
         }
     };
-    // Without a thread to spare nothing is told.
+    // If the thread cannot be started, the work runs without these reports.
     let _ = Builder::new().name("busy".to_owned()).spawn(watch);
     let result = work();
     drop(done);

@@ -1,4 +1,4 @@
-//! Time and chance, for code that must not take them from the machine itself.
+//! The clock and randomness, for code that must not get them from the system directly.
 
 use consensus::{Instant, WallTime};
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -56,7 +56,7 @@ pub fn unforeseen() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
 }
 
-/// Notices when somebody sets the machine's clock. Nothing here goes by it, but what is written down has its times.
+/// Detects jumps of the system clock. No logic depends on that clock, but recorded timestamps come from it.
 #[derive(Debug)]
 pub struct ClockJumpDetector {
     clock: Clock,
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(watch.look(clock.now(), wall()), None);
         // It was stopped between reading the one clock and the other.
         assert_eq!(watch.look(clock.now(), WallTime(wall().0 + Duration::from_secs(9))), None);
-        // Since the last look somebody has set the clock back.
+        // Simulate that the system clock was set back since the last check.
         watch.ahead += 3_600 * 1_000_000_000;
         let told = watch.look(clock.now(), wall()).expect("a jump");
         assert!(

@@ -1,4 +1,4 @@
-//! Links between members that are cut, so that `quorate dev` can show what members make of it.
+//! Cuts links between members, so that `quorate dev` can show how they react.
 //!
 //! A cut is a network that loses everything, in both directions: nothing arrives, nothing is refused, and no connection ends. Members connect
 //! to each other. Each holds back what goes over the connections that it has opened, and the other end does the same with its own.
@@ -8,8 +8,8 @@
 //!                  "heal 127.0.0.1:2480" ─▶                                  they go on, and those that were given up are closed
 //! ```
 //!
-//! That is possible only in a process that has the variable [`CUT`] and a pipe as its standard input: whoever starts it decides on that. In any
-//! other there is no way by which a link could be cut, and all of this is one look at an empty place.
+//! That is possible only in a process that has the variable [`CUT`] and a pipe as its standard input: the parent process decides
+//! that. In any other process no link can be cut, and this module costs one check of an empty value.
 
 use consensus::SmallMap;
 use std::any::Any;
@@ -52,7 +52,7 @@ pub fn relayed(socket: TcpStream) -> io::Result<TcpStream> {
     TcpStream::from_std(std::os::fd::OwnedFd::from(near.into_std()?).into())
 }
 
-/// The ways to all addresses.
+/// The cut switches of all addresses.
 #[derive(Clone, Default)]
 struct CutSwitches(Arc<Mutex<SmallMap<SocketAddr, CutSwitch>>>);
 
@@ -92,7 +92,7 @@ impl CutSwitches {
     }
 }
 
-/// The way to one address. Clones are the same.
+/// The switch that cuts the link to one address. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct CutSwitch(Arc<DirectionState>);
 
@@ -153,7 +153,7 @@ impl CutSwitch {
     }
 }
 
-/// A connection over which nothing passes while its way is cut.
+/// A connection that passes no data while its link is cut.
 #[derive(Debug)]
 pub struct CuttableStream<S: Send + 'static> {
     /// There until it is dropped.
@@ -220,7 +220,7 @@ impl<S: AsyncWrite + Unpin + Send + 'static> AsyncWrite for CuttableStream<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Whoever closes a connection does not wait for the network.
+        // Closing a connection does not wait for the network.
         if self.writes.way.is_cut() { Poll::Ready(Ok(())) } else { self.socket()?.poll_shutdown(cx) }
     }
 }

@@ -1,4 +1,4 @@
-//! The threads that touch the disk, and how each server's log is written: all that waits at once, with one sync.
+//! The disk threads, and the group commit of each server's log: all pending writes go out together, with one sync.
 
 use consensus::Persist;
 use std::io;
@@ -44,11 +44,11 @@ impl<F: Fn()> Drop for PanicGuard<F> {
     }
 }
 
-/// A log, and what else its thread does.
+/// A log, together with the other work of its thread.
 pub trait LogWriter {
-    /// What it is told to do.
+    /// A command for the thread.
     type Command;
-    /// Why it cannot go on.
+    /// An error that stops the thread.
     type Fault;
 
     /// What a command wants written, or the command, if it is another one.

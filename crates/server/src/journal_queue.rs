@@ -1,7 +1,7 @@
-//! Notes on their way into the journal, which the thread for slow writes keeps.
+//! The queue of notes for the journal, which the thread for slow writes maintains.
 //!
 //! ```text
-//!   decided ──▶ Repeats: was much of the kind written lately? ──▶ Notes: is there room? ──▶ JournalKeeper: writes, and syncs a moment later
+//!   decided ──▶ RepeatCounter: many similar notes lately? ──▶ JournalQueue: is there room? ──▶ JournalWriter: writes, syncs later
 //! ```
 
 use crate::clock::moment;
@@ -22,10 +22,10 @@ const REPEATS: u32 = 16;
 const CALM: Duration = Duration::from_secs(600);
 /// So many kinds of sentences are remembered.
 const KINDS_MAX: usize = 512;
-/// A journal is synced so long after it was written: whoever has just lost its leader needs the disk for its vote.
+/// The delay between writing and syncing the journal. A member that has just lost its leader needs the disk for its vote.
 const UNSYNCED: Duration = Duration::from_secs(2);
 
-/// The room for notes that wait, and what was said lately.
+/// Limits the number of pending notes and tracks recent repeats.
 pub struct JournalQueue {
     room: Arc<Semaphore>,
     repeats: Mutex<RepeatCounter>,
@@ -65,7 +65,7 @@ impl JournalQueue {
     }
 }
 
-/// How often sentences were said that differ in their numbers alone.
+/// Counts the notes that differ only in their numbers.
 #[derive(Default)]
 struct RepeatCounter(HashMap<String, (u32, Instant)>);
 
@@ -88,7 +88,7 @@ impl RepeatCounter {
     }
 }
 
-/// The lines of the journal in `folder`, for whoever cannot look into it. `tail` reads it. Waits for a disk that hangs.
+/// The lines of the journal in `folder`, for an operator who has no access to the folder. `tail` reads it. Waits if the disk hangs.
 pub async fn read<F>(folder: &Path, tail: F) -> Result<String, String>
 where
     F: FnOnce(&Disk, usize) -> Result<Vec<JournalLine>, Fault> + Send + 'static,
@@ -102,7 +102,7 @@ where
     }
 }
 
-/// The journal, in the hands of the thread that writes it.
+/// Writes the journal. The writing thread owns it.
 pub struct JournalWriter {
     journal: Journal,
     /// Since when something is not synced.

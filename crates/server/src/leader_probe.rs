@@ -1,16 +1,16 @@
-//! What is found where a leader should be that says nothing: for people, who may not have that leader's own journal.
+//! The result of probing a silent leader. It is for operators, who may not have that leader's own journal.
 
 use std::fmt;
 use std::time::Duration;
 
-/// What was found where a silent member should be.
+/// The result of probing a silent member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ProbeResult {
     /// It answers, after so long.
     Answers(Duration),
     /// Its machine takes the connection, and nobody answers.
     StandsStill,
-    /// Its machine takes the connection. Whether anybody answers cannot be asked there.
+    /// The host accepts the connection. There is no way to check on that port whether the process responds.
     Accepts,
     /// Nobody listens there.
     Gone,

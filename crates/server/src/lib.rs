@@ -1,5 +1,6 @@
-//! What the servers of both products have in common: a clock, the disk's threads and the journal, a word about work that takes long, tasks
-//! that may not end, threads for clients (only etcd's side has them), what the process uses, the page that shows a cluster, and links that can be cut for it.
+//! Code shared by the servers of both products: a clock, the disk's threads and the journal, log messages about slow work, tasks
+//! that must not panic, threads for clients (only etcd's side has them), process resource usage, the page that shows a cluster, and
+//! links that can be cut for it.
 
 #![forbid(unsafe_code)]
 

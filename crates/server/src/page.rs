@@ -58,7 +58,7 @@ pub fn file(name: &str) -> Option<PageSection> {
     Some(PageSection { kind, text: Cow::Borrowed(text) })
 }
 
-/// What a running member answers at this path, if it is one of the page's. `view` is made only for whoever looks.
+/// A running member's response for this path, if the path belongs to the page. `view` is called only for a request for events.
 ///
 /// A browser gets one event at a time and asks again: no connection of a port for monitors is taken for long.
 pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageSection> {

@@ -1,4 +1,4 @@
-//! Tasks without which a server is not what it seems to be: when one panics, the server ends, as it does when its loop or a thread of its disk does.
+//! Watches essential tasks. When one panics, the server stops, as it does when its loop or a disk thread panics.
 //!
 //! A runtime keeps a panic to the task. That is right for a connection, whose client comes again; but nobody comes again for one that was to live
 //! as long as the server.
@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::Notify;
 
-/// Tells of those that panicked. Clones tell of the same.
+/// Reports panics of the watched tasks. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub struct PanicWatch(Arc<Notify>);
 
 impl PanicWatch {
-    /// The same task, of which it is told if it panics. That it ends is no fault.
+    /// Wraps a task so that its panic is reported. A normal end is not an error.
     pub fn task<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
         PanicState { task: Box::pin(task), panics: self.0.clone() }
     }

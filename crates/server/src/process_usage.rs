@@ -1,4 +1,4 @@
-//! What the operating system says of this process. Read when somebody looks; a part that cannot be read is absent.
+//! This process's resource usage, from the operating system. It is read on demand; a value that cannot be read is absent.
 
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};

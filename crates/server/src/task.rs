@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use tokio::task::JoinHandle;
 
-/// What a task does.
+/// The boxed future of a task.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// As `tokio::spawn`, which is compiled anew for each type of future. This is compiled once.

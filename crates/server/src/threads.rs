@@ -22,7 +22,7 @@ use tracing::warn;
 /// So many threads may encode large answers and read files for one of these.
 const BLOCKING_MAX: usize = 4;
 
-/// How many threads a server has unless it is told: one for each core that it may use. With two cores it is one, too: the disk's threads and
+/// The default number of server threads: one for each core that it may use. With two cores it is one, too: the disk's threads and
 /// the kernel need the other, and a second thread costs more processor time for each request.
 pub fn usual_count() -> NonZeroUsize {
     std::thread::available_parallelism().ok().filter(|cores| cores.get() > 2).unwrap_or(NonZeroUsize::MIN)

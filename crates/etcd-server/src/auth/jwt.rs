@@ -1,4 +1,4 @@
-//! Tokens that say by themselves whose they are (RFC 7519), signed with a key that all members have (etcd: jwt.go, options.go).
+//! JSON Web Tokens (RFC 7519). Each names its user and is signed with a key that all members have (etcd: jwt.go, options.go).
 
 use super::keys::{of_certificate, of_ec_private_key, of_public_key, pem};
 use super::options::TokenError;
@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// So many tokens that were found to be good are remembered: a client brings the same one with each request.
 const REMEMBERED: usize = 4096;
 
-/// How a token is signed, and looked at.
+/// The algorithm that signs and verifies tokens.
 #[derive(Clone, Copy)]
 enum SigningMethod {
     Hmac(hmac::Algorithm),
@@ -49,7 +49,7 @@ impl SigningMethod {
     }
 }
 
-/// What tokens are signed with.
+/// The key that signs tokens.
 enum Signer {
     Hmac(hmac::Key),
     Rsa(Box<RsaKeyPair>, &'static dyn RsaEncoding),
@@ -57,13 +57,13 @@ enum Signer {
     Ed25519(Ed25519KeyPair),
 }
 
-/// What signatures are compared with.
+/// The key that verifies signatures.
 enum Verifier {
     Hmac(hmac::Key),
     Public(UnparsedPublicKey<Vec<u8>>),
 }
 
-/// Signs tokens, and knows them again.
+/// Signs and verifies tokens.
 pub struct JwtKeys {
     method: String,
     /// None, if only the public key is here: then nobody can log in at this member.
@@ -74,7 +74,7 @@ pub struct JwtKeys {
     verified: Mutex<HashMap<String, Claims>>,
 }
 
-/// What a token of ours says.
+/// The claims written into a token.
 #[derive(Serialize)]
 struct OwnClaims<'a> {
     exp: u64,
@@ -82,7 +82,7 @@ struct OwnClaims<'a> {
     username: &'a str,
 }
 
-/// What is read of a token.
+/// The claims read from a token.
 #[derive(Clone, Deserialize)]
 struct Claims {
     exp: Option<f64>,
@@ -136,7 +136,7 @@ impl JwtKeys {
         Ok(JwtKeys { method: method.to_owned(), signer, verifier, ttl, verified: Mutex::default() })
     }
 
-    /// A token for somebody who has logged in. The error is etcd's.
+    /// Creates a token for a user who has logged in. The error text is etcd's.
     pub(super) fn token(&self, user: &str, revision: u64) -> Result<String, &'static str> {
         let signer = self.signer.as_ref().ok_or("auth: token signing attempted with verify-only key")?;
         let exp = (now() + self.ttl.as_secs_f64()) as u64;

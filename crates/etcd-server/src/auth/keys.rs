@@ -1,4 +1,4 @@
-//! Keys as files have them: PEM around DER, of which only so much is read as is needed to find the numbers in it.
+//! Parses key files: DER inside PEM. Only enough DER is parsed to find the key's numbers.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -36,7 +36,7 @@ const BYTES: u8 = 0x04;
 const FIRST: u8 = 0xa0;
 const SECOND: u8 = 0xa1;
 
-/// What of a DER structure was not read yet.
+/// The unread rest of a DER structure.
 struct DerReader<'a>(&'a [u8]);
 
 impl<'a> DerReader<'a> {

@@ -1,4 +1,4 @@
-//! What `--auth-token` says: `simple`, or `jwt,sign-method=RS256,priv-key=app.rsa,pub-key=app.rsa.pub,ttl=10m`.
+//! Parses `--auth-token`: `simple`, or `jwt,sign-method=RS256,priv-key=app.rsa,pub-key=app.rsa.pub,ttl=10m`.
 
 use super::JwtKeys;
 use std::io;
@@ -9,7 +9,7 @@ use std::time::Duration;
 /// How long a JWT is good unless the option says otherwise, as in etcd.
 const TTL: Duration = Duration::from_secs(5 * 60);
 
-/// How members know again who has logged in.
+/// The kind of token by which members recognize a logged-in user.
 #[derive(Clone, Debug, Default)]
 pub enum TokenKind {
     /// Each remembers all tokens.
@@ -19,7 +19,7 @@ pub enum TokenKind {
     Jwt(Arc<JwtKeys>),
 }
 
-/// What is wrong with `--auth-token`.
+/// An error in `--auth-token`.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// It is neither.
@@ -69,7 +69,7 @@ impl TokenKind {
     pub fn read(option: &str, span: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenError> {
         let mut parts = option.split(',');
         match parts.next() {
-            // Nothing is etcd's way to say that no token is good; whoever says it wants none.
+            // In etcd an empty value means that no token is valid. An operator who sets it does not intend to use tokens.
             Some("simple" | "") => return Ok(TokenKind::Simple),
             Some("jwt") => {}
             _ => return Err(TokenError::Kind(option.to_owned())),

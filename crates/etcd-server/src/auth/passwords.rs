@@ -1,4 +1,4 @@
-//! Passwords: made into hashes, and compared with them.
+//! Hashes and verifies passwords.
 //!
 //! That is slow on purpose: a tenth of a second of a processor, or whatever `--bcrypt-cost` says. So it has threads of its own, and only so many may
 //! wait for them. Threads for a crowd give way to all others. Who comes alone does not wait for a processor that other programs use: an
@@ -21,7 +21,7 @@ const BYTES_MAX: usize = 72;
 
 type PasswordJob = Box<dyn FnOnce() + Send>;
 
-/// Why there is no answer.
+/// The reason why a password was not hashed or verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PasswordError {
     /// Too many others wait.
@@ -35,7 +35,7 @@ struct PasswordQueues {
     crowd: mpsc::Sender<PasswordJob>,
 }
 
-/// The threads.
+/// The threads that hash and verify passwords.
 pub(crate) struct PasswordWorkers {
     cost: u32,
     /// Started when they are needed for the first time.

@@ -1,4 +1,4 @@
-//! Simple tokens: sixteen letters, and the last entry that the member had applied that gave them (etcd: simple_token.go).
+//! Simple tokens: sixteen letters plus the index of the last entry that the issuing member had applied (etcd: simple_token.go).
 //!
 //! Each log-in goes through the log, so each member knows each token, and forgets it by its own clock when it was not used for a while.
 
@@ -18,7 +18,7 @@ const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX
 /// With fewer tokens than this nobody looks for those that have run out.
 const FEW: usize = 1024;
 
-/// What is known here of who has logged in, and whether that matters.
+/// This member's record of logged-in users, and whether authentication is enabled.
 pub(crate) struct Logins {
     kind: TokenKind,
     enabled: AtomicBool,
@@ -41,12 +41,12 @@ struct Login {
     ends: Instant,
 }
 
-/// Whom a token stands for.
+/// The result of looking up a token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum TokenLookup {
     /// This user. `revision`: the auth revision that the token says; `None`: it says none.
     User { name: Bytes, revision: Option<u64> },
-    /// Nobody who is known here. Somebody may have got it from another member when that had applied the entry of this index.
+    /// The token is not known here. Another member may have issued it after applying the entry with this index.
     Unknown { after: u64 },
     /// Nobody.
     Invalid,

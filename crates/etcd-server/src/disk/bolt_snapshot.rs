@@ -1,4 +1,5 @@
-//! A snapshot as etcd's clients save it, and as Go members take it: the file that a Go member would have, made of one moment of our data file.
+//! Exports a snapshot in etcd's format, for clients and Go members: the bbolt file that a Go member would have, built from our data
+//! file at one point in time.
 //!
 //! Its length is sent before it, so it is written first: into a file without a name, which is gone once it was sent, and after a crash. Each has a
 //! thread of its own, which gives way to all others.
@@ -21,7 +22,7 @@ const READ_BYTES: usize = 1 << 20;
 /// How many of these wait.
 const READS: usize = 2;
 
-/// Why there is no snapshot.
+/// The reason why a snapshot was not exported.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     /// The data file cannot be read.
@@ -35,7 +36,7 @@ pub enum ExportError {
     Disk(#[from] io::Error),
 }
 
-/// A snapshot that is whole, on its way to a client or to a Go member.
+/// A complete snapshot, ready to be sent to a client or a Go member.
 pub(crate) struct BoltSnapshot {
     /// Who is in the cluster as of its last entry.
     cluster: Membership,
@@ -79,7 +80,7 @@ fn stopped() -> io::Error {
     io::Error::other("the thread that makes it has ended")
 }
 
-/// Reads the file for who takes it.
+/// Reads the file and sends its chunks to `feed`.
 fn read_all(file: &UnnamedFile, bytes: u64, feed: &mpsc::Sender<io::Result<Bytes>>) {
     let mut checksum = Context::new(&SHA256);
     let mut at = 0;
@@ -102,7 +103,7 @@ fn write(folder: &DataFolder, file: &DataFile) -> Result<(UnnamedFile, Membershi
     Ok((write_moment(moment, writer)?, cluster))
 }
 
-/// Who is in the cluster, as Go members are told.
+/// The cluster's membership in the form that Go members receive.
 pub(crate) fn cluster(head: &SnapshotHead) -> Membership {
     Membership {
         position: head.applied,

@@ -1,4 +1,4 @@
-//! The thread for what is written and may take long: the data file and the journal.
+//! The thread for slow writes: the data file and the journal.
 
 use super::super::error::StopError;
 use super::super::metrics::Metrics;
@@ -20,7 +20,7 @@ const RELEASE_AFTER: Duration = Duration::from_secs(3);
 /// For so long a flush waits for that. Clients do not.
 const RELEASE_DELAYS: Duration = Duration::from_secs(1);
 
-/// What the data thread is to do, in order.
+/// A command for the data thread. Commands run in order.
 pub(crate) enum DataCommand {
     /// Write what the machine changed.
     Flush { file: DataFileId, data: DataFile, flush: Flush },

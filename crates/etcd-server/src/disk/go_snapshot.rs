@@ -1,4 +1,4 @@
-//! Snapshots between this member and Go's, who send the file of their database.
+//! Exchanges snapshots with Go members, which send their database file.
 //!
 //! ```text
 //!   Go leader ── file ──▶ a file without a name ── row by row ──▶ data file
@@ -20,7 +20,7 @@ use std::path::Path;
 use storage::{DataFolder, SealedData, UnnamedFile};
 use tokio::sync::mpsc;
 
-/// A Go member's file, here for as long as it is read.
+/// A database file received from a Go member. It exists only while it is being read.
 struct ReceivedFile(UnnamedFile);
 
 impl ReadAt for ReceivedFile {

@@ -11,7 +11,7 @@ use storage::{BirthsFile, DurablePosition, Fault, Lock, Log, SealedData};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
-/// What the log thread is to do, in order.
+/// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {
     /// Write and sync these.
     Persist(Vec<Persist>),
@@ -19,7 +19,7 @@ pub(crate) enum LogCommand {
     Cut { upto: u64, covered: DurablePosition },
     /// A peer's snapshot takes the place of data file and log.
     Install { snapshot: Snapshot, sealed: Box<SealedData> },
-    /// Keep what is known of the members' births; `done` is told once that is durable.
+    /// Store the known births of the members. `done` is signalled once they are durable.
     Remember { file: Arc<BirthsFile>, births: Births, done: oneshot::Sender<()> },
 }
 
@@ -76,7 +76,7 @@ impl LogWriter for Writer {
             }
             LogCommand::Remember { file, births, done } => {
                 file.keep(&births)?;
-                // Whoever asked may be gone with its connection.
+                // The receiver may have been dropped with its connection.
                 let _ = done.send(());
                 Ok(())
             }

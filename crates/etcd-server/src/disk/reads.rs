@@ -1,5 +1,5 @@
-//! The thread that reads what has long been written: old entries, for followers that lag and for the machine after a start, and pages of
-//! the history, for watchers that do.
+//! The thread that reads old data: log entries for lagging followers and for the state machine after a start, and pages of history
+//! for lagging watchers.
 //!
 //! Each read has a bound in bytes, and nothing is written or synced here: no reader waits for a slow disk's writes.
 
@@ -12,7 +12,7 @@ use server::disk_thread::DiskThread;
 use storage::{LogReader, PageReader};
 use tokio::sync::mpsc::UnboundedSender;
 
-/// What is to be read, in order.
+/// A command for the read thread. Commands run in order.
 pub(crate) enum ReadCommand {
     /// Old entries.
     Fetch(Fetch),

@@ -1,4 +1,4 @@
-//! Snapshots on their way between the data file and other members.
+//! Transfers snapshots between the data file and other members.
 
 use super::super::engine::Machine;
 use super::super::peer::snapshot::{IncomingSnapshot, OutgoingSnapshot, SnapshotChunk, SnapshotFormat, SnapshotPermit};
@@ -21,7 +21,7 @@ pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// How long a newer leader's snapshot waits for an older one's to be given up.
 const GIVING_UP: Duration = Duration::from_secs(3);
 
-/// The snapshots of other members that arrive here, and this member's that leave.
+/// This member's incoming and outgoing snapshot transfers.
 pub(crate) struct SnapshotTransfers {
     pub(super) folder: DataFolder,
     /// What snapshots are made of.
@@ -30,13 +30,13 @@ pub(crate) struct SnapshotTransfers {
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
     /// One at a time arrives or waits for the replica: each takes a machine's memory and the disk's room.
     arriving: Arc<Semaphore>,
-    /// The term of whoever sends that one, and how to say that a newer leader waits.
+    /// The term of that snapshot's sender, and a channel to signal that a newer leader is waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
     /// One at a time is written for a client.
     pub(super) exporting: Arc<Semaphore>,
 }
 
-/// A snapshot that is here whole: what it was said to stand for, and the data file that it became.
+/// A completely received snapshot: its declared metadata, and the data file built from it.
 type ReceivedSnapshot = (Snapshot, SealedData);
 
 impl SnapshotTransfers {
@@ -111,7 +111,7 @@ impl SnapshotTransfers {
                     let _ = sealed.discard();
                     return Err(why);
                 }
-                // One that is still here was never announced: whoever brought it went away, and gave back its turn.
+                // A snapshot that is still here was never announced to the replica: its request ended early and released the permit.
                 let earlier = arrived.lock().expect("nobody panics while holding it").replace((snapshot, sealed));
                 if let Some((_, earlier)) = earlier {
                     let _ = earlier.discard();
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(arrive(&snapshotting).await.unwrap_err(), "another one is arriving");
         assert!(snapshotting.take_arrived().is_some());
         drop(turn);
-        // Nobody is told of this one, and it is in nobody's way.
+        // This snapshot is never announced to the replica. It must not block the next one.
         drop(arrive(&snapshotting).await.unwrap());
         let _turn = arrive(&snapshotting).await.unwrap();
         assert!(snapshotting.take_arrived().is_some());
@@ -258,7 +258,7 @@ mod tests {
         for term in [2, 3] {
             assert!(snapshotting.begin(NodeId(8), term, empty.clone(), None).await.is_err(), "{term}");
         }
-        // As whoever reads its request does.
+        // Acts like the task that reads the snapshot's request.
         let reading = tokio::spawn(async move {
             stalled.outdated.wait_for(|outdated| *outdated).await.unwrap();
             drop(stalled);

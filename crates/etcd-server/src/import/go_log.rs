@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// What a log comes to.
+/// A summary of a Go member's log.
 #[derive(Debug)]
 pub(super) struct GoLog {
     /// In order.
@@ -27,7 +27,7 @@ pub(super) struct GoLog {
     history: GoLogTerms,
 }
 
-/// Which entries there are.
+/// The index range of the log's entries, and their terms.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct GoLogTerms {
     /// What the entries follow.

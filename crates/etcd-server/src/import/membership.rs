@@ -1,4 +1,4 @@
-//! Who was in a Go member's cluster when its keys were written last.
+//! The membership of a Go member's cluster at the time its keys were last written.
 //!
 //! Up to 3.5 only the old store has all that is known of them, and that is on disk as of the newest `*.snap`. What came after it is in the log.
 

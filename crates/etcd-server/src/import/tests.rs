@@ -1,4 +1,4 @@
-//! Folders as Go's members leave them, made here record by record.
+//! Import tests on Go data folders that are built here record by record.
 
 use super::*;
 use bolt::Writer;
@@ -29,7 +29,8 @@ const ENTRIES: [(u64, EntryKind, &[u8]); 5] = [
     (2, EntryKind::Command, b"\x22\x08\x0a\x03key\x12\x010\xa2\x06\x0a\x08\x88\xd4\xce\x93\xbe\xd3\xe8\xd0\x18"),
 ];
 
-/// Its keys as of the last entry. `meta` has `storageVersion` since 3.6, and `cluster` holds `downgrade` once somebody asked for one.
+/// Its keys as of the last entry. `meta` has `storageVersion` since 3.6, and `cluster` holds `downgrade` once an operator has
+/// requested one.
 fn buckets() -> Vec<Bucket> {
     let row = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
     let member = br#"{"id":10419811193559455905,"peerURLs":["http://127.0.0.1:12203"],"name":"m1","clientURLs":["http://127.0.0.1:12202"]}"#;
@@ -111,6 +112,6 @@ fn who_joins_a_restored_member_gets_what_was_restored() {
     let new = Disk::private(&root.path().join(NEW));
     let opened = open_keyspace(new, LogOptions::default(), DataOptions::default());
     let Ok(OpenedKeyspace::Member(store)) = opened else { panic!("a member's folder") };
-    // Whoever lacks entry 1 is sent a snapshot, which has the keys.
+    // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));
 }

@@ -1,4 +1,4 @@
-//! How whoever comes to a port speaks: in the clear, with TLS, or as it likes.
+//! Accepts connections on a port: plaintext, TLS, or either one as the caller chooses.
 
 use super::super::config::Config;
 use super::super::error::StartError;
@@ -19,7 +19,7 @@ const HANDSHAKE: u8 = 0x16;
 const PAUSE: Duration = Duration::from_millis(100);
 const REPEAT: Duration = Duration::from_secs(10);
 
-/// What is spoken on a port.
+/// The schemes that a port accepts: plaintext, TLS or both.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Schemes {
     plain: bool,
@@ -37,16 +37,16 @@ impl Schemes {
     }
 }
 
-/// The way in for clients or for peers.
+/// Accepts the connections of clients or of peers.
 #[derive(Clone)]
 pub(crate) struct PortAcceptor {
     acceptor: Option<Acceptor>,
-    /// What the log says when somebody is refused: the words are etcd's.
+    /// The log message for a rejected connection. The wording is etcd's.
     refusal: &'static str,
     told: Arc<Mutex<Option<(Instant, String)>>>,
 }
 
-/// All that a member needs to speak TLS.
+/// A member's TLS acceptors and its connector to peers.
 pub(crate) struct TlsEndpoints {
     pub(crate) clients: PortAcceptor,
     pub(crate) peers: PortAcceptor,
@@ -63,7 +63,7 @@ impl TlsEndpoints {
             let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
             let folder = config.data_dir.join("fixtures").join(name);
             let own = keep_self_signed(&folder, CertificateRequest { common_name: "", hosts: &hosts, good_for })?;
-            // Nobody stands behind such certificates, so whoever calls the others takes any.
+            // No CA signs these certificates, so this member accepts any server certificate when it dials a peer.
             Ok::<_, StartError>(Settings { own: Some(own), trust_any_server: true, ..given.clone() })
         };
         let clients = own("client", &clients, config.client_auto_tls, &config.client_tls)?;
@@ -96,7 +96,8 @@ impl PortAcceptor {
         self.acceptor.is_some()
     }
 
-    /// Lets somebody in who speaks as is spoken here; within `patience` it must begin. Its bytes travel on what `carry` makes of the socket.
+    /// Accepts a connection that uses one of this port's schemes. The caller must start sending within `patience`. `carry` wraps
+    /// the socket in the stream that carries the bytes.
     pub(crate) async fn enter<S: Socket + 'static>(
         &self,
         (socket, from): (TcpStream, SocketAddr),
@@ -107,7 +108,7 @@ impl PortAcceptor {
         let mut first = [0];
         match timeout(patience, socket.peek(&mut first)).await {
             Ok(Ok(1..)) => {}
-            // Whoever only looks whether somebody listens leaves without a word.
+            // A probe that only checks whether the port is open closes without sending anything.
             ended => {
                 debug!(%from, ?ended, "somebody came and said nothing");
                 return None;

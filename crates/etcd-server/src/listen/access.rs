@@ -1,7 +1,7 @@
-//! Who may call over plain HTTP: under which host names, and from web pages of which origins.
+//! Access control for plain HTTP: the allowed host names, and the allowed origins of web pages.
 //!
-//! A page that somebody looks at may give its own name this machine's address, and then read from here what its server could not (DNS rebinding,
-//! CVE-2018-5702). `--host-whitelist` names the hosts as which this member may be called.
+//! A web page in a user's browser can point its own host name at this machine. It can then read data here that its server cannot
+//! reach (DNS rebinding, CVE-2018-5702). `--host-whitelist` names the hosts as which this member may be called.
 
 use super::super::config::Config;
 use bytes::Bytes;

@@ -16,21 +16,21 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tracing::warn;
 
-/// Users and roles.
+/// The Auth service: users and roles.
 #[derive(Clone)]
 pub(super) struct AuthService(pub(super) Arc<ClientPort>);
 
-/// What is answered, behind its header.
+/// The header and the answer of an auth request, or an error.
 type AuthReply = Result<(Option<pb::ResponseHeader>, AuthAnswer), Status>;
 
 impl AuthService {
-    /// The port for whoever sent this, if this member may answer it.
+    /// The port for the caller of this request, if this member may answer it.
     fn admitted<T>(&self, request: &Request<T>) -> Result<CallerPort, Status> {
         self.0.admit(request.metadata(), AnsweredBy::Voter)?;
         Ok(CallerPort::of(&self.0, request))
     }
 
-    /// Asks for something that is told apart by its answer.
+    /// Submits an auth request and returns its answer, for a caller that needs the answer's content.
     async fn ask<T>(&self, request: &Request<T>, asked: AuthRequest) -> AuthReply {
         answered(&self.0, self.admitted(request)?.ask(Operation::Write(Command::Auth(asked))).await?)
     }
@@ -40,7 +40,7 @@ impl AuthService {
         self.ask(request, asked).await.map(|(header, _)| header)
     }
 
-    /// Asks for something that goes with a new password. To make a hash is work, so who may not give one is told so first.
+    /// Submits a request that carries a new password. Hashing is expensive, so a caller without permission is refused first.
     async fn with_hash<T>(
         &self,
         request: &Request<T>,

@@ -1,4 +1,4 @@
-//! The client port as one caller sees it: what he asks for is judged by who he is.
+//! The client port for one caller. Each request is authorized against the caller's identity.
 //!
 //! ```text
 //!   token, in the call's metadata ──┐
@@ -22,19 +22,19 @@ use tonic::{Extensions, Request, Status};
 /// The metadata in which clients bring their token: Go's, and that of plain HTTP.
 pub(super) const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
-/// The user whom a connection stands for, by its certificate. Whoever accepts connections puts it into the extensions of each request on one;
-/// a token counts before it. Not for what comes through the JSON gateway, as in etcd.
+/// The user named by a connection's certificate. The code that accepts connections puts it into the extensions of each request. A
+/// token takes precedence over it. As in etcd, it is not used for requests through the JSON gateway.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ConnectionUser(pub(crate) Bytes);
 
-/// Who calls, as far as the call itself says.
+/// The unverified credentials that a call carries.
 #[derive(Clone, Default)]
 struct Credentials {
     token: Option<String>,
     name: Option<Bytes>,
 }
 
-/// Who calls.
+/// The identity of the caller.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct CallerIdentity {
     /// His name; empty: he did not say.
@@ -53,7 +53,7 @@ impl CallerIdentity {
     }
 }
 
-/// The port, and who calls.
+/// The client port together with the caller's credentials.
 #[derive(Clone)]
 pub(super) struct CallerPort {
     port: Arc<ClientPort>,
@@ -69,7 +69,7 @@ impl Deref for CallerPort {
 }
 
 impl CallerPort {
-    /// The port for whoever sent this.
+    /// The port for the caller of this request.
     pub(super) fn of<T>(port: &Arc<ClientPort>, request: &Request<T>) -> CallerPort {
         CallerPort::from_call(port, request.metadata(), request.extensions())
     }

@@ -1,4 +1,4 @@
-//! What locks and elections are made of, as Go's clientv3/concurrency makes them.
+//! The algorithm behind locks and elections, as in Go's clientv3/concurrency.
 //!
 //! Each who wants to win puts a key of his own, on his lease, under the prefix they all share. Whose key was created first has won; the
 //! others wait for the keys before theirs to go: each for the last one only, so that one deletion wakes one.
@@ -33,10 +33,10 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// How long the lease of somebody lives who brought none, in seconds (concurrency's defaultSessionTTL).
+/// The TTL in seconds of the lease granted to a client that supplied none (concurrency's defaultSessionTTL).
 const TTL: i64 = 60;
 
-/// Those who want to win by one name.
+/// The campaign for one lock or election name.
 #[derive(Clone)]
 pub(super) struct Campaign {
     pub(super) port: CallerPort,
@@ -48,7 +48,7 @@ impl Campaign {
         Campaign { port, prefix: [name, b"/"].concat().into() }
     }
 
-    /// The key of whoever has this lease.
+    /// The key of the candidate that has this lease.
     pub(super) fn key(&self, lease: i64) -> Bytes {
         // Go's %x of a negative number has a sign.
         let sign = if lease < 0 { "-" } else { "" };
@@ -94,7 +94,7 @@ impl Campaign {
     }
 }
 
-/// The lease of somebody who wants to win: his own, or one that lives for a minute and that nobody keeps alive.
+/// The candidate's lease: the one that it supplied, or a new one that lasts a minute and is not kept alive.
 pub(super) async fn lease(port: &CallerPort, ids: &Mutex<RequestIds>, given: i64) -> Result<i64, Status> {
     if given != 0 {
         return Ok(given);
@@ -164,7 +164,7 @@ async fn ask(port: &CallerPort, what: Operation) -> Result<Answer, Status> {
     port.ask(what).await.map_err(|status| unknown(status.message()))
 }
 
-/// A watch that somebody wants. It is judged when it begins, also if nobody had to say who he is until just now.
+/// A request to create a watch for `caller`. Permissions are checked when the watch starts, even if auth was enabled only just now.
 pub(super) fn watch_for(caller: Option<CallerIdentity>, request: WatchRequest) -> WatchStreamRequest {
     let CallerIdentity { user, revision } = caller.unwrap_or_else(CallerIdentity::nobody);
     WatchStreamRequest::CreateFor { user, revision, request }
@@ -219,7 +219,7 @@ impl Drop for LocalWatch {
     }
 }
 
-/// Whoever goes away while he waits leaves no key behind that others would wait for.
+/// Deletes a candidate's key if the client leaves while it waits, so that other candidates do not wait for that key.
 pub(super) struct CampaignKey {
     port: CallerPort,
     key: Option<Bytes>,

@@ -1,4 +1,4 @@
-//! etcdserverpb.Cluster: who is in the cluster, and changes of that.
+//! etcdserverpb.Cluster: lists and changes the members.
 
 use super::super::membership::MembershipRefusal;
 use super::caller::CallerPort;
@@ -9,7 +9,7 @@ use keyspace::{Answer, MembersAnswer, Privilege, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-/// Members.
+/// The Cluster service.
 #[derive(Clone)]
 pub(super) struct ClusterService(pub(super) Arc<ClientPort>);
 

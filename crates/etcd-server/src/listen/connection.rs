@@ -134,7 +134,7 @@ async fn serve_http1(
     Ok(())
 }
 
-/// Runs a connection. Its client is told to leave when the member stops, or has no room for it.
+/// Runs a connection. Asks the client to disconnect when the member stops or has no room for the connection.
 async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),

@@ -1,4 +1,4 @@
-//! What every answer to a client needs.
+//! Shared state and helpers for answering clients.
 
 use super::super::auth::{Logins, PasswordWorkers};
 use super::super::config::Config;
@@ -51,7 +51,7 @@ pub(crate) struct ClientPort {
     quota: Arc<Quota>,
 }
 
-/// What the client port turns to with what clients ask for.
+/// The components that the client port passes requests to.
 pub(crate) struct ClientBackend {
     pub(crate) handle: ReplicaHandle,
     pub(crate) views: Arc<PublishedView>,
@@ -137,9 +137,9 @@ impl ClientPort {
     /// Whether this member may serve a stream that was opened with this metadata, and whether its client wants it to end when there
     /// has been no leader for a while (etcd's stream interceptor).
     ///
-    /// etcd refuses such a stream whenever there is no leader. Its followers do not notice for a second that theirs has died, and by then
-    /// the streams that it had are open elsewhere; ours notice at once, just when all of those arrive. Clients end a watch for good that is
-    /// told of no leader, so new streams wait for one as long as open ones do.
+    /// etcd refuses such a stream whenever there is no leader. Its followers do not notice for a second that theirs has died, and
+    /// by then the streams that it had are open elsewhere; ours notice at once, just when all of those arrive. A client cancels a
+    /// watch permanently on a "no leader" error, so new streams wait for a leader as long as open ones do.
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
         let needs_leader = self.admitted(metadata, AnsweredBy::Voter, "stream")?;
         if needs_leader && is_abandoned(self) {
@@ -204,7 +204,7 @@ impl ClientPort {
     }
 }
 
-/// What a client is told instead of an answer.
+/// The error that a client gets instead of an answer.
 pub(super) fn no_answer(why: NoAnswer, read: bool) -> Status {
     known(match why {
         NoAnswer::Stopped => Known::Stopped,
@@ -233,7 +233,7 @@ pub(super) fn refused(error: KeyspaceError) -> Status {
     ClientError::from(error).into()
 }
 
-/// The machine gave an answer of another kind than was asked for: a bug, which the client is told as such.
+/// The state machine returned the wrong kind of answer. This is a bug, and the client gets an internal error.
 pub(super) fn mixed_up(answer: &Answer) -> Status {
     Status::internal(format!("quorate: an answer of another kind than was asked for: {answer:?}"))
 }

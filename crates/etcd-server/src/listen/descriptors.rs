@@ -1,8 +1,8 @@
-//! How many connections there may be: each is an open file, and so are the log's segments and the links to peers.
+//! Limits the number of connections. Each uses a file descriptor, as do log segments and links to peers.
 //!
-//! A process that clients keep from opening its own files has to stop, so a part is never theirs. Who comes when clients have all the rest is let in as far as
-//! a few spare slots: monitors have their answers there, and clients are told to go elsewhere. (etcd reserves 150, counts nothing that comes to its peer port, and
-//! lets who finds no place wait without a word.)
+//! A process that cannot open its own files has to stop, so some descriptors are reserved. When clients use all the rest, new
+//! connections get one of a few spare slots. There, monitoring requests are answered, and clients get an error that sends them to
+//! another member. (etcd reserves 150, does not count connections to its peer port, and lets excess connections wait silently.)
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::{Arc, Mutex};
@@ -20,12 +20,12 @@ const CLIENTS_MAX: u64 = 1 << 20;
 const PEERS_MAX: u64 = 384;
 /// Where files are few, peers have this part of them.
 const PEERS_PART: u64 = 8;
-/// Whoever stands there leaves soon: clients without room come again and again, and monitors stand in one queue with them.
+/// Spare slots are held only briefly. Rejected clients keep retrying, and monitors wait in the same queue.
 const SPARE_SLOTS: usize = 32;
 /// How often it is said that there is no room.
 const TELL: Duration = Duration::from_secs(60);
 
-/// Places for the connections to a port.
+/// The connection slots of a port.
 pub(crate) struct ConnectionSlots {
     free: Arc<Semaphore>,
     spare: Arc<Semaphore>,
@@ -34,7 +34,7 @@ pub(crate) struct ConnectionSlots {
     told: Mutex<Option<Instant>>,
 }
 
-/// A place for one connection; free again when dropped.
+/// A slot for one connection. It is freed when dropped.
 pub(crate) struct ConnectionSlot {
     _held: OwnedSemaphorePermit,
     /// There is no room: who has this place is to leave soon.

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-/// Elections.
+/// The Election service.
 #[derive(Clone)]
 pub(super) struct ElectionService {
     port: Arc<ClientPort>,
@@ -123,7 +123,7 @@ fn no_leader_key() -> Status {
     unknown("\"leader\" field must be provided")
 }
 
-/// Who leads, and what he says, one after the other; perhaps not each that there was, but always the latest.
+/// The stream of an election's leaders and their values. It may skip some, but always delivers the latest.
 struct ObserveStream {
     campaign: Campaign,
     /// What happens to the key of who leads now.
@@ -144,7 +144,7 @@ impl ObserveStream {
         let (revision, kv) = match oldest.kvs.into_iter().next() {
             Some(kv) => (oldest.revision, kv),
             None => {
-                // Nobody yet: whoever comes first.
+                // There is no leader yet: wait for the first candidate.
                 let mut events = self.campaign.events(oldest.revision).await?;
                 loop {
                     let event = events.next().await?;

@@ -43,7 +43,7 @@ pub(super) fn is_gateways(path: &str) -> bool {
     ["/v3/", "/v3beta/"].iter().any(|prefix| path.starts_with(prefix))
 }
 
-/// Sends somebody away for whom there is no room.
+/// The response to a client for which there is no room.
 pub(super) fn no_room(why: &'static str) -> Response<Body> {
     failure(&Status::unavailable(why))
 }
@@ -89,7 +89,7 @@ async fn call(request: Request<Body>, method: &RpcMethod, services: &Services) -
     Ok(json(Body::new(Full::new(services.port.meter.text(told)))))
 }
 
-/// What of a request's headers the call is told.
+/// Converts the HTTP request's headers into the gRPC call's metadata.
 fn metadata(headers: &HeaderMap) -> HeaderMap {
     let mut told = HeaderMap::new();
     told.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));

@@ -1,4 +1,4 @@
-//! Which gRPC service a request is for.
+//! Routes a request to its gRPC service.
 
 use super::auth::AuthService;
 use super::cluster::ClusterService;
@@ -36,7 +36,7 @@ const LEASE_BYTES_MAX: usize = 4 << 10;
 /// The service whose requests are that short.
 pub(super) const LEASE: &str = "etcdserverpb.Lease";
 
-/// All services.
+/// All gRPC services.
 pub(super) struct Services {
     pub(super) port: Arc<ClientPort>,
     kv: Arc<KvService>,

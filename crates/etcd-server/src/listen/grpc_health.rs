@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-/// The service.
+/// The gRPC Health service.
 pub(super) struct HealthService(pub(super) Arc<ClientPort>);
 
 impl Health for HealthService {

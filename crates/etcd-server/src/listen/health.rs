@@ -1,4 +1,4 @@
-//! Whether this member, and the cluster with it, is well.
+//! Health checks of this member and its cluster.
 
 use super::context::ClientPort;
 use super::maintenance::name;

@@ -1,4 +1,4 @@
-//! The client port's plain HTTP.
+//! The plain HTTP endpoints of the client port.
 
 use super::super::handle::Operation;
 use super::super::metrics::Metrics;
@@ -162,7 +162,7 @@ async fn version(port: &ClientPort) -> Response<Body> {
     text(StatusCode::OK, JSON, json::to_string(&Versions { server: SERVER.to_owned(), cluster }))
 }
 
-/// What this member knows about itself, for `quorate dev` and for people.
+/// This member's status as JSON, for `quorate dev` and for operators.
 #[derive(Serialize)]
 struct StatusJson {
     name: String,

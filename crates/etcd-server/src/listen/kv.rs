@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status};
 /// An answer with more keys is made on another thread.
 const MANY_KEYS: usize = 4_096;
 
-/// Keys and values.
+/// The KV service.
 #[derive(Clone)]
 pub(super) struct KvService(pub(super) Arc<ClientPort>);
 
@@ -134,7 +134,7 @@ impl Kv for KvService {
             self.check_size(size)?;
         }
         let (large, here) = (is_large_txn(&request), reads && request.is_serializable());
-        // The quorum comes first: it may be long in coming, and whoever has the turn keeps others waiting.
+        // Confirm with the quorum first. That can take long, and a request that holds the permit blocks others.
         if large && !here {
             port.confirm(size).await?;
         }

@@ -1,4 +1,4 @@
-//! Streams of clients that ask for a leader end when there has been none for a while.
+//! Ends the streams that require a leader when there has been no leader for a while.
 
 use super::super::status::{Leadership, StatusBoard};
 use super::context::{ClientPort, known};

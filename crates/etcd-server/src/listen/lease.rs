@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 /// answered in order.
 const RENEWED_AT_A_TIME: usize = 256;
 
-/// Leases.
+/// The Lease service.
 #[derive(Clone)]
 pub(super) struct LeaseService {
     port: Arc<ClientPort>,

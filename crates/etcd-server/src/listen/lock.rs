@@ -11,7 +11,7 @@ use keyspace::{Op, PutRequest};
 use std::sync::{Arc, Mutex};
 use tonic::{Request, Response, Status};
 
-/// Locks.
+/// The Lock service.
 #[derive(Clone)]
 pub(super) struct LockService {
     port: Arc<ClientPort>,

@@ -35,7 +35,7 @@ const OUTDATED_MAX: Duration = Duration::from_secs(60);
 /// The number of `RangeResponse.kvs`.
 const KVS: u32 = 2;
 
-/// The beginning of an answer.
+/// The first piece of a range response.
 pub(super) struct FirstPiece {
     pub(super) answer: RangeAnswer,
     pub(super) held: AnswerSize,

@@ -23,7 +23,7 @@ const PIECE_BYTES: usize = 32 << 10;
 /// No file of etcd's is smaller. etcdctl 3.6 divides by its size.
 const PAGE_BYTES: i64 = 4096;
 
-/// Maintenance.
+/// The Maintenance service.
 #[derive(Clone)]
 pub(super) struct MaintenanceService(pub(super) Arc<ClientPort>);
 

@@ -1,4 +1,4 @@
-//! How many messages a stream of bytes holds: each begins with a byte that says whether it is compressed, and four for its length.
+//! Counts the gRPC messages in a byte stream. Each begins with a one-byte compression flag and a four-byte length.
 
 use prometheus_client::metrics::counter::Counter;
 

@@ -1,4 +1,4 @@
-//! What a client's request and its answer may hold in memory while the client takes its time.
+//! Limits the memory that requests and responses of slow clients may hold.
 //!
 //! A request counts from its first byte to its last, an answer until the client's window took its last byte: one that sends half
 //! a message on each of ten thousand streams, or asks for everything and reads nothing, is refused more instead of being buffered
@@ -57,11 +57,11 @@ pub(super) struct ClientBudgets {
     expected: AtomicUsize,
 }
 
-/// The right to make an answer.
+/// A permit to build a response.
 #[derive(Clone)]
 pub(super) struct AnswerPermit(Option<Arc<OwnedSemaphorePermit>>);
 
-/// What an answer takes; travels with it as an extension until its body is there.
+/// A response's share of the memory budget. It is carried as an extension until the response's body exists.
 #[derive(Clone)]
 pub(super) struct AnswerShare(pub(super) Arc<BudgetShare>);
 
@@ -112,8 +112,8 @@ impl ClientBudgets {
         budget.take(REQUEST_BYTES).ok_or_else(too_many)
     }
 
-    /// Whether another answer may be made: a large one, which waits for its turn, not while clients leave too much unread. Whoever has
-    /// the turn keeps the others waiting, and should wait for nothing itself but the machine here, or the log if it writes.
+    /// Gets a permit to build a response. A large response waits for its turn, and is refused while clients leave too much unread.
+    /// The holder blocks other requests, so it should wait only for the local state machine, or for the log if it writes.
     pub(super) async fn turn(&self, large: bool) -> Result<AnswerPermit, Status> {
         let permit = if large {
             let _place = self.places.try_acquire().map_err(|_| too_many())?;

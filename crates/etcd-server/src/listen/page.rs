@@ -1,5 +1,5 @@
-//! The cluster as this member sees it, in a browser: `/quorate/`, wherever `/metrics` is served. It tells what the protocol does, and nothing of
-//! keys, values and users.
+//! The status page at `/quorate/`, served wherever `/metrics` is. It shows the cluster as this member sees it, and what the
+//! protocol does. It shows no keys, values or users.
 
 use super::super::peer::seen::SeenPeer;
 use super::context::ClientPort;

@@ -43,7 +43,7 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
     Ok(())
 }
 
-/// What is still to be sent.
+/// The unsent rest of a streamed range.
 struct RangeStream {
     port: CallerPort,
     /// From the next key on.

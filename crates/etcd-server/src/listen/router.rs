@@ -1,4 +1,4 @@
-//! Who answers a request of a client's connection.
+//! Routes the requests of a client's connection to their handlers.
 
 use super::caller::ConnectionUser;
 use super::gateway::websocket::{self, WebSocketCall};
@@ -15,11 +15,11 @@ use tokio::sync::Notify;
 use tonic::Status;
 use tonic::body::Body;
 
-/// What a client over the limit is told, unless it only looks whether this member is well.
+/// The error for a client over the connection limit. Health checks are still answered.
 const NO_ROOM: &str = "quorate: this member has as many clients as it can serve; ask another, or let it open more files";
 const PROBE: &str = "/grpc.health.v1.Health/Check";
 
-/// What all requests of one connection have in common.
+/// The state that all requests of one connection share.
 pub(super) struct Router {
     /// Once the member takes part.
     services: Arc<OnceLock<Services>>,
@@ -110,7 +110,7 @@ impl Router {
             return refused;
         }
         let origin = access::allowed_origin(&request, config);
-        // Whoever asks with OPTIONS hears the same at every path.
+        // An OPTIONS request gets the same response on every path.
         let is_gateways =
             config.json_gateway && gateway::is_gateways(request.uri().path()) && *request.method() != Method::OPTIONS;
         let mut answer = if access::is_preflight(&request) {

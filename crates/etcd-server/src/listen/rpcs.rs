@@ -1,4 +1,4 @@
-//! The RPCs that metrics count, as etcd's clients call them, and what is counted of each.
+//! Per-RPC metrics: the list of counted RPCs, under the names that etcd's clients call, and their counters.
 //!
 //! ```text
 //!   call ──▶ started ──▶ request's bytes ──▶ service ──▶ answer's bytes ──▶ handled, with its code
@@ -91,12 +91,12 @@ const RPCS: [(&str, RpcName); 48] = [
     stream("/grpc.health.v1.Health/Watch", "grpc.health.v1.Health", "Watch", SERVER_STREAM),
 ];
 
-/// All of them, each with the counters that every call of it turns: they are looked up once.
+/// All counted RPCs. The counters that every call updates are looked up only once.
 pub(super) struct RpcTable {
     counted: [Arc<CountedRpc>; RPCS.len()],
 }
 
-/// An RPC, and what is counted of it.
+/// An RPC and its counters.
 pub(super) struct CountedRpc {
     metrics: Arc<Metrics>,
     pub(super) name: RpcName,
@@ -135,7 +135,7 @@ impl CountedRpc {
     }
 }
 
-/// A call, from its beginning to its end: counted when dropped.
+/// Tracks a call from start to end. The call is counted when this is dropped.
 pub(super) struct RpcTimer {
     rpc: Arc<CountedRpc>,
     /// When it began; for the histogram, if that is wanted.
@@ -146,7 +146,7 @@ pub(super) struct RpcTimer {
 impl RpcTimer {
     pub(super) fn begin(rpc: Arc<CountedRpc>, timed: bool) -> RpcTimer {
         rpc.started.inc();
-        // Whoever gives up before the end cancels.
+        // A call that is dropped before its end counts as canceled.
         RpcTimer { rpc, began: timed.then(Instant::now), code: "Canceled" }
     }
 
@@ -182,7 +182,7 @@ impl Drop for RpcTimer {
     }
 }
 
-/// The body of an answer, which ends with a code.
+/// A response body that ends with a gRPC status code.
 struct StatusBody {
     body: Body,
     call: RpcTimer,

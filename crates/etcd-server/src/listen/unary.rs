@@ -1,6 +1,6 @@
-//! The short way of a call with one request and one answer: bytes in, the method, bytes out.
+//! The fast path for unary calls: it takes the request's bytes, calls the method, and returns the response's bytes.
 //!
-//! It takes the usual calls only. A message that is compressed, too long or missing takes the way of all other calls (`grpc`).
+//! It takes the usual calls only. A message that is compressed, too long or missing takes the general path (`grpc`).
 
 use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
@@ -29,7 +29,7 @@ static HEAD: LazyLock<HeaderBlock> = LazyLock::new(|| HeaderBlock::head(StatusCo
 static TRAILERS: LazyLock<HeaderBlock> =
     LazyLock::new(|| HeaderBlock::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
 
-/// A call that takes the short way.
+/// A unary call on the fast path.
 pub(super) struct UnaryRpc<'a> {
     router: &'a Router,
     services: &'a Services,
@@ -38,7 +38,7 @@ pub(super) struct UnaryRpc<'a> {
     bytes: usize,
 }
 
-/// What a call is answered with.
+/// The reply to a unary call.
 enum Reply {
     /// A message, and what counts it if it is large.
     Whole(Vec<u8>, Option<Arc<BudgetShare>>),

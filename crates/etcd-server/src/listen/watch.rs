@@ -31,7 +31,7 @@ const UNANSWERED_MAX: usize = 16;
 /// What a message may be longer than the largest request: the same for fragments as for what comes in (etcd's grpcOverheadBytes).
 const OVERHEAD: usize = 512 << 10;
 
-/// Watches.
+/// The Watch service.
 #[derive(Clone)]
 pub(super) struct WatchService(pub(super) Arc<ClientPort>);
 
@@ -42,7 +42,8 @@ impl Watch for WatchService {
     ) -> Result<Response<BoxStream<pb::WatchResponse>>, Status> {
         let port = CallerPort::of(&self.0, &request);
         let needs_leader = port.admit_stream(request.metadata())?;
-        // Whoever has logged in at another member may be ahead of this one. Who is a stranger all the same is told so by each watch.
+        // Catch up if needed: the client may have logged in at a member that is ahead of this one. If the token is still unknown,
+        // each watch request gets an error.
         let _ = port.identify().await;
         let (id, hears) = port.open_watch()?;
         let watching = WatchStream {
@@ -100,7 +101,7 @@ impl WatchStream {
         Ok(())
     }
 
-    /// What a client asks for; `None`: nothing that anybody knows, which is no reason to end the stream.
+    /// Converts a client's request. `None`: the request is of an unknown kind, which does not end the stream.
     fn wanted(&self, request: pb::WatchRequest) -> Option<WatchStreamRequest> {
         Some(match request.request_union? {
             RequestUnion::CreateRequest(create) => match self.port.look() {

@@ -1,5 +1,5 @@
-//! The older of Prometheus's two text formats, which etcd writes for whoever does not ask for OpenMetrics: people with curl, and
-//! collectors that know no other.
+//! The older of Prometheus's two text formats. etcd uses it for clients that do not ask for OpenMetrics, such as curl and
+//! collectors that know no other format.
 
 use consensus::SmallSet;
 use std::fmt::Write;

@@ -1,4 +1,4 @@
-//! Which clients ask: their requests, by kind and by the version that they say they are.
+//! Metrics of client requests, by kind and by the API version that the client reports.
 
 use super::{Metrics, metric};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 /// What clients say of themselves, most of them: clientv3 its version, others nothing.
 const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
-/// Clients' requests, counted.
+/// Counters of client requests.
 pub(super) struct ClientMetrics {
     requests: Family<ClientRequest, Counter>,
     /// Of those, the unary ones of usual clients, found without a search.
@@ -39,7 +39,7 @@ impl Metrics {
         let counter = self.clients.requests.get_or_create(&ClientRequest { r#type: kind, client_api_version }).clone();
         counter.inc();
         if let Some(at) = usual {
-            // Whoever was faster set the same.
+            // If another thread set it first, it set the same counter.
             let _ = self.clients.usual[at].set(counter);
         }
     }

@@ -1,11 +1,11 @@
-//! How long the disk takes.
+//! Disk latency metrics.
 
 use super::{Metrics, Number, histogram, metric};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use std::time::Duration;
 
-/// The log and the data file, timed.
+/// Latencies of the log and the data file.
 pub(super) struct DiskMetrics {
     write_seconds: Histogram,
     sync_seconds: Histogram,

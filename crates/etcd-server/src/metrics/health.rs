@@ -1,4 +1,4 @@
-//! What health checks found.
+//! Metrics of health check results.
 
 use super::{Metrics, Number, metric};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -6,7 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
-/// Health checks, counted.
+/// Counters of health checks.
 pub(super) struct HealthMetrics {
     success: Number,
     failures: Number,

@@ -1,4 +1,4 @@
-//! What `/metrics` says of leases. The machine counts; here it only gets its names.
+//! Lease metrics. The state machine does the counting; this module only names the metrics.
 
 use super::metric;
 use keyspace::{LeaseCounts, TTL_BUCKETS};
@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-/// Leases, counted.
+/// Lease metrics.
 pub(crate) struct LeaseMetrics {
     granted: Counter,
     revoked: Counter,
@@ -49,7 +49,7 @@ impl LeaseMetrics {
     }
 }
 
-/// A histogram that was counted elsewhere.
+/// A histogram of lease TTLs, counted by the state machine.
 #[derive(Clone, Debug, Default)]
 struct TtlHistogram(Arc<Mutex<LeaseCounts>>);
 

@@ -1,4 +1,4 @@
-//! What is kept, and what is done with it.
+//! Metrics of the stored data and of the operations on it.
 
 use super::{Metrics, Number, histogram, metric};
 use keyspace::KeyCounts;
@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The keyspace, measured and counted.
+/// Keyspace metrics.
 pub(super) struct MvccMetrics {
     revision: Number,
     auth_revision: Number,

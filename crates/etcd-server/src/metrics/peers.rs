@@ -1,4 +1,4 @@
-//! What goes to the other members and comes from them.
+//! Metrics of the traffic to and from peers.
 
 use super::{Histograms, Metrics, Number, histograms, metric};
 use consensus::NodeId;
@@ -10,7 +10,7 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::time::Duration;
 
-/// Links to peers and what they carry, counted.
+/// Metrics of peer links and their traffic.
 pub(super) struct PeerMetrics {
     active: Family<PeerPairLabels, Number>,
     disconnected: Family<PeerPairLabels, Counter>,

@@ -1,4 +1,4 @@
-//! This process, under the names of Prometheus's own clients, and of etcd's `os_fd_*`.
+//! Process metrics, under the names that Prometheus's client libraries use, and etcd's `os_fd_*`.
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -8,7 +8,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use server::process_usage::{ProcessUsage, open_files, open_files_max};
 use std::fmt;
 
-/// This process.
+/// Collects the process metrics.
 #[derive(Debug)]
 pub(super) struct ProcessCollector;
 

@@ -1,4 +1,4 @@
-//! The quota, which is told only if there is one: etcd's alert rules divide by it.
+//! The quota metric. It is exported only if a quota is set, because etcd's alert rules divide by it.
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};

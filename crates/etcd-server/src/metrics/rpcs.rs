@@ -1,4 +1,4 @@
-//! The RPCs that clients call, as go-grpc-prometheus counts them, and their bytes.
+//! Metrics of clients' RPCs, as in go-grpc-prometheus, and of their bytes.
 
 use super::{Histograms, Metrics, histograms, metric};
 use prometheus_client::encoding::EncodeLabelSet;
@@ -31,7 +31,7 @@ const FAILURES: [&str; 16] = [
     "Unknown",
 ];
 
-/// RPCs, counted.
+/// RPC metrics.
 pub(super) struct RpcMetrics {
     started: Family<RpcName, Counter>,
     handled: Family<RpcLabels, Counter>,
@@ -56,7 +56,7 @@ impl RpcMetrics {
     }
 }
 
-/// What every call of an RPC turns.
+/// The counters that every call of an RPC updates.
 pub(crate) struct RpcCounters {
     pub(crate) started: Counter,
     /// Those that ended well.

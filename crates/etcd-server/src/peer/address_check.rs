@@ -1,4 +1,4 @@
-//! Who answers at a member's own address ([`consensus::AddressProbe`]).
+//! Checks which process answers at a member's own address ([`consensus::AddressProbe`]).
 
 use super::super::address::{Endpoint, authority, resolve};
 use super::http::HttpClient;
@@ -20,7 +20,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long an address may take to answer. Whoever calls is kept waiting meanwhile.
+/// How long an address may take to answer. The incoming request waits meanwhile.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// For so long an answer holds: the streams of a process come together, and a copy comes again and again.
 const FRESH: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ const WHO: &str = "/raft/stream/who";
 /// Who calls as a member for so long while nobody answers at the member's address is no member that died since it called.
 const PERSISTENT: Duration = Duration::from_secs(2);
 
-/// Looks after a member, one look at a time.
+/// Probes one member's address, one probe at a time.
 #[derive(Debug, Default)]
 pub(crate) struct AddressCheck {
     last: tokio::sync::Mutex<Option<(Instant, AddressProbe)>>,

@@ -1,4 +1,4 @@
-//! The bodies of peers' requests, read whole: none too long, none for ever, and not too many at a time.
+//! Reads whole bodies of peer requests, with limits on size, time and concurrency.
 
 use super::super::budget::ByteBudget;
 use bytes::{Bytes, BytesMut};

@@ -1,4 +1,4 @@
-//! Whether whoever calls on the peer port is the member that it says to be.
+//! Verifies that a caller on the peer port is the member that it claims to be.
 //!
 //! ```text
 //!   a request that names a member ──▶ same founding? (circle) ──▶ the process that was known? ──▶ taken
@@ -30,7 +30,7 @@ pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
     if caller == 0 || peer.link.incarnation() == caller {
         return Ok(());
     }
-    // While a link to the member stands it is not where somebody else calls from.
+    // Fall back to the caller's IP address only while the link is down. If it is up, the member is not where this caller is.
     let elsewhere = || (!peer.link.is_up()).then(|| from.ip());
     let home = peer.address_check.look(&transport.shared.client, &peer.urls.all(), elsewhere, transport.shared.identity.me).await;
     if home.is(caller) {

@@ -1,4 +1,4 @@
-//! The streams that this member opens to another, to read what the other has to say.
+//! The streams that this member opens to a peer, to read the peer's messages.
 
 use super::super::address::{authority, connect};
 use super::super::codec;
@@ -38,7 +38,7 @@ const REFUSALS: u32 = 10;
 /// A stream on which nothing arrives for so long is given up: link heartbeats come three times as often.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Why a stream does not stand.
+/// The reason why a stream could not be opened.
 #[derive(Debug, thiserror::Error)]
 enum DialError {
     #[error("{0}")]
@@ -228,7 +228,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, answer: R
     standing.end(end);
 }
 
-/// Messages of one stream whose entries cannot be applied here.
+/// Logs and counts the messages of one stream whose entries cannot be applied here.
 #[derive(Default)]
 struct RefusedMessages {
     last: String,

@@ -1,4 +1,4 @@
-//! HashKV between members: the question, and both sides of the answer.
+//! HashKV between members: the client side and the server side.
 
 use super::TransportState;
 use super::http::{HttpError, full, refusal, request, whole};
@@ -12,7 +12,7 @@ use hyper::{Method, StatusCode};
 use keyspace::{HashKv, KeyspaceError};
 use std::time::Duration;
 
-/// Why a member gave no checksum.
+/// The reason why a member returned no checksum.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoHash {
     /// It has compacted that revision.

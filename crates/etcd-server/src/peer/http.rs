@@ -14,7 +14,7 @@ use std::time::Duration;
 use tls::{Connector, Stream};
 use tokio::net::TcpStream;
 
-/// What a request carries.
+/// The body of a request to a peer.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
 /// The largest answer that is read, but for those that may be larger.
@@ -29,7 +29,7 @@ pub(crate) struct HttpClient {
     tls: Connector,
 }
 
-/// Why there was no answer.
+/// An error from an HTTP request to a peer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
     #[error("{0}")]

@@ -1,4 +1,4 @@
-//! What members tell each other about themselves in HTTP headers.
+//! The HTTP headers in which members identify themselves to each other.
 
 use consensus::NodeId;
 use etcd::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Refusal, SERVER_FROM, SERVER_VERSION, check};
@@ -13,10 +13,10 @@ const INCARNATION: &str = "x-quorate-incarnation";
 /// Ours: where the process listens for other members. Another than `X-PeerURLs` if it runs on a copy of a member's folder.
 pub(crate) const LISTENS: &str = "x-quorate-listens";
 
-/// Ours: up to which entry of the log the sender knows `X-PeerURLs`. Whoever knows more is right about where it is.
+/// Quorate's own header: the log index as of which the sender knows `X-PeerURLs`. The URLs with the higher index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
-/// Where a member is found.
+/// The peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct PeerUrls {
     pub(super) urls: Vec<Url>,
@@ -24,7 +24,7 @@ pub(super) struct PeerUrls {
     pub(super) as_of: u64,
 }
 
-/// Who this member is, as it says on every connection to another member.
+/// This member's identity, which it sends on every connection to a peer.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
     pub(crate) me: NodeId,

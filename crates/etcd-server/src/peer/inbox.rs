@@ -1,4 +1,4 @@
-//! The one way by which other members' words reach the replica.
+//! The only queue through which peers' messages reach the replica.
 
 use super::snapshot::SnapshotPermit;
 use consensus::{LinkLoss, NodeId};
@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 /// sender.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
-/// What the transport tells the replica.
+/// An event from the transport to the replica.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     Received {
@@ -49,13 +49,13 @@ pub(crate) enum PeerEvent {
     },
 }
 
-/// The room that an unread message takes; given back when dropped.
+/// The inbox space that an unread message uses. It is released when dropped.
 #[derive(Debug)]
 pub(crate) struct InboxSpace {
     _permit: OwnedSemaphorePermit,
 }
 
-/// Where events of one peer are put. Copies share the bound.
+/// The queue for one peer's events. Clones share the limit.
 #[derive(Clone, Debug)]
 pub(crate) struct Inbox {
     events: mpsc::UnboundedSender<PeerEvent>,

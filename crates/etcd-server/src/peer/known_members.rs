@@ -1,8 +1,8 @@
-//! Those who belong to the same founding of the cluster as this member.
+//! Tracks the members that belong to the same founding of the cluster as this member.
 //!
-//! On every request and every answer between members each side says which births it knows ([`consensus::Births`]). What is new is on the
-//! disk before anything is taken from whoever said it. A Go member says nothing, and neither does a release before this one: they are taken as
-//! they come.
+//! On every request and every answer between members each side says which births it knows ([`consensus::Births`]). New births are
+//! written to disk before any message from that peer is accepted. Go members and earlier releases send no births, and are accepted
+//! without this check.
 
 use super::super::disk::LogCommand;
 use super::super::rejected_peers::{RejectedPeers, RejectionKind};
@@ -26,7 +26,7 @@ pub(crate) struct KnownMembers {
     known: Mutex<Births>,
     /// One change of the file at a time.
     file: tokio::sync::Mutex<Arc<BirthsFile>>,
-    /// Who writes it, once there is somebody.
+    /// The channel to the log thread, which writes the file. It is set once that thread runs.
     writer: OnceLock<Sender<LogCommand>>,
     grown: watch::Sender<()>,
     strangers: RejectedPeers,
@@ -35,7 +35,7 @@ pub(crate) struct KnownMembers {
 /// The status with which a copy of a member is refused.
 pub(crate) const COPY: StatusCode = StatusCode::CONFLICT;
 
-/// Nothing may be taken from the other side, nor given to it; why, in a sentence.
+/// The reason why no data may be exchanged with a peer, with a message for the operator.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum PeerRejected {
     /// It belongs to another founding.
@@ -136,7 +136,7 @@ impl KnownMembers {
         let theirs = said.to_str().ok().and_then(Births::parse);
         let theirs = theirs
             .ok_or_else(|| PeerRejected::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits")))?;
-        // Of whoever is no member nothing needs to be known.
+        // Ignore the births of nodes that are not members.
         let theirs = theirs.among(|member| self.knows(member));
         if !self.joined(&theirs, peer)?.1 {
             self.strangers.reconciled(peer);
@@ -165,7 +165,7 @@ impl KnownMembers {
                 Ok((both, more))
             }
             Err(difference) => {
-                // Of several the one that is told is the peer's own, if there is one: the same each time.
+                // If several births differ, prefer to report the peer's own, so that the report is the same each time.
                 let own = known.get(peer).zip(theirs.get(peer)).filter(|(here, there)| here != there);
                 let difference = own.map_or(difference, |(here, there)| BirthMismatch { member: peer, here, there });
                 drop(known);

@@ -1,4 +1,4 @@
-//! A look at a leader that says nothing: whether its process is gone, stands still, or cannot be reached.
+//! Probes a silent leader to find out whether its process is gone, hung or unreachable.
 //!
 //! Nothing is decided by it. It is written down for people, who may not have the leader's own journal.
 

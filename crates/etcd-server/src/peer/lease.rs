@@ -1,4 +1,4 @@
-//! Questions about leases between members: who does not lead asks who does (Go's server/lease/leasehttp).
+//! Lease queries between members: a follower asks the leader (Go's server/lease/leasehttp).
 //!
 //! A POST each, the bodies protobuf. What the leader refuses says why in a line of text, as Go's http.Error writes it; 404 is the
 //! one refusal that is an answer: there is no such lease.
@@ -82,7 +82,7 @@ async fn post<A: Message + Default>(
     }
 }
 
-/// What a member that asks is told: a body, or a refusal with its text.
+/// The reply to a peer's lease query: a body, or an error status with its text.
 pub(super) type LeaseReply = Result<Bytes, (StatusCode, &'static str)>;
 
 const NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "lease not found\n");

@@ -1,4 +1,4 @@
-//! Whether another member's process is there, judged by its connections.
+//! Detects from a peer's connections whether its process is running.
 //!
 //! A link stands as long as any stream between two members does. When one ends by FIN or RST, every address of the peer is tried
 //! at once: if each refuses the connection, no process listens there any more, and the link is *refused*. That is how a follower
@@ -57,7 +57,7 @@ struct State {
     since: Option<Instant>,
 }
 
-/// A stream that stands; its end is told by [`OpenStream::end`] or, if it just goes away, by the drop.
+/// An open stream. [`OpenStream::end`] reports its end; if that is not called, the drop does.
 #[derive(Debug)]
 pub(crate) struct OpenStream {
     link: Arc<Link>,

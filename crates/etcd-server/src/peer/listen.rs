@@ -49,8 +49,8 @@ use tracing::{debug, warn};
 /// An idle connection is closed after so long, as in etcd.
 const IDLE: Duration = Duration::from_secs(5);
 
-/// How long the cluster may take to agree on who is a member. Whoever asks waits a second, if it is Go's, and has to hear in time, from far
-/// away, too, that nothing was agreed.
+/// How long the cluster may take to agree on the member list. A Go caller waits one second. Even a distant one must learn within
+/// that time that there was no agreement.
 const AGREEING: Duration = Duration::from_millis(400);
 
 /// What a member says that does not know yet what its folder holds.
@@ -58,10 +58,10 @@ pub(crate) const STARTING: &str = "this member is starting\n";
 /// Ours, on an answer that says nothing for want of a quorum: this member has data.
 pub(crate) const HAS_DATA: HeaderName = HeaderName::from_static("x-quorate-has-data");
 
-/// What the peer port answers with.
+/// A response of the peer port.
 type PeerResponse = Response<Either<Full<Bytes>, StreamBody>>;
 
-/// What a request to the peer port may need.
+/// The state that requests to the peer port need.
 pub(crate) struct PeerPort {
     transport: Arc<Transport>,
     membership: Membership,
@@ -91,7 +91,7 @@ pub(crate) struct StartGate {
 }
 
 impl StartGate {
-    /// This member has an empty folder: until it has founded a cluster, it knows no members, and says so to whoever asks.
+    /// Notes that this member's folder is empty. Until it has founded a cluster, it answers callers that it knows no members.
     pub(crate) fn say_unborn(&self) {
         self.unborn.store(true, Ordering::Relaxed);
     }
@@ -152,7 +152,7 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
     }
 }
 
-/// Answers whoever is not a stranger that says to be a member.
+/// Answers a request, unless the caller claims to be a member and fails the identity check.
 async fn answer_member(request: Request<Incoming>, from: SocketAddr, port: &PeerPort, verdict: TimedOutFlag) -> PeerResponse {
     let shared = &port.transport.shared;
     shared.look_at_caller(request.headers(), from);
@@ -223,7 +223,7 @@ async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Re
         ReceivedMessage::LinkHeartbeat | ReceivedMessage::Ignored { .. } => return Ok(()),
         ReceivedMessage::Message(envelope) => envelope,
     };
-    // A stranger, or a message for somebody else. Go means 403 here and, by an accident of its types, answers 500.
+    // The sender is unknown, or the message is for another member. Go means 403 here and, by an accident of its types, answers 500.
     let peer = port.transport.peer(envelope.from).filter(|_| port.transport.shared.takes(&envelope));
     let peer = peer.ok_or(Refusal::NotProcessed)?;
     port.transport.shared.metrics.peer_received(peer.id).inc_by(body.len() as u64);
@@ -282,9 +282,9 @@ async fn about_lease(request: Request<Incoming>, port: &PeerPort) -> PeerRespons
     }
 }
 
-/// Who is a member. Until a first leader is elected that is what this member was told; from then on what all agree on. What happens to
-/// be applied here would not do: somebody who lost its disk could take the word of a member that has just been restarted, and has yet
-/// to apply the end of what it knew, for never having been here.
+/// The member list. Before the first leader is elected, it is the configured list; after that, the list that the cluster agrees on.
+/// The locally applied list is not enough: a member that has just restarted may not have applied all of its log yet. A peer that
+/// lost its disk could conclude from that list that it has never run.
 async fn members(port: &PeerPort) -> PeerResponse {
     let members = if port.board.status().epoch > FIRST_TERM {
         tokio::time::timeout(AGREEING, port.membership.handle.agreed_members()).await.ok().flatten()
@@ -335,7 +335,7 @@ async fn promote(id: &str, port: &PeerPort) -> PeerResponse {
 /// The checksum of the history here, by which members compare themselves.
 async fn hash_kv(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     let identity = &port.transport.shared.identity;
-    // Whoever does not say which cluster it means may be anybody: an operator with curl.
+    // A request without a cluster id is allowed: it may come from an operator with curl.
     let said = request.headers().get(CLUSTER_ID).map(|id| id.to_str().unwrap_or(""));
     if said.is_some_and(|id| !id.is_empty() && id != format!("{:x}", identity.cluster)) {
         return refuse(Refusal::ClusterIdMismatch);

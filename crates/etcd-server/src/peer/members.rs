@@ -1,4 +1,4 @@
-//! Which members there are, as the transport knows them. That changes while it runs:
+//! The transport's list of members. It changes at run time:
 //!
 //! - An entry of the log adds a member, moves it to other URLs, or removes it ([`Transport::keep`]).
 //! - A member that lags behind the log is called by members that it does not know yet, or knows at other URLs. Each caller says its URLs
@@ -19,7 +19,7 @@ use tracing::info;
 /// At most so many that are on no list are spoken to.
 const UNLISTED_MAX: usize = 32;
 
-/// Those that this member speaks to, and those that never come back.
+/// The current peers, and the ids of removed members.
 #[derive(Debug, Default)]
 pub(super) struct PeerTable {
     peers: SmallMap<NodeId, Arc<Peer>>,

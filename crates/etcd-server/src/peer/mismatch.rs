@@ -1,4 +1,5 @@
-//! What keeps this member and another apart, for people: with what both sides say, since neither can know which of the two is wrong.
+//! Explains to the operator why this member and a peer reject each other. The message gives the values of both sides, because
+//! neither can know which one is wrong.
 
 use super::super::rejected_peers::RejectionKind;
 use super::TransportState;
@@ -10,7 +11,7 @@ use hyper::header::HeaderMap;
 use std::net::SocketAddr;
 use tracing::warn;
 
-/// All that are no members of this cluster have one place among its strangers: anybody may call.
+/// All callers that are not members share one entry among the rejected peers, because any host can connect.
 const NO_MEMBER: NodeId = NodeId(0);
 /// So much is repeated of what others say.
 const SAID_MAX: usize = 200;
@@ -42,7 +43,7 @@ impl TransportState {
         );
     }
 
-    /// Looks at how whoever answers at the URL of `peer` introduces itself.
+    /// Checks the identity in the headers of a response from the URL of `peer`.
     pub(super) fn look_at_answer(&self, peer: NodeId, url: &Url, headers: &HeaderMap) {
         let other_cluster = said(headers, CLUSTER_ID).is_some_and(|id| id != format!("{:x}", self.identity.cluster));
         if other_cluster {

@@ -1,4 +1,4 @@
-//! What waits to be written into a stream that a peer opened to us.
+//! The queue of messages for a stream that a peer opened to us.
 
 use bytes::Bytes;
 use raft::{Body, Message};
@@ -28,7 +28,7 @@ struct State {
     waker: Option<Waker>,
 }
 
-/// What became of a message.
+/// The result of queueing a message.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum PushResult {
     /// It will be written.
@@ -60,7 +60,7 @@ impl Outbox {
         QueueReader { outbox: self.clone(), number: state.attachment }
     }
 
-    /// Queues a message for whoever drains.
+    /// Queues a message for the connection that drains the queue.
     pub(crate) fn push(&self, message: Message) -> PushResult {
         let mut state = self.state();
         if !state.attached {

@@ -26,7 +26,7 @@ const BYTES_MAX: usize = 16 << 20;
 /// A peer that does not answer holds a worker for so long.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The way to one peer while it has no stream.
+/// The queue of messages that are sent by POST while a peer has no stream.
 #[derive(Debug)]
 pub(crate) struct PostedMessages {
     queue: mpsc::Sender<Message>,

@@ -1,6 +1,7 @@
-//! How far away other members are: a question every few seconds (etcd: rafthttp's prober).
+//! Measures the round-trip time to peers with a probe every few seconds (etcd: rafthttp's prober).
 //!
-//! Both sides say whom they know, as always. So that all of a founding know each other soon, whoever has learned of somebody asks at once.
+//! As in every request, both sides send the births that they know. A member that learns a new birth probes at once, so that all
+//! members of a founding soon know each other.
 
 use super::TransportState;
 use super::http::{HttpError, empty, request, whole};

@@ -1,11 +1,11 @@
-//! What this member sees of the others, for whoever looks.
+//! The state of the peers as this member sees it, for status reports.
 
 use super::Transport;
 use consensus::NodeId;
 use etcd_member::LinkState;
 use std::time::Duration;
 
-/// Another member, as it is seen from here.
+/// The state of one peer, as this member sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct SeenPeer {
     pub(crate) id: NodeId,

@@ -5,7 +5,7 @@
 //! │ length: 8 │ raftpb.Message │ the file of a bbolt database                                        │      to Go's, and from them
 //! ```
 //!
-//! Numbers are big-endian. Whoever takes a snapshot knows by the first bytes behind the message which of them it is.
+//! Numbers are big-endian. The receiver detects the format from the first bytes after the message.
 
 use super::super::disk::SnapshotTransfers;
 use super::http::{self, refusal, whole};
@@ -46,7 +46,7 @@ const SETTLING: Duration = Duration::from_secs(300);
 /// The progress of a sender that has handed everything over.
 const HANDED_OVER: u64 = u64::MAX;
 
-/// A snapshot on its way to the disk.
+/// A snapshot that is being received and written to disk.
 pub(crate) struct IncomingSnapshot {
     /// Where its pieces go. Dropped before [`SnapshotChunk::End`]: it is thrown away.
     pub(crate) pieces: mpsc::Sender<SnapshotChunk>,
@@ -56,7 +56,7 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) outdated: watch::Receiver<bool>,
 }
 
-/// The turn of a snapshot that arrives: no other one is taken in until the replica has done with this one.
+/// The permit to receive a snapshot. No other snapshot is accepted until the replica has finished with this one.
 #[derive(Debug)]
 pub(crate) struct SnapshotPermit(
     #[expect(dead_code, reason = "held, and given back when dropped")] pub(crate) OwnedSemaphorePermit,
@@ -69,25 +69,25 @@ pub(crate) enum SnapshotChunk {
     End,
 }
 
-/// A snapshot on its way from the disk.
+/// A snapshot that is being read from disk and sent.
 pub(crate) struct OutgoingSnapshot {
     pub(crate) snapshot: Snapshot,
     pub(crate) format: SnapshotFormat,
     pub(crate) pieces: mpsc::Receiver<Result<Bytes, String>>,
 }
 
-/// For whom a snapshot is made.
+/// The format of a snapshot, which depends on the receiver.
 pub(crate) enum SnapshotFormat {
     /// For a member of ours.
     Quorate {
         /// How long the content is.
         bytes: u64,
     },
-    /// For a Go member, which is told who is in the cluster.
+    /// For a Go member, which also receives the cluster's membership.
     Go(Membership),
 }
 
-/// Why a snapshot was not taken.
+/// The reason why an incoming snapshot was refused.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotRefusal {
     #[error("wrong raft message type")]
@@ -135,7 +135,7 @@ pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message
 }
 
 async fn try_send(transport: &Transport, peer: &Peer, term: u64, source: &SnapshotTransfers) -> Result<Snapshot, String> {
-    // Whoever is not in it would refuse it, after a transfer that may take minutes.
+    // Wait until the data file lists the peer. A peer refuses a snapshot that lacks it, after a transfer that may take minutes.
     let begun = Instant::now();
     while !source.knows(peer.id).await {
         if begun.elapsed() >= PATIENCE {
@@ -247,10 +247,10 @@ pub(crate) async fn receive(
     Ok(())
 }
 
-/// What becomes of a snapshot that has arrived.
+/// Receives the result of storing an incoming snapshot.
 type SnapshotReceipt = oneshot::Receiver<Result<SnapshotPermit, String>>;
 
-/// The body of a request, read to measure.
+/// Reads a request body in pieces of the requested size.
 struct BodyReader {
     body: Incoming,
     unread: BytesMut,

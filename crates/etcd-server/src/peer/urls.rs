@@ -1,12 +1,12 @@
-//! The URLs of a peer, and which of them is asked.
+//! The URLs of a peer, and the choice of which one to use.
 
 use super::identity::PeerUrls;
 use etcd::url::Url;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{RwLock, RwLockReadGuard};
 
-/// A peer's URLs, and the one that has not failed since it was picked (etcd's urlPicker). The cluster may give it others: its process goes on
-/// where it was until somebody starts it there.
+/// A peer's URLs, and the one that has not failed since it was picked (etcd's urlPicker). The cluster may assign new URLs to the
+/// peer. Its process stays at the old ones until the operator restarts it at the new ones.
 #[derive(Debug)]
 pub(crate) struct UrlPicker {
     at: RwLock<UrlState>,
@@ -63,7 +63,7 @@ impl UrlPicker {
         at.now.urls.get(number % at.now.urls.len().max(1)).cloned()
     }
 
-    /// The one of that number failed. Whoever says so first moves all on.
+    /// Reports that the URL with this number failed. The first report moves all users to the next URL.
     pub(crate) fn avoid(&self, failed: usize) {
         let _ = self.picked.compare_exchange(failed, failed.wrapping_add(1), Ordering::Relaxed, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! A connection whose writes must get on.
+//! A write timeout for connections.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -21,7 +21,7 @@ pub(crate) struct WatchdogStream {
     verdict: TimedOutFlag,
 }
 
-/// Whether the connection was given up; shared with whoever wants to know why it ended.
+/// Whether the connection timed out. The flag is shared with the code that reports why the connection ended.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimedOutFlag(Arc<AtomicBool>);
 

@@ -1,4 +1,4 @@
-//! A file of etcd's with all keys: a snapshot, or `member/snap/db` of a stopped member.
+//! Reads an etcd database file with all keys: a snapshot, or `member/snap/db` of a stopped member.
 //!
 //! ```text
 //!   bbolt's pages │ SHA-256 of them, if it is a snapshot
@@ -21,7 +21,7 @@ const SECTOR_BYTES: u64 = 512;
 /// About how much is given at a time.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Why a file of etcd's cannot be used.
+/// An error from reading an etcd database file.
 #[derive(Debug, thiserror::Error)]
 pub enum GoFileError {
     /// It cannot be read.
@@ -59,7 +59,7 @@ pub enum GoFileError {
     Unchecked(PathBuf),
 }
 
-/// A file of etcd's, and what it holds beside the keys.
+/// An etcd database file and its metadata.
 #[derive(Debug)]
 pub(crate) struct GoFile<S = File> {
     path: PathBuf,

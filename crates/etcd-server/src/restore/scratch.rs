@@ -1,4 +1,4 @@
-//! Where a member's folder is made that is to appear whole or not at all.
+//! A temporary folder in which a member's folder is built, so that it appears completely or not at all.
 //!
 //! ```text
 //!   <data-dir>/.restoring/0, 1 …    copies, while they are looked at
@@ -17,7 +17,7 @@ use storage::{FileLock, MARKER};
 
 const SCRATCH: &str = ".restoring";
 
-/// The folder in the making. What is left in it goes when this is dropped.
+/// The temporary folder. Its remaining contents are deleted when this is dropped.
 #[derive(Debug)]
 pub(super) struct TemporaryFolder {
     data_dir: PathBuf,

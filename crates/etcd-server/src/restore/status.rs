@@ -1,4 +1,4 @@
-//! What a snapshot file holds, in the figures of `etcdutl snapshot status`.
+//! Statistics of a snapshot file, as `etcdutl snapshot status` reports them.
 
 use super::go_file::{GoFileError, checksum};
 use bolt::{BoltFile, Value};
@@ -6,7 +6,7 @@ use etcd::backend::{KEYS, key_row};
 use std::fs::File;
 use std::path::Path;
 
-/// A snapshot's figures.
+/// The statistics of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SnapshotStatus {
     /// CRC-32C of all buckets: name, then keys and values.

@@ -1,11 +1,11 @@
-//! What is counted of watches, under etcd's names.
+//! Watch metrics, under etcd's names.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::sync::atomic::AtomicU64;
 
-/// What is counted of watches.
+/// Watch metrics.
 #[derive(Debug)]
 pub(crate) struct WatchMetrics {
     streams: Gauge<u64, AtomicU64>,

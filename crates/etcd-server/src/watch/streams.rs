@@ -1,4 +1,4 @@
-//! The streams of watches that clients have open: what they ask goes to the housekeeping, what they are told comes from there.
+//! Clients' open watch streams. Their requests go to the housekeeping, and their responses come from it.
 
 use super::super::metrics::Metrics;
 use super::{StreamMessage, WatchCommand};
@@ -15,7 +15,7 @@ const BATCH: usize = 1024;
 
 /// All open streams.
 pub(crate) struct Streams {
-    /// Where each is told things.
+    /// The channel for messages to each stream.
     outlets: HashMap<StreamId, mpsc::UnboundedSender<StreamMessage>>,
     asks: mpsc::UnboundedReceiver<WatchCommand>,
     /// What was asked and not looked at yet.

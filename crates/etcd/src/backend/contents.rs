@@ -1,6 +1,6 @@
-//! What the rows of a Go member's file say.
+//! Parses the rows of a Go member's file.
 //!
-//! The file is foreign, so whatever is not known to mean nothing is refused: it could be what somebody relies on.
+//! Another program wrote the file, so a row is refused unless it is understood or known to be irrelevant. A user might rely on it.
 
 use super::{KEYS, auth};
 use crate::json::Member;
@@ -24,7 +24,7 @@ pub struct UnknownRow {
     pub why: String,
 }
 
-/// All that a file holds beside the keys.
+/// The contents of a file apart from the keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BackendMetadata {
     /// The last entry whose effect is in the file. Its term is 0 before etcd 3.5, which did not write it.

@@ -1,4 +1,4 @@
-//! Transactions within transactions, deeper than generated code follows.
+//! Decodes transactions that are nested too deeply for the generated code.
 //!
 //! prost reads a hundred messages within each other and refuses more. In the log a transaction lies deeper than in its client's call,
 //! and Go members take any depth that `--max-txn-ops` leaves room for; a member that cannot read an entry which others apply has to stop.

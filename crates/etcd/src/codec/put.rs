@@ -1,4 +1,4 @@
-//! Puts, which are most of what a log holds, between [`PutRequest`] and bytes without a detour.
+//! A fast path that converts directly between [`PutRequest`] and bytes. Most log entries are puts.
 //!
 //! A message that may be any of two dozen requests is a kilobyte in memory, whichever it is: to make one only to take it apart again
 //! costs more than all that a put says. So a put is written straight through, and read back by its one usual shape:
@@ -100,7 +100,7 @@ pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> 
     all.is_empty().then_some((id, caller, put))
 }
 
-/// What of a message has not been read yet.
+/// The unread rest of a message.
 struct Reader<'a> {
     data: &'a [u8],
     at: usize,

@@ -12,7 +12,7 @@ use tonic::codegen::tokio_stream::{Stream, StreamExt};
 use tonic::codegen::{Body as HttpBody, StdError};
 use tonic::{IntoRequest, IntoStreamingRequest, Request, Response, Status};
 
-/// What calls can be made over.
+/// A connection that can carry gRPC calls.
 pub trait Connection:
     GrpcService<Body, Error: Into<StdError>, ResponseBody: HttpBody<Data = Bytes, Error: Into<StdError> + Send> + Send + 'static>
 {

@@ -14,7 +14,7 @@ use tonic::codegen::{BoxFuture, BoxStream, http};
 use tonic::server::{Grpc, StreamingService};
 use tonic::{Request, Response, Status};
 
-/// What a service makes of a call.
+/// A service's result for a call.
 pub type Answer<T> = Result<Response<T>, Status>;
 
 /// A method of a service, for one call.
@@ -25,10 +25,10 @@ pub enum Method {
     Streams(StreamCall),
 }
 
-/// Makes an answer of a request's message.
+/// The handler of a unary call.
 pub type UnaryCall = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
 
-/// Makes answers of requests.
+/// The handler of a streaming call.
 pub struct StreamCall(Call);
 
 type Call = Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
@@ -85,7 +85,7 @@ impl Method {
     }
 }
 
-/// A call that is being answered.
+/// The future of a call's response.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = http::Response<Body>> + Send>>;
 
 /// What a method that is not built answers.
@@ -106,7 +106,7 @@ pub fn typed<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> 
     Ok(Request::from_parts(metadata, extensions, read(bytes)?))
 }
 
-/// Answers, of whatever type.
+/// Responses of any type.
 enum ErasedResponses {
     One(Option<OutgoingMessage>),
     Many(BoxStream<OutgoingMessage>),

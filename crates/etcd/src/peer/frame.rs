@@ -36,7 +36,7 @@ pub fn encode_link_heartbeat(out: &mut BytesMut) {
     fields.write(out);
 }
 
-/// Takes bytes as they arrive and gives messages.
+/// Decodes messages from bytes as they arrive.
 #[derive(Debug)]
 pub struct Decoder {
     remote: NodeId,

@@ -1,8 +1,8 @@
-//! The HTTP around peer messages: paths, headers, and the words with which a request is refused.
+//! The HTTP layer of peer messages: paths, headers, and the texts of refusals.
 //!
 //! Members dial each other both ways, and each only *reads* from the streams that it dialled: it writes into those that the other
-//! opened. Go etcd reads meaning from some refusals. 410 on a stream and 403 on a POST mean "permanently removed", whereupon the
-//! Go server **stops itself**; whoever is merely unknown gets 404.
+//! opened. Go etcd reads meaning from some refusals. 410 on a stream and 403 on a POST mean "permanently removed", whereupon the Go
+//! server **stops itself**; a peer that is only unknown gets 404.
 
 use crate::version::{MIN_CLUSTER, SERVER, Version};
 use consensus::NodeId;
@@ -94,7 +94,7 @@ pub fn parse_id(hex: &str) -> Option<NodeId> {
     if digits { u64::from_str_radix(hex, 16).ok().map(NodeId) } else { None }
 }
 
-/// Why a peer's request is refused.
+/// The reason why a peer's request is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
     /// One is too old for the other.
@@ -109,7 +109,7 @@ pub enum Refusal {
     Removed,
     /// The sender is not known (yet).
     SenderNotFound,
-    /// The sender believes to talk to somebody else.
+    /// The sender addressed the request to another member.
     ToMismatch,
     /// The body broke off.
     Unreadable,

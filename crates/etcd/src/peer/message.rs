@@ -1,4 +1,4 @@
-//! Between [`raft::Message`] and raftpb.Message.
+//! Converts between [`raft::Message`] and raftpb.Message.
 //!
 //! | # | etcd's name | [`Body`] | fields beyond type, to, from, term |
 //! |---|---|---|---|
@@ -40,7 +40,7 @@ pub struct Envelope {
     pub message: Message,
 }
 
-/// What came over a connection.
+/// A message received over a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReceivedMessage {
     /// Nothing: the peer shows that the connection lives.
@@ -105,7 +105,7 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
         Body::Heartbeat { commit, context } => BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..plain },
         Body::HeartbeatAck { context } => BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..plain },
         Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..plain },
-        // Whoever forwards a client's wish speaks beside the terms: Go's receivers take term 0 for "not about terms".
+        // A forwarded client request carries term 0: Go receivers skip the term check for such messages.
         Body::Propose { proposals } => {
             BorrowedMessage { kind: kind::PROP, term: 0, entries: Entries::Proposals(proposals), ..plain }
         }

@@ -1,9 +1,9 @@
-//! The `msgapp` stream (etcd calls it msgappv2): appends, of which most say only what is new.
+//! The `msgapp` stream (etcd calls it msgappv2). It carries appends, most of them in a short form with only the new data.
 //!
 //! ```text
 //! 0                                                            the connection lives
 //! 1 │ count │ size │ raftpb.Entry │ size │ … │ commit          entries that follow the last, from a leader of the same term
-//! 2 │ size │ raftpb.Message                                    any append; what follows it is told from it
+//! 2 │ size │ raftpb.Message                                    any append; the short frames after it are relative to it
 //! ```
 //!
 //! Numbers are 8 bytes, big-endian. Both ends remember a position, (0, 0) on a new connection: the term of the last full message,
@@ -89,7 +89,7 @@ pub struct Decoder {
     buffer: BytesMut,
 }
 
-/// What has been read of a frame of type 1. It may hold many entries; none is looked at twice.
+/// A partly read frame of type 1. It may hold many entries; none is parsed twice.
 #[derive(Debug)]
 struct PartialFrame {
     previous: Position,

@@ -43,7 +43,7 @@ pub(super) struct BorrowedMessage<'a> {
     pub(super) context: &'a [u8],
 }
 
-/// What goes into `entries`.
+/// The contents of the `entries` field.
 #[derive(Default)]
 pub(super) enum Entries<'a> {
     #[default]

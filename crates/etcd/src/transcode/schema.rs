@@ -1,4 +1,5 @@
-//! What the .proto files say of messages and methods. The numbers here are those of protobuf's `descriptor.proto`.
+//! The schema of messages and methods, read from the descriptors of the .proto files. The numbers here are those of protobuf's
+//! `descriptor.proto`.
 
 use super::wire::{self, Value};
 use crate::pb::DESCRIPTORS;

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use prost::encoding::decode_varint;
 use std::fmt::Write;
 
-/// Whose JSON.
+/// The JSON dialect: the gateway's or etcdctl's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum JsonForm {
     /// The gateway's, which is protobuf's own: 64-bit numbers are strings, and enums are names.

@@ -2,7 +2,7 @@
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-/// What a field holds. etcd's messages have no numbers of a fixed width.
+/// The value of a field. etcd's messages have no numbers of a fixed width.
 #[derive(Clone, Copy)]
 pub(super) enum Value<'a> {
     Number(u64),

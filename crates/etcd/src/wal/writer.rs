@@ -13,7 +13,7 @@ const ROOM: usize = 4096;
 /// The name of the first segment of a log.
 pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 
-/// A segment in the making.
+/// Writes one segment.
 #[derive(Debug)]
 pub struct WalWriter<W> {
     out: W,

@@ -1,4 +1,4 @@
-//! Who led when.
+//! The history of leaders.
 
 use serde::Serialize;
 use std::collections::VecDeque;
@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 /// So much is kept for those who open the page later.
 const KEPT_MS: u64 = 120_000;
 
-/// A time with one leader.
+/// A period with one leader.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct LeaderPeriod {
     /// Since when, in milliseconds since 1970.

@@ -1,4 +1,4 @@
-//! What the page is told: plain data, which `browser/view.d.ts` describes for the browser.
+//! The data that is sent to the page. `browser/view.d.ts` describes it for the browser.
 
 use super::LeaderPeriod;
 use crate::clock::wall;
@@ -54,7 +54,7 @@ pub struct Member {
     pub removed: bool,
 }
 
-/// What stands between two members.
+/// The link between two members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Link {
     /// Whom it joins.
@@ -65,7 +65,7 @@ pub struct Link {
     pub heard: u64,
 }
 
-/// What is known of a link, worst last.
+/// The state of a link, ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LinkState {
@@ -81,7 +81,7 @@ pub enum LinkState {
     Cut,
 }
 
-/// A member has told another whether it votes for it.
+/// A member's vote for or against a candidate.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Vote {
     /// When, in milliseconds since 1970.

@@ -1,4 +1,4 @@
-//! Votes, as members' own sentences tell of them.
+//! Extracts votes from the text of members' decisions.
 
 use super::Vote;
 

@@ -1,4 +1,4 @@
-//! Keys as openssl writes them, and tokens of each kind.
+//! Tests with keys in openssl's formats and with each kind of token.
 
 use super::*;
 

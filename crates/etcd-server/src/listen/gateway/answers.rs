@@ -1,4 +1,4 @@
-//! Answers on their way out, and errors as the gateway writes them.
+//! Writes the gateway's responses and errors.
 
 use super::super::context::ClientPort;
 use super::{JSON, to_json};
@@ -20,7 +20,7 @@ use tonic::{Code, Status};
 /// Before each message: whether it is compressed, and its length.
 const HEAD: usize = 5;
 
-/// The messages of an answer.
+/// The gRPC messages of a response.
 pub(super) struct GrpcMessages {
     body: Body,
     unread: BytesMut,
@@ -59,7 +59,7 @@ impl GrpcMessages {
     }
 }
 
-/// A line for each answer. Whoever takes no more ends the call.
+/// One line per response message. The call ends when the client drops the response.
 pub(super) fn lines(
     first: Option<Bytes>,
     answers: GrpcMessages,
@@ -89,7 +89,7 @@ pub(super) fn lines(
     }))
 }
 
-/// What is said of a call that failed: twice, for clients of both forms.
+/// The JSON error of a failed call. It states the error twice, for clients of both formats.
 #[derive(Serialize)]
 struct ErrorJson<'a> {
     error: &'a str,

@@ -1,4 +1,4 @@
-//! Which path is which RPC, as the options of etcd's .proto files say.
+//! Maps HTTP paths to RPCs, following the options in etcd's .proto files.
 
 use consensus::SmallMap;
 use etcd::transcode::{MessageType, MethodType};
@@ -73,7 +73,7 @@ pub(super) struct RpcMethod {
     pub(super) about_leases: bool,
 }
 
-/// Made when somebody first asks.
+/// Built on first use.
 static METHODS: LazyLock<SmallMap<&str, RpcMethod>> =
     LazyLock::new(|| PATHS.into_iter().map(|(path, rpc)| (path, describe(rpc))).collect());
 

@@ -1,4 +1,4 @@
-//! JSON on its way in: values, one after the other, each of which becomes a message.
+//! Reads a request's JSON values one after the other and converts each into a message.
 
 use super::super::metered::MeteredRequestBody;
 use super::MUCH_BYTES;
@@ -17,7 +17,7 @@ use tonic::body::Body;
 /// The longest request of a stream. What has come of one is looked at again with each piece that comes.
 const STREAMED_BYTES_MAX: usize = 64 << 10;
 
-/// The body of a request.
+/// Reads JSON values from the body of a request.
 pub(super) struct JsonRequestReader {
     body: MeteredRequestBody,
     /// How much of it is held at most.
@@ -49,7 +49,7 @@ impl JsonRequestReader {
     /// All of them, as they come. `stays_open`: the call goes on after the last.
     pub(super) async fn stream(mut self, stays_open: bool) -> Result<Body, Status> {
         self.limit = self.limit.min(STREAMED_BYTES_MAX);
-        // Whoever begins with nonsense is told so.
+        // If the first message is invalid, the client gets an error.
         let first = self.next().await?;
         let messages = stream::unfold((first, self), move |(first, mut rest)| async move {
             let message = match first {
