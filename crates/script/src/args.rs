@@ -1,4 +1,4 @@
-//! A command's arguments, as types.
+//! Parses a command's arguments into typed values.
 
 use crate::command::{Argument, Command};
 use consensus::NodeId;

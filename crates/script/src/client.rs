@@ -1,8 +1,8 @@
-//! Clients: what they asked for and have not been answered.
+//! Clients and their unanswered requests.
 
 use consensus::{NodeId, Position, ReadId, SmallMap};
 
-/// What is outstanding.
+/// The clients' unanswered requests.
 #[derive(Default)]
 pub(crate) struct Clients {
     /// Writes by the member that was asked and the position that they got in the log.

@@ -10,7 +10,7 @@ pub struct Command {
     pub name: String,
     /// With what, in order.
     pub arguments: Vec<Argument>,
-    /// Whether it stands in parentheses: what it brings about is not told one by one.
+    /// Whether it is in parentheses. Then its effects are not printed one by one.
     pub silent: bool,
 }
 
@@ -23,7 +23,7 @@ pub enum Argument {
     Key(String, String),
 }
 
-/// A line that is no command.
+/// A line that cannot be parsed as a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SyntaxError {
     /// From where on it makes no sense.

@@ -19,7 +19,7 @@ pub(crate) struct Disk {
     pub(crate) snapshot: Option<SavedSnapshot>,
 }
 
-/// A snapshot and the bytes that it stands for; ours are the machine itself.
+/// A snapshot's metadata and content. In scripts the content is the state machine itself.
 #[derive(Clone)]
 pub(crate) struct SavedSnapshot {
     pub(crate) stands_for: Snapshot,
@@ -33,7 +33,7 @@ impl SavedSnapshot {
     }
 }
 
-/// The state of promise and log.
+/// The promise and the log on a disk.
 #[derive(Clone, Default)]
 pub struct DiskState {
     /// The last promise.

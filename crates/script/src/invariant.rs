@@ -1,4 +1,4 @@
-//! What must hold after every command, checked against a record outside the members.
+//! Invariants that are checked after every command, against a record kept outside the members.
 
 use crate::disk::DiskState;
 use crate::members::Members;
@@ -7,7 +7,7 @@ use consensus::{Entry, NodeId, Position, Promise, SmallMap};
 use core::fmt;
 use std::error::Error;
 
-/// What the members did, as nobody among them could know it.
+/// A global record of what all members did. No single member could know all of it.
 #[derive(Default)]
 pub(crate) struct GlobalRecord {
     /// Every committed entry, in order.
@@ -18,13 +18,13 @@ pub(crate) struct GlobalRecord {
     votes: SmallMap<(NodeId, u64), NodeId>,
     /// The highest epoch that each member promised.
     epochs: SmallMap<NodeId, u64>,
-    /// The last position that was found synced on a quorum when somebody called it committed.
+    /// The last position that was verified as synced on a quorum when a member reported it committed.
     secured: Position,
     /// Whether a disk was lost.
     pub(crate) disk_lost: bool,
 }
 
-/// A broken promise of the protocol: always a bug.
+/// A violated invariant of the protocol: always a bug.
 #[derive(Debug)]
 pub enum Violation {
     /// Two leaders in one epoch (Raft: Election Safety).

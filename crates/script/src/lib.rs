@@ -52,14 +52,14 @@
 //!
 //! | to break and mend | |
 //! |---|---|
-//! | `cut 1-2` / `cut from=1 to=2` | what is sent there is lost; also what is under way. No member is told |
+//! | `cut 1-2` / `cut from=1 to=2` | what is sent there is lost; also what is under way. No member is notified |
 //! | `isolate 5`, `partition "1 2" "3 4 5"`, `links 1-2 2-3` | many cuts at once; `links` leaves only these |
 //! | `heal [1-2]` | mends all links, or these |
 //! | `refuse 1 at 2 3` | 2 and 3 find that nobody listens at 1's address |
-//! | `crash 1` | power loss: what was not synced is gone. No member is told |
+//! | `crash 1` | power loss: what was not synced is gone. No member is notified |
 //! | `kill 1` | the process dies, and every member that can reach its address finds nobody there |
 //! | `wipe 1` | the disk is lost. Started again, 1 believes that it was never there |
-//! | `restart 1 [timer=…] [key=value…]` | starts it from what its disk holds, with other settings if told so |
+//! | `restart 1 [timer=…] [key=value…]` | starts it from what its disk holds, with new settings if any are given |
 //! | `pause 1` / `resume 1` | the process is stopped and takes no step; what is sent to it waits |
 //!
 //! | to look | |
@@ -76,7 +76,7 @@
 //! reason. Heartbeats that change nothing are counted in one line at the end. `(command)` runs without printing. After every command the
 //! runner checks that the protocol's promises hold ([`Violation`]) and fails the script if not, with what led there.
 //!
-//! # Who watches
+//! # Recording
 //!
 //! A [`Player`] runs the same commands and keeps what everything looked like after each message, each timer and each command ([`RecordedStep`]). Of a
 //! `(command)` it keeps the end and the members' reasons. `quorate lab` shows that in a browser. What a script prints is the same with and without it.

@@ -5,7 +5,7 @@ use crate::world::World;
 use consensus::{Input, Link, LinkLoss, NodeId, SmallMap};
 use std::collections::VecDeque;
 
-/// The links that stand, by who opened them and to whom.
+/// The open links, keyed by the member that opened each and its peer.
 #[derive(Default)]
 pub(crate) struct Links(SmallMap<(NodeId, NodeId), OpenLink>);
 

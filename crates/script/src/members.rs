@@ -7,7 +7,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::error::Error;
 
-/// Who is a member, and who of them decides.
+/// The members, and which of them vote.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Members {
     /// The configuration.
@@ -49,7 +49,7 @@ impl Members {
         Ok(())
     }
 
-    /// As one configuration, for who has room for no more: the old voters that are no more are among the learners.
+    /// The members as one configuration, for callers that can hold only one. Old voters that are no longer voters become learners.
     pub(crate) fn configuration(&self) -> Configuration {
         let mut configuration = self.new.clone();
         configuration.learners.extend(self.old.difference(&self.new.voters));

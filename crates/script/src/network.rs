@@ -1,4 +1,4 @@
-//! Messages under way, and which links are cut.
+//! Messages in flight, and which links are cut.
 
 use crate::disk::SavedSnapshot;
 use crate::protocol::Protocol;
@@ -14,7 +14,7 @@ pub(crate) struct Network<P: Protocol> {
     cut: SmallSet<(NodeId, NodeId)>,
 }
 
-/// A message under way.
+/// A message in flight.
 pub(crate) struct InFlight<P: Protocol> {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
@@ -23,7 +23,7 @@ pub(crate) struct InFlight<P: Protocol> {
     pub(crate) beside: P::Beside,
     /// A snapshot's bytes, if the message announces one.
     pub(crate) snapshot: Option<SavedSnapshot>,
-    /// What it says, if somebody watches.
+    /// The message as text, if the run is being recorded.
     pub(crate) text: Option<Rc<str>>,
 }
 

@@ -1,4 +1,4 @@
-//! Scripts for who wants to watch: every command brings scenes, and none can hold up or crash whoever runs it.
+//! Runs scripts for a viewer. Every command returns its recorded steps, and no command can hang or crash the caller.
 
 use crate::command::Command;
 use crate::invariant::Violation;
@@ -15,7 +15,7 @@ use core::time::Duration;
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Runs commands before an audience.
+/// Runs commands and records their steps.
 pub trait Player {
     /// Runs a command. Returns what there was to see, and what ended it early.
     fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), Fault>);
@@ -39,7 +39,7 @@ fn watched<P: Protocol>(bounds: ScriptLimits) -> Box<dyn Player> {
 
 impl<P: Protocol> Player for Runner<P> {
     fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), Fault>) {
-        // Members assert what they hold about themselves. Whoever finds a script that proves them wrong has found a bug.
+        // Members assert their own invariants. A script that makes such an assertion fail has found a bug.
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             self.world.may_go_on()?;
             self.carry_out(command)
@@ -68,7 +68,7 @@ impl<P: Protocol> Player for Runner<P> {
     }
 }
 
-/// What ended a script early.
+/// The error that ended a script early.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fault {
     /// Whether a promise of the protocol was broken, which is a bug. Else the command cannot be.
@@ -77,7 +77,7 @@ pub struct Fault {
     pub text: String,
 }
 
-/// How much a script may do.
+/// Resource limits for a script.
 #[derive(Clone, Copy, Debug)]
 pub struct ScriptLimits {
     /// Simulated time in all.
@@ -86,7 +86,7 @@ pub struct ScriptLimits {
     pub steps: u64,
     /// The length of all scenes as JSON, more or less.
     pub bytes: usize,
-    /// When whoever runs it has waited long enough.
+    /// The real-time deadline, after which the caller waits no longer.
     pub until: std::time::Instant,
 }
 
@@ -106,7 +106,7 @@ impl ScriptLimits {
     }
 }
 
-/// A script that does more than it may.
+/// The limit that a script exceeded.
 #[derive(Debug)]
 pub(crate) enum LimitExceeded {
     Time(Duration),
@@ -259,7 +259,7 @@ mod tests {
         scenes(stage.as_mut(), &["cluster 3", "run 2s", "propose 1 \"x\"", "run 100ms", "wipe 2", "restart 2", "run 1s"]);
     }
 
-    /// Whatever somebody clicks together, the protocols keep their promises and their own assertions.
+    /// For any script that a user builds, the protocols keep their invariants and pass their own assertions.
     #[test]
     fn no_script_breaks_a_promise() {
         for seed in 1..=50 {

@@ -1,4 +1,4 @@
-//! What the runner must know of a protocol, and what it gives a member to start with.
+//! The interface between the runner and a protocol, and the state that a member starts with.
 
 use crate::args::Args;
 use crate::disk::DiskState;
@@ -9,14 +9,14 @@ use core::fmt;
 use core::time::Duration;
 use std::error::Error;
 
-/// How a command ended.
+/// The result of a command.
 pub type Outcome = Result<(), Box<dyn Error>>;
 
 /// A protocol that scripts can be written for.
 pub trait Protocol: Sized + 'static {
-    /// What members say to each other.
+    /// A message between members.
     type Message: Clone;
-    /// Why they do what they do.
+    /// A member's decision, with its reason.
     type Decision: fmt::Display;
     /// The protocol itself.
     type Core: Consensus<Message = Self::Message, Decision = Self::Decision>;
@@ -25,7 +25,7 @@ pub trait Protocol: Sized + 'static {
     /// Short names for what is unreadable in messages, in the order of their appearance.
     type Names: Clone + Default;
 
-    /// What goes with a message, and no message has room for.
+    /// Extra data that travels with a message but has no field in it.
     type Beside: Clone + Default;
     /// What a member keeps on its disk beside promise and log.
     type Kept: Clone + Default;
@@ -38,7 +38,7 @@ pub trait Protocol: Sized + 'static {
     const LINK: Link = Link::Peer;
     /// Whether every member begins with a snapshot of nothing, which can be sent.
     const BEGINS_WITH_A_SNAPSHOT: bool = false;
-    /// Whether a snapshot says who the members are. With Zab that is told beside it.
+    /// Whether a snapshot names the members. Zab sends them separately.
     const SNAPSHOTS_NAME_MEMBERS: bool = true;
 
     /// Which of `count` members are voters, and which are not.
@@ -125,7 +125,7 @@ pub trait Protocol: Sized + 'static {
     fn command(world: &mut World<Self>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>>;
 }
 
-/// What a member finds when it starts.
+/// The state that a member recovers when it starts.
 pub struct RecoveredState<'a, K> {
     /// Who it is.
     pub id: NodeId,

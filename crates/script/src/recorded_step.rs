@@ -1,4 +1,4 @@
-//! What a script looks like while it runs: after every message, every timer and every command.
+//! The recorded state of a running script: after every message, every timer and every command.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -51,7 +51,7 @@ pub struct SentMessage {
     pub arrived: Option<bool>,
 }
 
-/// How a member stands.
+/// The state of a member.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct MemberState {
     /// Who.
@@ -76,17 +76,17 @@ pub struct MemberState {
     pub voter: bool,
 }
 
-/// What a member does.
+/// A member's role, as it is displayed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ShownRole {
     /// It leads.
     Leader,
-    /// It follows somebody, or nobody.
+    /// It is a follower, with or without a leader.
     Follower,
     /// It asks whether others would vote for it, in the term in which it is.
     Precandidate,
-    /// It wants to lead, or looks for who does.
+    /// It stands for election, or looks for the leader.
     Candidate,
     /// It follows and is not counted.
     Learner,

@@ -1,4 +1,4 @@
-//! Keeps what a script looks like while it runs, if somebody watches.
+//! Records the steps of a running script, if recording is on.
 
 use crate::disk::DiskState;
 use crate::member::Member;
@@ -20,7 +20,7 @@ const FLIGHTS_SHOWN: usize = 60;
 /// And so often in a command the same message of the same pair, if it changes nothing.
 const SAME_SHOWN: u32 = 3;
 
-/// What was seen, and how much more may be.
+/// The steps recorded so far, and the limits on further ones.
 pub(crate) struct Recorder {
     bounds: ScriptLimits,
     scenes: Vec<RecordedStep>,
@@ -58,7 +58,7 @@ impl<P: Protocol> World<P> {
         self.recorder.as_ref().map_or(Ok(()), |recorder| recorder.bounds.check(self.now, recorder.steps, recorder.size))
     }
 
-    /// What a message says, for who watches. Whoever does not is not told in which order names were given.
+    /// The text of a message, if recording is on. It uses a copy of the names, so recording does not change the order in which names are assigned.
     pub(crate) fn scene_text(&self, message: &P::Message) -> Option<Rc<str>> {
         self.recorder.as_ref().map(|_| P::tell(&mut self.names.clone(), message).into())
     }
@@ -75,7 +75,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// It has happened; `quiet`: without anything to be told.
+    /// Ends the current step. `quiet`: it has nothing worth showing.
     pub(crate) fn scene_ends(&mut self, moved: Option<(NodeId, NodeId, &'static str, String)>, quiet: bool) {
         let Some(recorder) = &mut self.recorder else { return };
         recorder.depth -= 1;

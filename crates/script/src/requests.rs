@@ -106,7 +106,7 @@ fn tell_newest(machine: &Machine) -> String {
     machine.newest.as_ref().map_or("nothing was ever written".into(), words::command)
 }
 
-/// The protocol answers a read that nobody waits for.
+/// The error when the protocol answers a read that no client waits for.
 #[derive(Debug)]
 struct UnexpectedAnswer {
     member: NodeId,

@@ -33,7 +33,7 @@ impl<P: Protocol> Runner<P> {
     }
 }
 
-/// A command that failed, with what it had told until then.
+/// A command that failed, with its output up to the failure.
 #[derive(Debug)]
 struct FailedCommand {
     told: String,

@@ -17,7 +17,7 @@ use std::error::Error;
 /// Inputs that one step of a member leads to within its own process, in order.
 type Inputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
 
-/// Messages to several peers that say the same, told in one line.
+/// Identical messages to several peers, printed as one line.
 #[derive(Default)]
 struct Broadcast {
     to: Vec<NodeId>,
@@ -160,7 +160,7 @@ impl<P: Protocol> World<P> {
         let text = self.scene_text(&message);
         let beside = self.member(from)?.core.as_ref().map(|core| P::beside(core, &message)).unwrap_or_default();
         let flight = InFlight { from, to, message, beside, snapshot: None, text };
-        // Somebody may have been made a member whose process has never run.
+        // The receiver may be a new member whose process has never run.
         if !self.members.contains_key(&to)
             || !self.network.carries(from, to)
             || !self.link_stands(from, to, P::link(&flight.message))

@@ -1,4 +1,4 @@
-//! What a command has brought about, line by line.
+//! The output of a command, line by line.
 
 use crate::words;
 use consensus::{Instant, NodeId, SmallMap};
@@ -9,11 +9,11 @@ pub(crate) struct Transcript {
     lines: Vec<String>,
     /// The moment under which the last line stands; a later one gets a heading.
     shown: Instant,
-    /// Messages that were not told one by one, by their name and fate.
+    /// Counts of the messages that were not printed one by one, by name and outcome.
     routine: SmallMap<(&'static str, MessageOutcome), MessageCounts>,
 }
 
-/// What became of a message that is only counted.
+/// The outcome of a message that is only counted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum MessageOutcome {
     /// It is under way.
@@ -24,7 +24,7 @@ pub(crate) enum MessageOutcome {
     Lost,
 }
 
-/// How many messages went from whom to whom.
+/// Message counts by sender and receiver.
 type MessageCounts = SmallMap<(NodeId, NodeId), usize>;
 
 impl Transcript {

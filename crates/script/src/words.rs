@@ -1,4 +1,4 @@
-//! How positions, entries and moments are put.
+//! Formats positions, entries and times.
 
 use bytes::Bytes;
 use consensus::{DropReason, Entry, EntryKind, Instant, NodeId};

@@ -13,7 +13,7 @@ use core::fmt;
 use core::time::Duration;
 use std::error::Error;
 
-/// Everything there is.
+/// The whole state of a running script.
 pub struct World<P: Protocol> {
     pub(crate) settings: P::Settings,
     pub(crate) names: P::Names,
@@ -25,15 +25,15 @@ pub struct World<P: Protocol> {
     pub(crate) now: Instant,
     pub(crate) ghost: GlobalRecord,
     pub(crate) transcript: Transcript,
-    /// Whether messages arrive at once, so that what is sent need not be told.
+    /// Whether messages arrive at once, so that sending them need not be printed.
     pub(crate) flowing: bool,
-    /// Whether only a message that is not routine need be told of.
+    /// Whether routine messages are only counted, not printed.
     pub(crate) humming: bool,
     /// How many messages were sent that are not routine.
     pub(crate) notable: u64,
     /// How often in a row a deadline was no later than the clock.
     pub(crate) idle: u32,
-    /// Keeps what all this looks like, if somebody watches.
+    /// Records the steps of the run, if recording is on.
     pub(crate) recorder: Option<Recorder>,
 }
 
@@ -55,7 +55,7 @@ impl fmt::Display for UnknownMember {
 
 impl Error for UnknownMember {}
 
-/// The clocks move, but nothing gets done: the protocol asks to be woken at a moment that has passed.
+/// The error when a protocol makes no progress: it asks to be woken at a time that has already passed.
 #[derive(Debug)]
 pub(crate) struct BusyLoop(pub(crate) NodeId);
 

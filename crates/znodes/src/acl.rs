@@ -1,8 +1,8 @@
-//! Who may do what with a node.
+//! Access lists: identities and their permissions on a node.
 
 use alloc::string::String;
 
-/// Somebody, as a scheme of authentication names him: `world:anyone`, `ip:127.0.0.1`, `digest:user:hash`.
+/// An identity in an authentication scheme: `world:anyone`, `ip:127.0.0.1`, `digest:user:hash`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Id {
     /// The scheme.
@@ -11,7 +11,7 @@ pub struct Id {
     pub id: String,
 }
 
-/// One line of a node's access list.
+/// One entry of a node's access list.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Acl {
     /// What is allowed.

@@ -1,4 +1,4 @@
-//! What transactions do to the tree (Java: `DataTree.processTxn`).
+//! Applies transactions to the tree (Java: `DataTree.processTxn`).
 //!
 //! Every rule holds up when it is applied again: a snapshot is made while the tree changes, and the transactions since it was begun
 //! are applied to what came out. So versions are set rather than counted, a parent's numbers only grow, and a node that is already
@@ -15,7 +15,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// What a transaction creates.
+/// A node that a transaction creates.
 struct NewNode {
     path: String,
     data: Option<Bytes>,
@@ -48,7 +48,7 @@ impl Tree {
                 Ok(Answer::Created { path, stat })
             }
             Change::Delete { path } => self.delete(header, &path, events).map(|()| Answer::Deleted),
-            // Who changed the list of servers is told the new one.
+            // The client that changed the list of servers gets the new list.
             Change::SetData { path, data, version } if kind == Kind::RECONFIG => {
                 let stat = self.set_data(header, &path, data.clone(), version, events)?;
                 Ok(Answer::Data { data, stat })
@@ -58,7 +58,7 @@ impl Tree {
             // Whether it holds was decided when it was prepared.
             Change::Check { .. } => Ok(Answer::Deleted),
             Change::Error { code } => Err(ErrorCode::from_number(code).unwrap_or(ErrorCode::SystemError)),
-            // No multi holds another: the leader refuses it, and so does whoever reads the log.
+            // A multi cannot contain another: the leader refuses it, and so does the log's decoder.
             Change::Multi(_) => Err(ErrorCode::MarshallingError),
         }
     }
@@ -107,7 +107,8 @@ impl Tree {
         let numbers = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes));
         let path: Arc<str> = path.into();
         let slot = self.attach(Node::new(path.clone(), data.as_deref(), numbers, acl), parent);
-        // What is counted now may be written into this very node. Whoever made it is told what he made (Java: `DataTree.createNode`).
+        // Take the Stat first: the quota usage counted below may be written into this very node. The client gets the Stat of the node as it
+        // created it (Java: `DataTree.createNode`).
         let stat = self.stat_of(slot);
         if let Some(subject) = quota::limited(&path) {
             self.quotas.insert(subject);
@@ -124,7 +125,7 @@ impl Tree {
 
     fn delete(&mut self, header: &Header, path: &str, events: &mut Vec<Event>) -> Result<(), ErrorCode> {
         if path::is_special(path) {
-            // The leader refuses it, too; whoever sent this knows other nodes by these names.
+            // The leader refuses this too. The sender of this transaction means other nodes by these paths.
             return Err(ErrorCode::BadArguments);
         }
         let zxid = header.position.zxid() as i64;

@@ -1,4 +1,4 @@
-//! Who may do what, and which access lists may be set.
+//! Permission checks, and validation of new access lists.
 
 use crate::{Acl, ErrorCode, Id, Permissions, Settings, sizes};
 use alloc::collections::BTreeSet;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::net::Ipv6Addr;
 
 impl Settings {
-    /// Whether somebody known as `ids` may do any of `wanted` with a node that has this access list (Java:
+    /// Whether a client with the identities `ids` has any of the permissions `wanted` on a node with this access list (Java:
     /// `ZooKeeperServer.checkACL`).
     pub fn allows(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> bool {
         if self.skip_acl || acl.is_empty() || ids.iter().any(|id| id.scheme == "super") {
@@ -24,7 +24,7 @@ impl Settings {
         if self.allows(acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
-    /// The access list that is set when somebody known as `ids` asks for `acl`: without duplicates, and with `auth` spelled out
+    /// The access list that is set when a client with the identities `ids` asks for `acl`: without duplicates, and with `auth` expanded
     /// (Java: `PrepRequestProcessor.fixupACL`).
     pub(crate) fn fix(&self, acl: Vec<Acl>, ids: &[Id]) -> Result<Vec<Acl>, ErrorCode> {
         if acl.is_empty() {
@@ -56,7 +56,7 @@ impl Settings {
         Ok(fixed)
     }
 
-    /// What whoAmI calls somebody: a digest's user without the digest (Java: `AuthUtil.getClientInfos`).
+    /// The user name that whoAmI reports for an identity. For `digest` it is the user without the hash (Java: `AuthUtil.getClientInfos`).
     pub(crate) fn user<'a>(&self, id: &'a Id) -> &'a str {
         match id.scheme.as_str() {
             scheme if !self.has_scheme(scheme) => "",
@@ -65,7 +65,7 @@ impl Settings {
         }
     }
 
-    /// Whether there is somebody who authenticates by this scheme (Java: `ProviderRegistry`).
+    /// Whether this scheme has an authentication provider (Java: `ProviderRegistry`).
     fn has_scheme(&self, scheme: &str) -> bool {
         scheme == "ip" || self.proves(scheme)
     }
@@ -128,7 +128,7 @@ fn network(text: &str) -> Option<(Address, u32)> {
     (bits <= address.width).then_some((address, bits))
 }
 
-/// An address as a number of so many bits.
+/// An IP address as a number, with its width in bits.
 #[derive(Clone, Copy)]
 struct Address {
     number: u128,

@@ -1,4 +1,4 @@
-//! What a node weighs in the digest of the whole tree.
+//! A node's contribution to the digest of the whole tree.
 //!
 //! The digest of a tree is the wrapping sum of its nodes' (Java: `AdHash`), and that of a node is the CRC-32 of (Java:
 //! `DigestCalculator`, version 2)
@@ -13,7 +13,7 @@
 use crate::path::ZOOKEEPER;
 use crc32fast::Hasher;
 
-/// A node's numbers as they are kept on disk, and the CRC-32 of its path and data: all that its digest is made of.
+/// A node's Stat as it is stored on disk, and the CRC-32 of its path and data. These are all the inputs of its digest.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(crate) struct StoredStat {
     pub(crate) czxid: i64,

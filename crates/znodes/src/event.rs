@@ -1,9 +1,9 @@
-//! What watchers, and whoever serves sessions, want to hear of a transaction.
+//! The events of a transaction, for watchers and for the server that holds the sessions' connections.
 
 use crate::Acl;
 use alloc::sync::Arc;
 
-/// Something that a transaction did.
+/// An event caused by a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// A node changed. (What its parent's watchers hear follows from it.)
@@ -17,7 +17,7 @@ pub enum Event {
         /// Its parent's, which decides who hears that the parent's children changed. Empty for `DataChanged`.
         parent_acl: Arc<[Acl]>,
     },
-    /// A session ended: whoever serves it lets its client go.
+    /// A session ended. The server that serves it disconnects its client.
     SessionClosed(i64),
 }
 

@@ -8,8 +8,8 @@ use consensus::NodeId;
 /// Far more sessions than end in the time that a follower may lag behind.
 const KEPT: usize = 100_000;
 
-/// The latest sessions of which the whole ensemble knew, and that ended. A follower that has not heard of it yet may still forward what
-/// their clients ask for, and that is not to be taken for the wish of a local session. (Java's leader takes it so.)
+/// The most recently ended global sessions. A follower that does not know yet that one has ended may still forward its client's requests.
+/// Those must not be mistaken for requests of a local session. (Java's leader does mistake them.)
 #[derive(Debug, Default)]
 pub(crate) struct EndedSessions {
     sessions: BTreeSet<i64>,

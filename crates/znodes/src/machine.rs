@@ -1,4 +1,4 @@
-//! The tree behind the trait by which every state machine is known.
+//! Implements the state machine trait for the tree.
 
 use crate::local::EndedSessions;
 use crate::owner::may_be_a_mark;
@@ -56,7 +56,8 @@ impl StateMachine for Tree {
         self.answer(&query)
     }
 
-    /// Every session gets its whole time-out again, and belongs to whoever asks first (Java: `LeaderSessionTracker`'s constructor).
+    /// Every session gets its full time-out again, and is owned by the first server that sends a request for it (Java:
+    /// `LeaderSessionTracker`'s constructor).
     fn lead(&mut self, now: Instant) {
         self.now = now;
         self.outlook.clear();

@@ -7,9 +7,9 @@
 //!                              └───┴───┴───┘     └───┴───┴───┘
 //! ```
 //!
-//! A node costs one slot, its path, its data, and 8 bytes in the index; no node moves when the tree grows. Children are linked, the
-//! newest first, so that adding and removing one takes the same time however many there are. Each node knows how many are below it:
-//! counting them when somebody asks would take as long as the tree is large.
+//! A node costs one slot, its path, its data, and 8 bytes in the index; no node moves when the tree grows. Children are linked, the newest
+//! first, so that adding and removing one takes the same time however many there are. Each node knows how many are below it: counting them
+//! on request would take as long as the tree is large.
 //!
 //! While a snapshot walks the tree, a removed node is only *buried*: it keeps its links, so that a walk that stands on it finds the
 //! way on. A walk that follows the links (`after`) visits every node that was there when it began and still is, each path at most
@@ -25,7 +25,7 @@ use core::hash::BuildHasher;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-/// Names a node for as long as it lives.
+/// The index of a node. It is stable for as long as the node exists.
 pub(crate) type NodeSlot = u32;
 
 /// No node.
@@ -47,7 +47,7 @@ pub(crate) struct Node {
     first_child: NodeSlot,
     next: NodeSlot,
     previous: NodeSlot,
-    /// Somebody has a copy, and is to hear when it is out of date.
+    /// The node was shared, so its next change must be reported in `outdated`.
     is_shared: Cell<bool>,
 }
 
@@ -96,11 +96,11 @@ pub(crate) struct Nodes {
     burying: bool,
     /// The path of slots that hold nothing.
     vacant: Arc<str>,
-    /// Nodes that have changed since they were shared. `None` until somebody asks for them.
+    /// Nodes that have changed since they were shared. `None` until the caller first asks for them.
     outdated: RefCell<Option<Vec<Arc<str>>>>,
 }
 
-/// Where a path's node is. The hash is kept so that the index can grow without looking at the nodes.
+/// The index entry that maps a path to its node's slot. The hash is kept so that the index can grow without looking at the nodes.
 struct IndexEntry {
     hash: u32,
     slot: NodeSlot,

@@ -1,4 +1,4 @@
-//! What the field `ephemeralOwner` says (Java: `EphemeralType`).
+//! The meaning of the field `ephemeralOwner` (Java: `EphemeralType`).
 //!
 //! ```text
 //!   0                      a plain node
@@ -22,13 +22,13 @@ pub(crate) const TTL_MARKS: RangeInclusive<i64> = EXTENDED as i64 + 1..=EXTENDED
 /// What marked them in 3.5.3, and looks like sessions of a server 128 (Java: `EphemeralTypeEmulate353`).
 const TTL_MARKS_353: RangeInclusive<i64> = CONTAINER + 1..=CONTAINER + TTL_MAX;
 
-/// Whether what stands for a session may be the mark of a node with a time to live. Whoever ended that session would delete all such
-/// nodes, so only one that is known to live, or to have lived, may end.
+/// Whether this session id could also be the marker of a TTL node. Closing such a session would delete all nodes with that marker. So it
+/// may be closed only if it is known to exist, or to have existed.
 pub(crate) fn may_be_a_mark(session: i64) -> bool {
     TTL_MARKS.contains(&session) || TTL_MARKS_353.contains(&session)
 }
 
-/// Whose a node is.
+/// The owner of a node, decoded from `ephemeralOwner`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EphemeralOwner {
     /// Nobody's: it stays.

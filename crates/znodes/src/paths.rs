@@ -1,4 +1,4 @@
-//! Paths that belong together, and how many bytes they take.
+//! Sets of paths that track their size in bytes.
 
 use alloc::collections::BTreeSet;
 use alloc::collections::btree_set::Iter;

@@ -14,7 +14,7 @@ use consensus::Position;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-/// A node as it will be.
+/// A node as it will be after the prepared transactions are applied.
 #[derive(Clone, Debug)]
 pub(crate) struct PendingNode {
     pub(crate) path: Arc<str>,
@@ -24,7 +24,7 @@ pub(crate) struct PendingNode {
     pub(crate) data_length: usize,
 }
 
-/// What is prepared and not applied.
+/// Changes that are prepared but not applied yet.
 #[derive(Debug)]
 pub(crate) struct PendingChanges {
     records: HashMap<Arc<str>, PendingRecord, FixedState>,

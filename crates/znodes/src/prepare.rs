@@ -17,11 +17,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{NodeId, Position};
 
-/// The most bytes of the paths of a session's ephemeral nodes, where [`crate::Settings::txn_bytes_max`] is not less: far more than
-/// anybody has, and little enough for one packet.
+/// The limit on the total path bytes of a session's ephemeral nodes, unless [`crate::Settings::txn_bytes_max`] is lower. It is far more
+/// than real sessions use, and small enough for one packet.
 const EPHEMERAL_BYTES_MAX: usize = 32 << 20;
 
-/// Who asks, and the place that the transaction will have.
+/// The sender of a request, and the position and time that its transaction will have.
 struct RequestContext {
     session: i64,
     ids: Vec<Id>,
@@ -107,7 +107,7 @@ impl Tree {
     /// Whose session it is does not matter: time itself may ask.
     fn prepare_close_session(&mut self, asking: &RequestContext) -> (Kind, Change) {
         let mut paths = self.ephemerals.get(&asking.session).cloned().unwrap_or_default().into_set();
-        // What is outstanding knows better, and be it that a node will be somebody else's by then.
+        // Pending changes override the tree, even if they give a node to another session.
         paths.retain(|path| self.outlook.get(path).is_none());
         paths.extend(self.outlook.owned_by(asking.session).cloned());
         // There may be very many, and siblings stand together: their parent changes once.

@@ -1,4 +1,4 @@
-//! What clients want to know, and how everything is answered.
+//! Read requests, and the responses to both reads and writes.
 
 use crate::{Acl, ErrorCode, Id, Stat};
 use alloc::string::String;
@@ -16,7 +16,7 @@ pub struct Query {
     pub op: ReadOp,
 }
 
-/// A read. Watches are the business of whoever keeps [`crate::Watches`]: reads say nothing of them.
+/// A read operation. It carries no watch: the server that keeps [`crate::Watches`] handles those.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the names are ZooKeeper's own (ZooDefs.OpCode)")]
 pub enum ReadOp {
@@ -51,7 +51,7 @@ pub enum ReadOp {
 /// The answer to a request or a query: an error that clients see is an answer, too.
 pub type Response = Result<Answer, ErrorCode>;
 
-/// What was done, or found.
+/// The result of a successful operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are the wire's own")]
 pub enum Answer {
@@ -59,7 +59,7 @@ pub enum Answer {
         timeout: i32,
     },
     SessionClosed,
-    /// create, create2, createContainer, createTTL; who used `create` is not told the Stat.
+    /// create, create2, createContainer, createTTL. The reply to a plain `create` omits the Stat.
     Created {
         path: String,
         stat: Stat,
@@ -100,7 +100,7 @@ pub enum OpAnswer {
     Failed { code: i32 },
 }
 
-/// One line of whoAmI.
+/// One entry of a whoAmI reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are the wire's own")]
 pub struct ClientInfo {

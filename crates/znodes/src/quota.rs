@@ -1,4 +1,4 @@
-//! How much may be below a node, and how much is.
+//! Quotas: the limits and the usage of a subtree.
 //!
 //! The quota of `/a` stands in the data of two nodes, as text: what is allowed in `/zookeeper/quota/a/zookeeper_limits`, what is
 //! used in `/zookeeper/quota/a/zookeeper_stats`. The latter is kept up to date by every server on its own, without transactions.
@@ -72,7 +72,7 @@ pub fn stats_of(path: &str) -> String {
     format!("{QUOTA}{path}/{STATS}")
 }
 
-/// What stands there (Java: `StatsTrack`): `count=4,bytes=5=;byteHardLimit=9;countHardLimit=9`, −1 where nothing is said.
+/// The content of a quota node (Java: `StatsTrack`): `count=4,bytes=5=;byteHardLimit=9;countHardLimit=9`. −1 means not set.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct QuotaUsage {
     values: BTreeMap<String, i64>,

@@ -16,7 +16,7 @@ impl Tree {
         self.look(query.session, &query.ids, &query.op)
     }
 
-    /// What a [`Query`] asks for, asked by somebody known as `ids`.
+    /// Runs the read of a [`Query`] for a client with the identities `ids`.
     pub fn look(&self, session: i64, ids: &[Id], op: &ReadOp) -> Response {
         match op {
             ReadOp::Exists { path } => self.exists(path, ids),
@@ -37,7 +37,7 @@ impl Tree {
         }
     }
 
-    /// exists, asked by somebody known as `ids`. The reads that come by the thousand can be had without a [`Query`].
+    /// exists, for a client with the identities `ids`. The most frequent reads can be called without a [`Query`].
     pub fn exists(&self, path: &str, ids: &[Id]) -> Response {
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);
@@ -51,7 +51,7 @@ impl Tree {
         Ok(Answer::Data { data: self.nodes.get(slot).data.clone(), stat: self.stat_of(slot) })
     }
 
-    /// getData, for who copies the data at once.
+    /// getData, for a caller that copies the data at once.
     pub fn data(&self, path: &str, ids: &[Id]) -> Result<(Option<&[u8]>, Stat), ErrorCode> {
         let slot = self.readable(path, Permissions::READ, ids)?;
         Ok((self.nodes.get(slot).data.as_deref(), self.stat_of(slot)))
@@ -104,7 +104,7 @@ impl Tree {
         Ok(answers)
     }
 
-    /// The node at `path`, if somebody known as `ids` may do any of `wanted` with it.
+    /// The node at `path`, if a client with the identities `ids` has any of the permissions `wanted` on it.
     fn readable(&self, path: &str, wanted: Permissions, ids: &[Id]) -> Result<NodeSlot, ErrorCode> {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         self.settings.permit(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;

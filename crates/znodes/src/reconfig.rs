@@ -8,7 +8,7 @@ use alloc::string::String;
 use bytes::Bytes;
 use consensus::{NodeId, Position};
 
-/// Another list of servers, as a client asks for it.
+/// A client's request to change the list of servers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Reconfig {
     /// Servers to be added, separated by commas.

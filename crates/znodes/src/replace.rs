@@ -1,4 +1,4 @@
-//! A tree that an operator brings takes the place of a server's own (Java: `ZooKeeperServer.restoreFromSnapshot`).
+//! Replaces a server's tree with one that an operator uploaded (Java: `ZooKeeperServer.restoreFromSnapshot`).
 
 use crate::Tree;
 use crate::nodes::ROOT;
@@ -7,7 +7,7 @@ use crate::verify::DigestCheck;
 use bytes::Bytes;
 use consensus::Position;
 
-/// What `/zookeeper/config` holds. It tells of the ensemble that serves a tree, not of the one from which the tree came.
+/// The content of `/zookeeper/config`. It describes the ensemble that serves a tree, not the one that the tree came from.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct ConfigNode {
     text: Bytes,

@@ -1,4 +1,4 @@
-//! What four-letter words, the admin server and metrics ask for.
+//! Statistics and listings for four-letter words, the admin server and metrics.
 
 use crate::acls::anyone;
 use crate::digest::{self, StoredStat};

@@ -1,4 +1,4 @@
-//! What clients want written.
+//! Write requests.
 
 use crate::{Acl, ErrorCode, Id, Reconfig};
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! A tree out of a snapshot: see [`crate::snapshot`] for its form. Every byte is doubted.
+//! Restores a tree from a snapshot: see [`crate::snapshot`] for the format. All input is validated.
 
 mod reader;
 
@@ -16,7 +16,7 @@ use bytes::Bytes;
 use consensus::{Position, RestoreError};
 use reader::Reader;
 
-/// Which list a number in the snapshot stands for here.
+/// Maps the snapshot's access list numbers to this tree's keys.
 type AclNumbers = BTreeMap<i64, AclKey>;
 
 impl Tree {

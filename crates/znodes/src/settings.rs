@@ -1,4 +1,4 @@
-//! What an operator can set about the tree.
+//! The tree's settings.
 
 use crate::Id;
 use alloc::string::String;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use consensus::NodeId;
 use core::time::Duration;
 
-/// How this server's tree behaves. Members of one ensemble are to agree on most of it.
+/// The settings of this server's tree. Most of them should be the same on all members of an ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
     /// This server.
@@ -21,7 +21,7 @@ pub struct Settings {
     pub enforce_quota: bool,
     /// skipACL: everybody may do everything.
     pub skip_acl: bool,
-    /// DigestAuthenticationProvider.superDigest, `user:base64(sha1(user:password))`: whoever knows the password may do everything.
+    /// DigestAuthenticationProvider.superDigest, `user:base64(sha1(user:password))`: a client with this password has all permissions.
     pub super_digest: Option<String>,
     /// Which schemes of authentication there are beside `world`, `ip` and `auth`.
     pub schemes: AuthSchemes,
@@ -46,7 +46,7 @@ pub struct Settings {
     pub hash_seed: u64,
 }
 
-/// Which schemes of authentication there are (Java: `ProviderRegistry`). An access list may not name any other.
+/// The enabled authentication schemes (Java: `ProviderRegistry`). An access list may not name any other.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthSchemes {
     /// `digest`: unless DigestAuthenticationProvider.enabled is false.

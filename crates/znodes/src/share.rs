@@ -1,4 +1,4 @@
-//! Copies of single nodes, for those who answer reads without the tree. The tree knows which copies are out of date.
+//! Copies of single nodes, for threads that answer reads without the tree. The tree tracks which copies are out of date.
 
 use crate::{Acl, Stat, Tree};
 use alloc::sync::Arc;

@@ -1,4 +1,4 @@
-//! How long transactions are on the wire and in the log: whoever reads them has a bound.
+//! The size of transactions on the wire and in the log. It matters because every reader has a size limit.
 
 use crate::{Acl, Change, Id, paths};
 use bytes::Bytes;

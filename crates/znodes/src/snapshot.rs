@@ -9,7 +9,7 @@
 //!   zxid 8   version 4   digest 8             of the tree when it ended, if digests are kept
 //! ```
 //!
-//! It is *fuzzy*: sessions and access lists are those of the beginning, but each node is as it was when the walk came to it. Whoever
+//! It is *fuzzy*: sessions and access lists are those of the beginning, but each node is as it was when the walk came to it. A server that
 //! restores it applies the transactions after the first zxid again, and has at the last zxid a tree with that digest.
 //!
 //! A node's access list must be among those written: a list that changed since the beginning is written as it was, and a node that was
@@ -24,7 +24,7 @@ use alloc::vec::{self, Vec};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::Position;
 
-/// A snapshot that is under way, as the tree remembers it.
+/// The tree's state for a snapshot in progress.
 #[derive(Debug)]
 pub(crate) struct SnapshotWalk {
     id: u64,
@@ -42,14 +42,14 @@ impl SnapshotWalk {
     }
 }
 
-/// Where a snapshot in progress stands.
+/// The position of a snapshot in progress.
 #[derive(Debug)]
 pub struct SnapshotCursor {
     walk: u64,
     stage: Stage,
 }
 
-/// What comes next.
+/// The part of the snapshot that is written next.
 #[derive(Debug)]
 enum Stage {
     Head { sessions: Vec<(i64, i32)> },

@@ -1,6 +1,6 @@
-//! What is known about a node beside its data.
+//! A node's metadata.
 
-/// A node's numbers, as clients see them.
+/// A node's metadata, as clients see it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stat {
     /// The transaction that created it.

@@ -13,7 +13,7 @@ use core::time::Duration;
 /// Nodes looked at before other work gets its turn.
 const NODES_AT_A_TIME: usize = 1_000;
 
-/// When the leader looks for what may go, and what it has found.
+/// The leader's periodic search for containers and TTL nodes to delete: its schedule and its results.
 #[derive(Debug)]
 pub(crate) struct ContainerSweep {
     interval: Duration,
@@ -26,7 +26,7 @@ pub(crate) struct ContainerSweep {
     next_delete: Instant,
 }
 
-/// How far a look has come.
+/// The position of a sweep in progress.
 #[derive(Clone, Copy, Debug)]
 enum SweepCursor {
     Containers(Option<NodeSlot>),

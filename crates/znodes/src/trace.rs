@@ -1,8 +1,8 @@
-//! Whether a transaction was part of what made a tree.
+//! Checks whether a transaction is part of a tree's history.
 //!
 //! Servers that go back to different beginnings all count their transactions from 1 and their epochs, too: by zxids alone their histories
-//! cannot be told apart. But a node keeps the zxid *and* the leader's clock of the transactions that created it and last set it. Where both
-//! agree it was the same transaction, and so was everything before it.
+//! cannot be distinguished. But a node keeps the zxid *and* the leader's clock of the transactions that created it and last set it. Where
+//! both agree it was the same transaction, and so was everything before it.
 
 use crate::{Change, Header, Tree, Txn};
 

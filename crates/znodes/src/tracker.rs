@@ -1,5 +1,5 @@
-//! An account of sessions: when they expire, and which server their client talks to. A leader has one of those that the whole ensemble
-//! knows, and a server has one of those that only it knows.
+//! Session tracking: when each session expires, and which server its client is connected to. The leader has a tracker for the global
+//! sessions, and each server has one for its local sessions.
 //!
 //! Java: `SessionTrackerImpl` over `ExpiryQueue`. A session expires at the first multiple of tickTime after its time-out: so all that
 //! expire together are looked at once. A sign of life only changes the time at which
@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 
-/// What is known about sessions beside what the log says.
+/// Session state that is not in the log.
 #[derive(Debug)]
 pub struct SessionTracker {
     tick: Duration,
@@ -45,7 +45,8 @@ impl SessionTracker {
         self.postpone(id, expires);
     }
 
-    /// It was heard from, and has this time left. That may have been a while ago, and somebody else may have heard of it since.
+    /// Records that a session was heard from and has this much time left. The report may be old: another server may have heard from the
+    /// session since.
     pub fn hear(&mut self, now: Instant, id: i64, left: i32) {
         let expires = self.expiry(now, left);
         if self.sessions.get(&id).is_some_and(|session| !session.closing && session.expires < expires) {

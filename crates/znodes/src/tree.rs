@@ -55,7 +55,7 @@ pub struct Tree {
     pub(crate) walks_begun: u64,
 }
 
-/// What only a leader keeps.
+/// State that only the leader keeps.
 #[derive(Debug)]
 pub(crate) struct LeaderState {
     pub(crate) tracker: SessionTracker,
@@ -128,7 +128,7 @@ impl Tree {
             ctime: numbers.ctime,
             mtime: numbers.mtime,
             version: numbers.version,
-            // Kept is how often a child was created; clients are told how often one came or went (Java: `DataNode.copyStat`).
+            // The tree stores the number of child creations. Clients get the number of creations plus deletions (Java: `DataNode.copyStat`).
             cversion: numbers.cversion.wrapping_mul(2).wrapping_sub(children),
             aversion: numbers.aversion,
             ephemeral_owner: match self.owner(numbers) {

@@ -1,4 +1,4 @@
-//! What the log carries: deterministic, the same on every server.
+//! Transactions, as the log carries them: deterministic, and the same on every server.
 
 use crate::Acl;
 use alloc::string::String;
@@ -17,7 +17,7 @@ pub struct Txn {
     pub digest: Option<TreeDigest>,
 }
 
-/// Whose a transaction is, where it stands, and when it was prepared.
+/// A transaction's header: its session, its position, and when it was prepared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Header {
     /// The session.

@@ -1,10 +1,10 @@
-//! Whether the tree is what the leader said that it would be.
+//! Verifies the tree against the digests that the leader sends.
 
 use alloc::collections::VecDeque;
 use consensus::Position;
 
-/// Every transaction may carry the digest that the tree has after it. A difference is counted and kept, not mended: like Java's
-/// servers this one goes on.
+/// The state of digest verification. Every transaction may carry the digest that the tree has after it. A mismatch is counted and recorded,
+/// not repaired: like Java's servers, this one keeps running.
 #[derive(Debug, Default)]
 pub(crate) struct DigestCheck {
     /// A fuzzy snapshot was restored: not before this zxid is the tree that of any one moment, and then it has this digest.
@@ -20,7 +20,7 @@ const LOG_EVERY: u64 = 128;
 const LOG_LIMIT: usize = 1_024;
 
 impl DigestCheck {
-    /// The tree has this digest at `position`; the leader said `told`.
+    /// Compares the tree's digest at `position` with `told`, the digest that the leader sent.
     pub(crate) fn check(&mut self, position: Position, digest: u64, told: Option<u64>) {
         let zxid = position.zxid() as i64;
         let told = match self.fuzzy_until {

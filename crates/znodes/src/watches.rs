@@ -1,4 +1,4 @@
-//! Who wants to hear of what. Not replicated: every server keeps the watches of its own clients.
+//! Watches on nodes. Not replicated: every server keeps the watches of its own clients.
 //!
 //! There are two tables, as in Java's `DataTree`: exists and getData watch in `data`, getChildren in `children`. A standard watch
 //! is gone once it has fired; a persistent one stays and stands in both tables; a persistent recursive one stands in `data` at its
@@ -20,7 +20,7 @@ pub struct Watches<W: Ord + Copy> {
     children: WatchTable<W>,
 }
 
-/// How addWatch watches.
+/// The mode of addWatch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AddMode {
     /// 0: the node and the list of its children.
@@ -69,12 +69,12 @@ impl WatcherType {
     }
 }
 
-/// What `wchs` says.
+/// The counts that `wchs` reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WatchSummary {
     /// Watchers that watch something.
     pub watchers: usize,
-    /// Paths that somebody watches.
+    /// Paths with at least one watch.
     pub paths: usize,
     /// Watches.
     pub watches: usize,

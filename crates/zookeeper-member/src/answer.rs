@@ -1,4 +1,4 @@
-//! What the member has to say, and whose turn it is.
+//! Turns the member's results into replies, in request order.
 
 use crate::connection::WaitingRequest;
 use crate::{ConnectionId, Connections, Outcome, Reason, ServerView};
@@ -27,7 +27,7 @@ impl Connections {
         // A connection that was closed meanwhile waits for nothing.
         let Some(place) = found else { return };
         *place = Some(match outcome {
-            // Of what was applied since, its client has not been told yet.
+            // The client has not been notified yet of anything that was applied since.
             Outcome::Read(position, response) => Outcome::Read(position.max(view.led), response),
             other => other,
         });
@@ -110,7 +110,7 @@ impl Connections {
     ) {
         let zxid = position.zxid() as i64;
         if has_moved(response) {
-            // The client has gone to another server with its session, and should not be told by this one (ZOOKEEPER-710).
+            // The session has moved to another server, so this one should not reply (ZOOKEEPER-710).
             return self.close(id);
         }
         if op == opcode::CREATE_SESSION {

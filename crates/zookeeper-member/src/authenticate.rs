@@ -1,4 +1,4 @@
-//! Who a client is.
+//! Client authentication.
 
 use crate::connection::host;
 use crate::{ConnectionId, Connections, Reason, ServerView};
@@ -26,12 +26,13 @@ impl Connections {
         }
     }
 
-    /// Somebody could not show who it is, and was not let in.
+    /// Counts a client that was refused because it failed to authenticate.
     pub fn refused(&mut self) {
         self.totals.auth_failed += 1;
     }
 
-    /// As whom somebody is known who comes from `address` and shows this. As nobody: there is no such scheme here, or nothing proves it.
+    /// The identities of a client that connects from `address` and presents this proof. Empty if the scheme is not available here, or the
+    /// proof is missing.
     pub fn identify(&self, address: SocketAddr, scheme: &str, proof: Option<&[u8]>) -> Vec<Id> {
         match (scheme, proof) {
             ("digest", Some(proof)) if self.settings.tree.schemes.digest => {

@@ -22,7 +22,7 @@ use zookeeper::client::Call;
 const IDS_MAX: usize = 64;
 const ID_BYTES_MAX: usize = 16 << 10;
 
-/// Names a connection; never used twice in a process.
+/// The id of a connection. It is never reused within a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ConnectionId {
     /// Its place in the table.
@@ -38,7 +38,7 @@ impl ConnectionId {
     }
 }
 
-/// How far a client has come.
+/// The stage of a connection's lifecycle.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ConnectionStage {
     /// It has not said yet what it wants: a session, or a word.
@@ -87,7 +87,7 @@ pub(crate) struct Connection {
     pub(crate) knows_read_only: bool,
     /// As whom it is known.
     pub(crate) ids: Vec<Id>,
-    /// The same as its relay was last told.
+    /// The same identities, as last passed to its relay.
     pub(crate) shared_ids: Arc<[Id]>,
     pub(crate) login: LoginStage,
     /// All that it has sent here.
@@ -102,7 +102,7 @@ pub(crate) struct Connection {
     pub(crate) queued_reads: usize,
     /// The next request in `input` has to wait for what is in `queue`, or for another connection's.
     pub(crate) is_stuck: bool,
-    /// What it is told and was not taken by the socket yet.
+    /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
     /// More of the answer to its word is to come.
     pub(crate) has_more_text: bool,
@@ -185,7 +185,7 @@ impl Connection {
         })
     }
 
-    /// Whether it may be told more before it has read some.
+    /// Whether more output may be queued before the client reads some.
     pub(crate) fn has_room(&self) -> bool {
         self.output.len() <= OUTPUT_BYTES_HIGH
     }
@@ -209,7 +209,7 @@ impl Connection {
         self.ids.iter().map(weight).sum()
     }
 
-    /// Adds somebody whom the client has shown to be.
+    /// Adds an identity that the client has proved.
     pub(crate) fn is_also(&mut self, id: Id) {
         if !self.ids.contains(&id) {
             self.ids.push(id);

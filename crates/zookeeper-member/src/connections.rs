@@ -33,7 +33,7 @@ pub struct Settings {
     pub tree: znodes::Settings,
 }
 
-/// A write or question on its way.
+/// A write or query that waits for the replica's answer.
 pub(crate) struct PendingRequest {
     pub(crate) connection: ConnectionId,
     /// What names it in the log, for writes.
@@ -45,7 +45,7 @@ pub struct Connections {
     pub(crate) settings: Settings,
     places: Vec<Slot>,
     free: Vec<u32>,
-    /// Open sockets, also of clients that have been told goodbye, in all and by where they come from.
+    /// The number of open sockets, in total and per address. It includes those on which the server has already hung up.
     count: usize,
     of_address: BTreeMap<IpAddr, usize>,
     /// The connection that speaks for a session.
@@ -95,7 +95,7 @@ struct Slot {
     connection: Option<Connection>,
 }
 
-/// A connection, as `cons` tells of it.
+/// A connection, as `cons` reports it.
 pub struct ConnectionSummary<'a> {
     /// The client's address.
     pub address: SocketAddr,
@@ -358,7 +358,7 @@ impl Connections {
         for id in self.ids() {
             self.close(id);
         }
-        // Of others the next leader is told nothing.
+        // Discard the remaining session touches: they are not reported to the next leader.
         self.signs_of_life();
     }
 

@@ -1,8 +1,8 @@
-//! What is counted over all connections, under the names that ZooKeeper gives it.
+//! Counters over all connections, under ZooKeeper's names.
 
 use crate::{Distribution, PacketSizes, Summary};
 
-/// What was counted since the server started, or since `srst`.
+/// Counters since startup or `srst`.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
     /// Bytes that clients sent.
@@ -41,7 +41,7 @@ pub struct Counters {
     pub updatelatency: Distribution,
 }
 
-/// What is counted over all connections for `srvr`.
+/// Totals over all connections, for `srvr`.
 #[derive(Clone, Debug, Default)]
 pub struct Totals {
     /// Packets from clients.

@@ -1,10 +1,10 @@
-//! From bytes to frames.
+//! Splits a client's bytes into frames.
 
 use crate::connection::ConnectionStage;
 use crate::{ConnectionId, Connections, Reason, ServerView};
 use zookeeper::words::FourLetterWord;
 
-/// A client that has no session yet says no more than this at once. Java takes as much as from anybody.
+/// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
 const GREETING_BYTES_MAX: usize = 4096;
 
 impl Connections {

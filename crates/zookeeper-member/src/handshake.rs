@@ -1,4 +1,4 @@
-//! How a session begins, or is taken up again.
+//! The handshake that creates or resumes a session.
 
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::connections::PendingRequest;
@@ -31,7 +31,7 @@ impl Connections {
         if request.session == 0 {
             return self.begin_session(view, id);
         }
-        // Java closes the session's other connection before it looks at the password; so anybody could close anybody's.
+        // Java closes the session's other connection before it checks the password. So there any client could close any other's connection.
         if request.password != session::password(request.session)[..] {
             self.note_of_session(id, request.session, Reason::IncorrectPassword);
             return self.refuse_session(id, request.session);
@@ -77,7 +77,7 @@ impl Connections {
     }
 
     fn resume_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
-        // The client has come back over another connection: the old one is of no use to anybody.
+        // The client has reconnected, so the old connection is no longer needed.
         if let Some(old) = self.by_session.insert(session, id).filter(|&old| old != id) {
             self.close(old);
         }
@@ -170,7 +170,7 @@ impl Connections {
         zxid: i64,
         response: &znodes::Response,
     ) {
-        // The client has had it for a while: the whole ensemble was told of it now (see `local`).
+        // The client already had this session as a local one. It has just become known to the whole ensemble (see `local`).
         let was_local = self.get(id).is_some_and(|connection| connection.stage == ConnectionStage::Open);
         match response {
             Ok(_) if was_local => {}

@@ -1,8 +1,8 @@
-//! What a ZooKeeper server does for its clients, and in which order: bytes in, bytes out.
+//! The client-facing logic of a ZooKeeper server, without IO: bytes in, bytes out.
 //!
-//! A server is its replica, which says what is written and when, and [`Connections`], which know what was promised to whom. Neither has a
-//! socket, a clock or a thread. Whoever drives them, the server or the simulator, hands over what clients send, and lets each turn of the
-//! replica end here: [`turn`] has the order.
+//! A server consists of its replica, which decides what is written and when, and [`Connections`], which tracks what each client is owed.
+//! Neither has a socket, a clock or a thread. The driver (the server or the simulator) passes in what clients send, and ends each turn of
+//! the replica here. [`turn`] defines the order.
 //!
 //! ```text
 //!   receive ──▶ frames ──▶ handshake                    a session: createSession, or the leader's word that it lives
@@ -72,13 +72,13 @@ pub use view::{ServerView, last_told};
 #[cfg(feature = "mutants")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mutant {
-    /// At the end of a turn whoever asked is answered before watchers are told.
+    /// At the end of a turn, replies are sent before watch events.
     AnswersBeforeWatches,
     /// A read does not wait for what its session has written before.
     ReadsPassWrites,
     /// A leader looks who has expired before it has heard of its own clients.
     ExpiresUnheard,
-    /// Nodes that have changed are withdrawn only after clients were told.
+    /// Changed nodes are withdrawn only after replies and watch events were sent.
     WithdrawsAfterAnswers,
     /// A zxid is published before the watch events up to it are on their way.
     PublishesBeforeEvents,
@@ -86,5 +86,5 @@ pub enum Mutant {
     IgnoresRelayedReads,
 }
 
-/// How a client's request ended.
+/// The result of a client's request.
 pub type Outcome = replica::Answer<znodes::Response>;

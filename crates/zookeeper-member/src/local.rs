@@ -1,8 +1,8 @@
 //! Sessions that only this server knows (`localSessionsEnabled`). They begin, live and end here, without the leader. What their clients
 //! write goes to the leader like any other write. Java: `UpgradeableSessionTracker`, `LocalSessionTracker`.
 //!
-//! An ephemeral node ends with its session, so the whole ensemble has to know that session. With `localSessionsUpgradingEnabled` the leader
-//! is told of it just before the node is created. Without, the node is refused (Java: `QuorumZooKeeperServer.checkUpgradeSession`).
+//! An ephemeral node ends with its session, so the whole ensemble has to know that session. With `localSessionsUpgradingEnabled` the server
+//! announces it to the leader just before the node is created. Without, the node is refused (Java: `QuorumZooKeeperServer.checkUpgradeSession`).
 
 use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::vec::Vec;
@@ -14,7 +14,7 @@ use zookeeper::opcode;
 /// The number of the request that makes a session known to the whole ensemble (Java: `makeUpgradeRequest`).
 const UPGRADE_XID: i32 = 0;
 
-/// What becomes of a write of a local session.
+/// How a write from a local session is handled.
 pub(crate) enum LocalWrite {
     /// It goes to the leader.
     Forward,

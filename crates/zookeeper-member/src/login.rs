@@ -1,4 +1,4 @@
-//! Clients that log in by SASL, and servers that want to know who asks.
+//! SASL logins of clients, and enforcement of authentication.
 //!
 //! DIGEST-MD5 is judged here. Tokens of Kerberos need keys in files, so they are handed to the driver, which brings back a [`KerberosOutcome`].
 
@@ -51,7 +51,7 @@ impl core::fmt::Debug for LoginSettings {
     }
 }
 
-/// What comes of a token of Kerberos.
+/// The result of verifying a Kerberos token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KerberosOutcome {
     /// The client is sent this token, and answers with another one.
@@ -62,7 +62,7 @@ pub enum KerberosOutcome {
     Refused(String),
 }
 
-/// How far a client has come with logging in.
+/// The stage of a client's login.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) enum LoginStage {
     /// It is to send its first token, or its next one of Kerberos.
@@ -81,7 +81,7 @@ impl Connections {
     pub(crate) fn log_in(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, token: &Bytes) {
         let by_tickets = self.settings.logins.by_tickets;
         if self.settings.logins.users.is_none() && !by_tickets {
-            // As a Java server does that was not told who vouches for its clients: nothing is said, and nobody is known.
+            // Like a Java server without SASL configured: reply with no token, and add no identity.
             return self.answer_in_turn(view, id, false, |out| encode_sasl(xid, None, out));
         }
         let nonce = self.nonce(id);
@@ -170,8 +170,8 @@ impl Connections {
         STANDARD.encode(Sha1::digest([&self.settings.logins.secret[..], &place, &session].concat()))
     }
 
-    /// Whether a client may ask this, as far as who it is matters at all: one that has to show who it is may do just that before
-    /// (Java: `AuthenticationHelper.enforceAuthentication`). Otherwise it is told, and let go.
+    /// Whether a client may send this request. If authentication is required, an unauthenticated client may only authenticate (Java:
+    /// `AuthenticationHelper.enforceAuthentication`). For any other request it gets an error and is disconnected.
     pub(crate) fn is_known(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         if self.get(id).is_none_or(|connection| self.has_required_login(connection)) {
             return true;

@@ -1,4 +1,4 @@
-//! What operators may want to read in the log.
+//! Connection events for the operator's log.
 
 use crate::{ConnectionId, Connections};
 use alloc::string::String;
@@ -6,7 +6,7 @@ use core::fmt;
 use core::net::SocketAddr;
 use replica::Refusal;
 
-/// Something that befell a client's connection.
+/// An event on a client's connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectionEvent {
     /// The client's.
@@ -17,7 +17,7 @@ pub struct ConnectionEvent {
     pub reason: Reason,
 }
 
-/// What befell it.
+/// The cause of a connection event.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Reason {
     /// It was not let in: there are as many already as there may be.
@@ -107,14 +107,14 @@ pub enum Reason {
     Closed,
 }
 
-/// Who should read it.
+/// The log level of an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Severity {
-    /// Whoever looks after the server.
+    /// For the operator of the server.
     Warning,
-    /// Whoever wonders about a client.
+    /// For tracing what happened to a client.
     Information,
-    /// Whoever looks for a mistake.
+    /// For debugging.
     Detail,
 }
 
@@ -192,7 +192,7 @@ impl fmt::Display for ConnectionEvent {
 }
 
 impl Connections {
-    /// Keeps a notice for whoever writes the log.
+    /// Queues an event for the driver to log.
     pub(crate) fn note(&mut self, id: ConnectionId, reason: Reason) {
         let session = self.get(id).map_or(0, |connection| connection.session);
         self.note_of_session(id, session, reason);

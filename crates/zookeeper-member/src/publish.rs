@@ -1,11 +1,11 @@
-//! The server's side of reads on other threads: what it publishes, whom it permits to read, and how it hears of those reads.
+//! The server's side of reads on other threads: publishing nodes, permitting relays to read, and counting those reads.
 //!
 //! Each [flush](Connections::flush) has three steps. A relay may answer reads between any two calls that it makes to [`Sockets`]:
 //!
 //! | step | so that |
 //! |---|---|
-//! | 1. Nodes that have changed are withdrawn | no read misses a change that any client of this server was told of |
-//! | 2. Answers and watch events go to the relays, with a [`ReadPermit`] if nothing else waits | a read follows all that its client was told |
+//! | 1. Nodes that have changed are withdrawn | no read misses a change that this server has reported to any client |
+//! | 2. Answers and watch events go to the relays, with a [`ReadPermit`] if nothing else waits | a read follows all earlier output to its client |
 //! | 3. Nodes that were read are published, with the tree's zxid | no read shows a change, or names its zxid, before its watch event |
 
 use crate::connection::ConnectionStage;
@@ -22,7 +22,7 @@ use core::mem::take;
 use znodes::Id;
 use zookeeper::opcode;
 
-/// What the next flush is to withdraw and to publish.
+/// The nodes that the next flush withdraws and publishes.
 #[derive(Default)]
 pub(crate) struct Publisher {
     outdated: Vec<Arc<str>>,
@@ -42,9 +42,9 @@ impl Connections {
         PublishedNodes::new(&self.settings)
     }
 
-    /// Counts the reads that a connection's relay has answered. To be called before the connection [receives](Connections::receive) more
-    /// or is removed. And for all connections before anybody looks at counts, before [`Connections::close_silent`], and when
-    /// [signs of life are wanted](crate::turn::wants_signs_of_life).
+    /// Counts the reads that a connection's relay has answered. Call it before the connection [receives](Connections::receive) more or is
+    /// removed. Call it for all connections before counters are read, before [`Connections::close_silent`], and when [signs of life are
+    /// wanted](crate::turn::wants_signs_of_life).
     pub fn count_relayed(&mut self, id: ConnectionId, reads: &RelayedReads) {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::Mutant::IgnoresRelayedReads) {
@@ -105,7 +105,7 @@ impl Connections {
         }
     }
 
-    /// For step 2: whether a connection's relay may answer reads, once it has all that the connection was told.
+    /// For step 2: whether a connection's relay may answer reads, once it has received all of the connection's output.
     pub(crate) fn permit(&mut self, id: ConnectionId) -> Option<ReadPermit> {
         let (zxid, _) = self.publisher.as_ref().filter(|publisher| publisher.is_serving)?.seen;
         let connection = self.get(id)?;

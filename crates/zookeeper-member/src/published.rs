@@ -16,7 +16,7 @@ use znodes::{Id, Permissions, SharedNode};
 pub(crate) const NODES_MAX: usize = 50_000;
 const NAME_BYTES_MAX: usize = 8 << 20;
 
-/// Some nodes of the tree. Each is as it was at `zxid`, and at every later zxid that any client of this server was told of.
+/// A subset of the tree's nodes. Each is as it was at `zxid`, and at every later zxid that this server has sent to any client.
 pub struct PublishedNodes {
     nodes: HashMap<Arc<str>, PublishedNode, FixedState>,
     name_bytes: usize,
@@ -35,7 +35,7 @@ pub(crate) struct PublishedNode {
     pub(crate) children: Option<Box<str>>,
 }
 
-/// A change of what is published.
+/// A change to the published nodes.
 #[derive(Debug)]
 pub struct Update(pub(crate) UpdateKind);
 
@@ -74,7 +74,7 @@ impl PublishedNodes {
         }
     }
 
-    /// The node at `path`, if it is published and somebody known as `ids` may read it.
+    /// The node at `path`, if it is published and a client with the identities `ids` may read it.
     pub(crate) fn readable(&self, path: &str, ids: &[Id]) -> Option<&PublishedNode> {
         self.nodes.get(path).filter(|found| self.tree.allows(&found.node.acl, Permissions::READ, ids))
     }

@@ -15,7 +15,7 @@ use zookeeper::opcode;
 const REPLY_BYTES_MAX: usize = 64 << 20;
 const STAT_BYTES: usize = 68;
 
-/// One of the reads that come by the thousand: getData, exists, getChildren and getChildren2.
+/// One of the most frequent reads: getData, exists, getChildren and getChildren2.
 pub(crate) struct SimpleRead<'a> {
     pub(crate) xid: i32,
     pub(crate) op: i32,

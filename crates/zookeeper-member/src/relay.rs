@@ -1,4 +1,4 @@
-//! Between a socket on a client's thread and its connection on the server's.
+//! The relay between a socket on a client thread and its connection on the server's thread.
 //!
 //! ```text
 //!   socket ──▶ receive ──────── input ───────▶ take_input ──▶ Connections
@@ -24,7 +24,7 @@ use zookeeper::opcode;
 /// With so many bytes a relay's input or output is full. Then the connection's own back pressure acts, as with a full socket.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 
-/// One connection's bytes between two threads. Whoever drives it lets each call happen as a whole.
+/// Passes one connection's bytes between two threads. The driver must make each call atomic.
 #[derive(Debug, Default)]
 pub struct ConnectionRelay {
     input: Vec<u8>,
@@ -35,12 +35,12 @@ pub struct ConnectionRelay {
     reads: Option<RelayedReads>,
 }
 
-/// The server's word that a session is served, and that nothing of its connection waits there.
+/// The server's guarantee that a session is being served, and that its connection has nothing pending there.
 #[derive(Debug)]
 pub struct ReadPermit {
     /// It had received so much.
     pub(crate) received_bytes: u64,
-    /// The client was told of nothing later, and has all its watch events up to here.
+    /// The client has been sent no later zxid, and has all its watch events up to this one.
     pub(crate) zxid: i64,
     pub(crate) ids: Arc<[Id]>,
 }

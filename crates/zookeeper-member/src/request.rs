@@ -1,4 +1,4 @@
-//! What a client asks for once it has a session.
+//! Handles a client's requests once it has a session.
 
 use crate::connection::WaitingRequest;
 use crate::connections::PendingRequest;

@@ -1,11 +1,11 @@
-//! What clients want of the replica.
+//! Client requests for the replica.
 
 use alloc::vec::Vec;
 use consensus::SessionNote;
 use replica::{Event, Token};
 use znodes::{Query, Request};
 
-/// What clients want of the replica. Its next turn begins with it.
+/// Client requests queued for the replica. Its next turn begins with them.
 #[derive(Debug, Default)]
 pub struct ReplicaRequests {
     /// Each is answered once, with [`crate::Connections::answered`].

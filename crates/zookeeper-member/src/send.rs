@@ -1,4 +1,4 @@
-//! What is on its way to clients, and how much may wait for them.
+//! Output to clients, and the limits on how much is buffered.
 
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::holds_frame;
@@ -13,22 +13,22 @@ pub(crate) const OUTPUT_BYTES_HIGH: usize = 256 << 10;
 const EVENT_BYTES_MAX: usize = 64 << 20;
 /// Bytes of one client's requests that may wait for their turn.
 const QUEUE_BYTES_HIGH: usize = 1 << 20;
-/// Bytes that are kept for all clients together, theirs and what they are told. Above it, who has more than a little is let go.
+/// The limit on buffered input and output of all clients together. Above it, clients with more than a small buffer are disconnected.
 const KEPT_BYTES_MAX: usize = 512 << 20;
 /// A little.
 const KEPT_BYTES_LITTLE: usize = 64 << 10;
 /// Memory that a connection keeps between its replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 
-/// Where connections lead: sockets, or what a test has in their place.
+/// The destination of the connections' output: sockets, or a test's stand-ins.
 pub trait Sockets {
-    /// Takes off `output` what there is room for. A `permit` is for the connection's [relay](crate::Relay::deliver).
+    /// Takes off `output` what there is room for. A `permit` is for the connection's [relay](crate::ConnectionRelay::deliver).
     fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult;
 
     /// Changes what is [published](Connections::begin_publishing).
     fn update(&mut self, update: Update);
 
-    /// The client is told that nothing more comes.
+    /// Signals the end of the stream to the client.
     fn hang_up(&mut self, id: ConnectionId);
 
     /// The client may be [listened to](Connections::is_listening_to) again. If it `has_more` to be answered it is to be
@@ -36,7 +36,7 @@ pub trait Sockets {
     fn listen(&mut self, id: ConnectionId, has_more: bool);
 }
 
-/// How an attempt to send ended.
+/// The result of an attempt to send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SendResult {
     /// Everything is gone.
@@ -154,7 +154,8 @@ impl Connections {
         }
     }
 
-    /// Whether a client's next request has to wait until others are answered, until it has read what it was told, or until its login is judged.
+    /// Whether a client's next request has to wait: until others are answered, until the client has read its replies, or until its login is
+    /// verified.
     ///
     /// Java stops reading a connection that has a request outstanding while there are more than globalOutstandingLimit in all
     /// (`ServerCnxn.incrOutstandingAndCheckThrottle`).

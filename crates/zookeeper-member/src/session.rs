@@ -1,4 +1,4 @@
-//! Sessions: who was heard from, who was not for too long.
+//! Session liveness: which clients were heard from, and which were silent for too long.
 
 use crate::connection::{Connection, ConnectionStage};
 use crate::{ConnectionId, Connections, ServerView};
@@ -10,7 +10,7 @@ use core::time::Duration;
 /// its time-out, in steps of this length (Java: NIOServerCnxnFactory's ExpiryQueue).
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// A client has said something over its session.
+/// A record that a session's client was heard from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SessionTouch {
     /// The session.
@@ -56,7 +56,7 @@ impl Connections {
     fn expire(&mut self, id: ConnectionId) {
         self.counters.sessionless_connections_expired += 1;
         if let Some(connection) = self.get_mut(id) {
-            // Who does not read what it was told last is not waited for either.
+            // Do not wait for a client that does not read its last output, either.
             if connection.stage == ConnectionStage::Closing {
                 connection.output.clear();
             }
@@ -65,7 +65,7 @@ impl Connections {
         self.mark(id);
     }
 
-    /// A session has ended: its client is let go, unless it asked for that itself and is about to be told.
+    /// A session has ended. Disconnects its client, unless the client closed the session itself and still waits for the reply.
     pub(crate) fn session_closed(&mut self, session: i64) {
         let Some(&id) = self.by_session.get(&session) else { return };
         if self.get(id).is_some_and(|connection| !connection.is_closing_session()) {
@@ -75,7 +75,7 @@ impl Connections {
 }
 
 impl Connection {
-    /// What is still to be told of its session. A session that only reads here is nobody else's business.
+    /// Takes the session touch that is not reported yet. A read-only session is local to this server, and is not reported.
     pub(crate) fn take_sign_of_life(&mut self) -> Option<SessionTouch> {
         if self.stage != ConnectionStage::Open || self.is_read_only {
             return None;

@@ -1,9 +1,9 @@
-//! What `cons` tells of a connection (Java: `ServerCnxn`).
+//! Per-connection statistics for `cons` (Java: `ServerCnxn`).
 
 use crate::RelayedReads;
 use consensus::{Instant, WallTime};
 
-/// Counts of one connection.
+/// The statistics of one connection.
 #[derive(Clone, Debug)]
 pub struct ConnectionStats {
     /// Milliseconds since 1970 when it was established.
@@ -51,7 +51,7 @@ impl ConnectionStats {
     /// An operation was answered.
     pub(crate) fn answered(&mut self, operation: &'static str, xid: i32, zxid: i64, since: Instant, now: Instant) -> u64 {
         let latency = now.since(since).as_nanos() as u64 / 1_000_000;
-        // Pings and the like are not what anybody wants to know of.
+        // Pings and other special requests have negative xids, which are not worth reporting.
         if xid >= 0 {
             self.last_xid = xid.into();
         }

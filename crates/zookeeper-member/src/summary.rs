@@ -1,4 +1,4 @@
-//! Values of which one wants to know the least, the greatest and the mean, and how they are spread.
+//! Summaries of values: minimum, maximum, mean and distribution.
 
 use alloc::boxed::Box;
 

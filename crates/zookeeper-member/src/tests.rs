@@ -24,7 +24,7 @@ use zookeeper::client::{Call, ConnectRequest, ConnectResponse, Incoming, Reply, 
 
 const ME: NodeId = NodeId(1);
 
-/// Sockets that take nothing: what there is to say is read where it waits.
+/// Sockets that accept nothing. Tests read the output from the connection's buffer.
 struct BlockedSockets;
 
 impl Sockets for BlockedSockets {
@@ -101,7 +101,7 @@ impl World {
         result
     }
 
-    /// Somebody connects.
+    /// Connects a new client.
     fn connect(&mut self) -> ConnectionId {
         self.connect_from("127.0.0.1:40000").expect("there is room")
     }
@@ -133,7 +133,7 @@ impl World {
         self.send(id, &bytes);
     }
 
-    /// A turn: what was asked for is done, watchers hear of it, and whoever asked is answered.
+    /// Runs a turn: applies the requests, sends the watch events, and replies to the clients.
     fn turn(&mut self) {
         let requests = self.connections.take_requests();
         for note in requests.notes {
@@ -156,7 +156,7 @@ impl World {
         self.look(|connections, view| connections.settle(view));
     }
 
-    /// Somebody's write is applied, as if it came from another server.
+    /// Applies a write as if it came from a client of another server.
     fn apply(&mut self, request: Request) -> (Position, znodes::Response) {
         let applied = self.tree.applied();
         let position = Position::new(1, applied.index + 1);
@@ -181,7 +181,7 @@ impl World {
         frames
     }
 
-    /// What a client has been told since it last looked.
+    /// The messages sent to a client since the last call.
     fn hear(&mut self, id: ConnectionId) -> Vec<Incoming> {
         let frames = self.frames(id);
         let operations = self.operations.entry(id).or_default();

@@ -1,16 +1,16 @@
-//! The order of a server's turn. It stands here, and whoever drives a server keeps it by calling these, one after the other:
+//! The order of a server's turn. It is defined here, and the driver keeps it by making these calls in sequence:
 //!
 //! ```text
 //!   before an event      [`Connections::before`]   signs of life, if the leader is about to look who has expired, or asks for them
 //!   the event            `replica::Replica::handle`
 //!   what comes of it     [`Connections::on_happened`], `on_answer`, `on_session`, `on_serving`, as it comes: kept in this order
 //!        … more events, as many as there are …
-//!   the end of the turn  [`Connections::settle`]   watchers are told, whoever asked is answered, clients are let go: in the order in which
-//!                                                 it came about; then reads are answered that waited for it, and requests go on
+//!   the end of the turn  [`Connections::settle`]   watch events, replies and disconnects: in the order in which
+//!                                                  they arose; then waiting reads are answered, and requests go on
 //! ```
 //!
-//! An event may take the tree further than what was told of the one before. So nothing is read from it before all has been told, or a client
-//! could see a change before its watch has told it; and between the first event of a turn and its end nothing is heard from clients.
+//! An event may advance the tree before the results of the previous event were sent. So the tree is not read until all results are sent;
+//! otherwise a client could see a change before its watch event. No client input is handled between the first event of a turn and its end.
 
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ use zab::{Message, Packet};
 /// Room for so much news is kept from turn to turn.
 const NEWS_RESERVED: usize = 4096;
 
-/// Something that a turn has brought about, for clients.
+/// A result of a turn that concerns clients.
 pub(crate) enum ClientEvent {
     Happened(Position, Vec<znodes::Event>),
     Answer(Token, Outcome),
@@ -89,7 +89,7 @@ impl Connections {
         self.told.is_empty()
     }
 
-    /// The turn is over: everything that it brought about is told, and then what waits for it is read from the tree.
+    /// Ends the turn: sends all its results to the clients, then answers the waiting reads from the tree.
     pub fn settle(&mut self, view: &ServerView<'_>) {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::Mutant::AnswersBeforeWatches) {

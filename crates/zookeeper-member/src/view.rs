@@ -1,14 +1,14 @@
-//! The server, as those see it who answer clients.
+//! The view of the server that is used to answer clients.
 
 use consensus::{Instant, Position, StateMachine};
 use core::cell::Cell;
 use zab::Zab;
 use znodes::Tree;
 
-/// The server at one moment: nothing is written while it is looked at.
+/// The server's state at one moment. Nothing is written while the view exists.
 pub struct ServerView<'a> {
     pub(crate) tree: &'a Tree,
-    /// The last transaction that clients are told of.
+    /// The last transaction, as reported to clients.
     pub(crate) zxid: i64,
     /// A client that has seen more is sent away.
     pub(crate) zxid_max: i64,
@@ -23,11 +23,11 @@ pub struct ServerView<'a> {
 }
 
 impl<'a> ServerView<'a> {
-    /// What is to be seen when all that has happened was told: see [`crate::turn`]. `alone`: it is no part of an ensemble.
+    /// The view after all results of a turn were sent to clients: see [`crate::turn`]. `alone`: the server is standalone.
     pub fn new(tree: &'a Tree, protocol: &Zab, alone: bool, serving: bool, now: Instant) -> ServerView<'a> {
         let told = last_told(tree.applied(), protocol, alone);
-        // Whoever serves has everything that was committed before its leader's epoch, and so all that (epoch, 0) stands for, which the
-        // leader tells.
+        // A serving server has everything that was committed before its leader's epoch. So it has all that (epoch, 0) stands for, which is
+        // the zxid that the leader reports.
         let epoch = if alone || !serving { 0 } else { protocol.current_epoch() };
         ServerView {
             tree,
@@ -47,8 +47,8 @@ impl<'a> ServerView<'a> {
     }
 }
 
-/// The last transaction that clients are told of. An ensemble's leader names the beginning of its epoch, which no transaction stands for,
-/// until something is written in it (Java: `Leader.startZkServer`); its followers name what they hold.
+/// The last transaction, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that epoch,
+/// which is no transaction (Java: `Leader.startZkServer`). Its followers report what they hold.
 pub fn last_told(applied: Position, protocol: &Zab, alone: bool) -> Position {
     applied.max(led(protocol, alone))
 }
@@ -60,8 +60,8 @@ fn led(protocol: &Zab, alone: bool) -> Position {
 /// Bytes of answers that are made at one moment, for all clients together, before everything else on this thread has its turn.
 pub(crate) const WORK_MAX: usize = 1 << 20;
 
-/// Bytes of answers that were made at one moment. Those that wait for a client do not tell how many there were: an answer that turned out
-/// too long was made, too, and leaves 20 bytes.
+/// The bytes of the replies that were built in one step. The queued output does not show this number: a reply that turned out too long was
+/// built too, but leaves only 20 bytes.
 #[derive(Default)]
 pub(crate) struct AnswerBytes(Cell<usize>);
 

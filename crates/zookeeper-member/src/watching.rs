@@ -1,4 +1,4 @@
-//! Watches: who hears of what.
+//! Registers watches and delivers watch events.
 
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::view::WORK_MAX;
@@ -21,7 +21,7 @@ pub(crate) const WATCH_WORK: usize = WORK_MAX / AT_ONCE;
 const FEW: usize = 16;
 
 impl Connections {
-    /// A transaction was applied: watchers are told, and clients of sessions that ended are let go.
+    /// A transaction was applied: notifies the watchers, and disconnects the clients of sessions that ended.
     pub(crate) fn happened(&mut self, position: Position, events: &[Event]) {
         for event in events {
             match event {
@@ -68,7 +68,7 @@ impl Connections {
 
     /// Events leave before the answer to anything that is asked from now on.
     fn tell_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
-        // Many watchers of one change are told the same bytes.
+        // All watchers of one change get the same bytes.
         let mut last: Option<(WatchEvent, Arc<str>, Bytes)> = None;
         for FiredWatch { watcher, event, path } in fired {
             let frame = match &last {

@@ -1,4 +1,4 @@
-//! Where other servers are found, and how connections to them begin.
+//! Resolving the addresses of other servers, connecting to them, and binding this server's ports.
 
 use super::error::StartError;
 use consensus::LinkLoss;
@@ -57,17 +57,17 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 
 /// Between two attempts to take a port.
 const TAKE_AGAIN: Duration = Duration::from_secs(1);
-/// So many of them are told of together.
+/// A warning is logged once per this many failed attempts.
 const TOLD_OF: u32 = 30;
 
-/// A port that this server has, and at which it does not listen yet: whoever calls is refused.
+/// A port that is bound but not listening yet. Connections to it are refused.
 pub(crate) struct ReservedPort {
     socket: TcpSocket,
     address: SocketAddr,
 }
 
 impl ReservedPort {
-    /// Takes a port. Where somebody listens already, it fails.
+    /// Binds a port. Fails if another socket already listens on it.
     pub(crate) fn new(address: SocketAddr) -> Result<ReservedPort, StartError> {
         let take = || {
             let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;

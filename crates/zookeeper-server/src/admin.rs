@@ -1,4 +1,4 @@
-//! What operators ask over HTTP: the AdminServer's commands, and what Prometheus reads.
+//! The HTTP endpoints for operators: the AdminServer's commands and the Prometheus metrics.
 //!
 //! ```text
 //!   GET /commands          a list of all            GET /commands/<name>   JSON (Java: org.apache.zookeeper.server.admin.Commands)
@@ -9,8 +9,8 @@
 //!   GET /quorate/journal   all that its journal holds of them
 //! ```
 //!
-//! Java's AdminServer listens on all addresses unless it is told otherwise. Ours listens on 127.0.0.1: only `snapshot` and `restore`
-//! need a login. The other commands show every session, every watch and every client's address, or reset the statistics.
+//! Java's AdminServer listens on all addresses by default. Ours listens on 127.0.0.1: only `snapshot` and `restore` need a login. The other
+//! commands show every session, every watch and every client's address, or reset the statistics.
 
 mod backup;
 mod body;
@@ -48,7 +48,7 @@ const HEAD_PATIENCE: Duration = Duration::from_secs(10);
 /// After the operating system refused to hand over a connection.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What a port answers.
+/// The service that an HTTP port offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum AdminService {
     /// The AdminServer's commands.

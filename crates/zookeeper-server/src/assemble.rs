@@ -1,4 +1,4 @@
-//! From what was found on the disk to a replica that goes on from there.
+//! Builds a replica from the state recovered from disk.
 
 use super::codec::ZooKeeperCodec;
 use super::config::Config;

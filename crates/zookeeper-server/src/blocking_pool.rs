@@ -1,10 +1,10 @@
-//! Calls that may wait for a file or another machine, kept off the server's thread.
+//! Runs blocking calls (file or network access) off the server's thread.
 
 use std::io;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
-/// Threads for such calls, so many at a time. They are not the runtime's: a server that stops does not wait for them.
+/// A limited number of threads for blocking calls. They do not belong to the runtime, so a stopping server does not wait for them.
 #[derive(Clone, Debug)]
 pub(crate) struct BlockingPool(Arc<Semaphore>);
 

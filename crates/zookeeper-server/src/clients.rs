@@ -1,14 +1,14 @@
-//! The clients' half: their sockets, and the words that are said over them.
+//! The client side of the server: client sockets and four-letter words.
 //!
 //! ```text
-//!   socket ──▶ line ──▶ zookeeper_member::Connections ──▶ Core (requests)
+//!   socket ──▶ line ──▶ zookeeper_member::Connections ──▶ ServerState (requests)
 //!                │  ▲                    ▲
 //!                ▼  └─ output            └── turns: what came of them
 //!   words: text for people and monitors
 //! ```
 //!
-//! What is answered to whom, and in which order, is [`zookeeper_member`]'s business; it knows neither sockets nor clocks. What one read from
-//! a socket brings is answered with one write to it.
+//! [`zookeeper_member`] decides which replies go to which client, and in which order. It has no sockets and no clocks. All requests from
+//! one socket read are answered with one write.
 //!
 //! With several threads a line has a [`mailbox`] in place of its socket, and the socket is on one of the [`threads`].
 
@@ -64,7 +64,7 @@ pub(crate) struct Clients {
     tickets: kerberos_login::KerberosLogins,
     /// Words that are answered.
     words: HashSet<FourLetterWord>,
-    /// Wakes whoever does what is too much for one moment.
+    /// Wakes the task that does long cleanup work in small steps.
     chores: Notify,
     /// All connections read into the same memory, one after the other.
     scratch: RefCell<Box<[u8]>>,
@@ -223,7 +223,7 @@ impl Clients {
         self.look(Connections::settle);
     }
 
-    /// This server stops in the midst of a turn: what that has brought about is never told, and nobody is heard any more.
+    /// Called when this server stops in the middle of a turn. The turn's results are never sent to clients, and no more input is handled.
     pub(crate) fn turn_away(&self) {
         self.is_over.set(true);
     }
@@ -281,7 +281,7 @@ impl Clients {
         self.carry_out();
     }
 
-    /// Goes on with an answer that is told page by page.
+    /// Sends the next page of a paged response.
     fn say_more(&self, id: ConnectionId) {
         if self.connections.borrow_mut().next_text(id, self.core.clock().now()) {
             let rest = self.rests.borrow_mut().remove(&id);
@@ -300,7 +300,7 @@ impl Clients {
     fn refused(&self, address: SocketAddr, error: &std::io::Error) {
         use std::io::ErrorKind::{ConnectionReset, TimedOut, UnexpectedEof};
         if matches!(error.kind(), ConnectionReset | TimedOut | UnexpectedEof) {
-            // Whoever only looks whether somebody listens says nothing.
+            // A port probe connects and sends nothing.
             return debug!(%address, "a connection ends before TLS is agreed on: {error}");
         }
         info!(%address, "a client is not let in: {error}");

@@ -1,4 +1,4 @@
-//! Between the replica's codec and ZooKeeper's bytes.
+//! Implements the replica's codec with ZooKeeper's wire format.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind};
@@ -11,7 +11,7 @@ use zookeeper::{Malformed, request, txn};
 const BLOCK_BYTES: usize = 64 << 10;
 const BLOCK_BYTES_MIN: usize = 2 << 10;
 
-/// ZooKeeper's transactions and forwarded requests.
+/// The codec for ZooKeeper's transactions and forwarded requests.
 pub(crate) struct ZooKeeperCodec {
     length_max: usize,
     names_ephemerals: bool,
@@ -19,7 +19,7 @@ pub(crate) struct ZooKeeperCodec {
     transactions: EncodeBuffer,
 }
 
-/// Memory that is shared by what is encoded one after the other, and dropped in about that order.
+/// A buffer shared by values that are encoded one after the other and dropped in about the same order.
 #[derive(Default)]
 struct EncodeBuffer(RefCell<BytesMut>);
 

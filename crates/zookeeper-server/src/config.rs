@@ -1,4 +1,4 @@
-//! What a server is told before it starts.
+//! The settings that a server is started with.
 
 use super::clients::ClientKerberos;
 use super::encryption::{ClientTls, PeerTls};
@@ -100,9 +100,9 @@ pub struct Config {
     pub peer_logins: Option<Arc<PeerLogins>>,
     /// `authProvider.N` names the provider for `sasl`: access lists may name who has logged in.
     pub sasl_in_lists: bool,
-    /// Access lists may name whoever shows a certificate, by its subject.
+    /// Access lists may name a client by the subject of its certificate.
     pub x509_in_lists: bool,
-    /// `X509AuthenticationProvider.superUser`: whoever shows a certificate with this subject may do everything.
+    /// `X509AuthenticationProvider.superUser`: a client whose certificate has this subject has all permissions.
     pub x509_super: Option<String>,
     /// `letAnySaslUserDoX`: what access lists allow this one, everybody may do who has logged in.
     pub sasl_anyone: Option<String>,
@@ -241,7 +241,7 @@ impl Config {
         if self.is_standalone() { Configuration::of([self.me()]) } else { self.ensemble.configuration() }
     }
 
-    /// The longest string or buffer that is taken from anybody, and so the longest transaction that is made.
+    /// The maximum length of a string or buffer accepted from any source. It is also the maximum length of a new transaction.
     pub(crate) fn length_max(&self) -> usize {
         zookeeper::jute::length_limit(self.jute_max, self.jute_extra)
     }

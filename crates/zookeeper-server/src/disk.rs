@@ -28,7 +28,7 @@ use std::time::Duration;
 use storage::zookeeper::DurableSnapshot;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// What the disk's threads tell the member.
+/// An event from the disk threads to the member.
 pub(crate) enum DiskEvent {
     /// Everything up to this ticket is synced.
     Persisted {

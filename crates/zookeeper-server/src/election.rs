@@ -1,4 +1,4 @@
-//! The election port (3888): servers tell each other whom they vote for (`QuorumCnxManager`).
+//! The election port (3888), where servers exchange their votes (`QuorumCnxManager`).
 //!
 //! Two servers share one connection, which the one with the larger id opens:
 //!
@@ -120,7 +120,7 @@ impl Election {
         })
     }
 
-    /// Other lists count than before: they go with each notification, and whoever is on them has a say.
+    /// Applies changed server lists. They are sent with each notification, and the servers on them take part in elections.
     pub(crate) fn learn(&self, lists: &ServerLists) {
         *self.configuration.borrow_mut() = lists.said();
         self.logins.iter().for_each(|logins| logins.learn(lists));
@@ -172,8 +172,8 @@ impl Election {
         spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, places)));
     }
 
-    /// A connection could not be opened. What was refused is tried again soon: whoever is taken for dead because it was refused is not
-    /// waited for in the election, and it may only have been starting.
+    /// Handles a failed connection attempt. A refused one is retried soon: the election treats a refusing peer as dead and does not wait
+    /// for it, but the peer may only have been starting.
     fn on_unreachable(self: &Rc<Election>, sid: i64, how: LinkLoss) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };

@@ -23,7 +23,7 @@ pub(crate) enum ClientStream {
     Secure(Box<EncryptedSocket>),
 }
 
-/// How connections between servers are encrypted.
+/// TLS settings for connections between servers.
 #[derive(Clone, Debug)]
 pub struct PeerTls {
     acceptor: Acceptor,
@@ -31,7 +31,7 @@ pub struct PeerTls {
     how: PeerTlsUse,
 }
 
-/// When they are.
+/// Which connections between servers use TLS, and whether host names are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PeerTlsUse {
     /// `sslQuorum`: this server calls others so.
@@ -42,7 +42,7 @@ pub struct PeerTlsUse {
     pub checks_hosts: bool,
 }
 
-/// How clients' connections are encrypted.
+/// TLS settings for client connections.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
     acceptor: Acceptor,

@@ -1,4 +1,4 @@
-//! Why a server does not start, or stops.
+//! Errors that prevent a server from starting, or stop it.
 
 use std::net::SocketAddr;
 use storage::Fault;
@@ -44,7 +44,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether the next start would end in the same way until somebody changes the settings or the folder.
+    /// Whether every restart would fail in the same way until the operator changes the settings or the data folder.
     pub fn is_lasting(&self) -> bool {
         match self {
             StartError::NotAServer { .. } | StartError::Data(_) => true,
@@ -77,7 +77,7 @@ pub enum StopError {
     /// The disk or the log holds what this version does not understand.
     #[error("{0}")]
     Data(String),
-    /// What this server was told does not fit what the ensemble holds.
+    /// This server's settings do not match the ensemble's data.
     #[error("{0}")]
     Setting(String),
     /// The list of servers gives this one other addresses. Started again, it has them.
@@ -88,7 +88,7 @@ pub enum StopError {
     Panicked,
 }
 
-/// Either.
+/// A start error or a stop error.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// It did not start.

@@ -1,14 +1,14 @@
-//! Nodes with a time to live, on a server that was not told that there are any (`extendedTypesEnabled`).
+//! Detects TTL nodes on a server that runs without `extendedTypesEnabled`.
 //!
-//! It takes them for ephemeral nodes: they would never go, and nobody could create a child below them; a Java server that is told as little deletes
-//! them when it starts. So a server that finds such nodes before it serves does not start. One that serves already, and hears of them
-//! from a leader that was told, goes on: that a client made such a node is no reason to take a member from its ensemble.
+//! Such a server treats them as ephemeral nodes: they would never expire, and no client could create a child below them. A Java server
+//! without the setting deletes them at startup. So a server that finds TTL nodes before it serves does not start. A server that already
+//! serves, and gets them from a leader that has the setting, keeps running: a client's TTL node must not take a member out of its ensemble.
 
 use super::engine::Tree;
 use super::error::StopError;
 use tracing::error;
 
-/// Whether this server has looked, and what it has said.
+/// Whether this server has checked for TTL nodes yet, and whether it has logged the error.
 #[derive(Debug, Default)]
 pub(crate) struct ExtendedTypes {
     served: bool,

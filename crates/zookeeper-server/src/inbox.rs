@@ -1,4 +1,4 @@
-//! The one way by which other servers' words reach the member.
+//! The single queue through which messages from other servers reach the member.
 
 use consensus::{Link, LinkLoss, NodeId};
 use server::leader_probe::ProbeResult;
@@ -15,11 +15,11 @@ use zookeeper::quorum::PacketExtras;
 /// the sender.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
-/// A connection, as none before and none after it.
+/// A unique id of a connection. It is never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct ConnectionId(u64);
 
-/// What the two ports tell the member. What comes of a connection that is not the last one of its link is not told on.
+/// An event from the election port or the quorum port to the member. Events of a connection that is not the latest of its link are not passed on.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A connection stands, in place of any earlier one of that link.
@@ -28,7 +28,7 @@ pub(crate) enum PeerEvent {
     Ended { peer: NodeId, link: Link, connection: ConnectionId, how: LinkLoss },
     /// No connection could be opened.
     Unreachable { peer: NodeId, link: Link, how: LinkLoss },
-    /// Somebody said this.
+    /// A peer sent these messages.
     Said {
         peer: NodeId,
         link: Link,
@@ -46,7 +46,7 @@ pub(crate) enum PeerEvent {
     SnapshotSent { to: NodeId, connection: ConnectionId, delivered: bool },
     /// This was found where a leader should be that says nothing.
     Seen { peer: NodeId, sight: ProbeResult },
-    /// Somebody who is in nobody's configuration has voted, and wants to know what this server thinks.
+    /// A server that is in no configuration has voted, and wants to know this server's vote.
     Stranger { sid: i64, room: InboxSpace },
     /// A server says by which lists of servers it goes, the present one first, and calls from there.
     GoesBy { peer: NodeId, lists: Vec<Ensemble>, from: Option<IpAddr>, is_quorate: bool },
@@ -54,13 +54,13 @@ pub(crate) enum PeerEvent {
     Drained { peer: NodeId, connection: ConnectionId },
 }
 
-/// The room that unread messages take; given back when dropped.
+/// The inbox space that unread messages use. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct InboxSpace {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// Where the ports put their events. Copies are the same inbox.
+/// The queue for the ports' events. Clones share the same queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Inbox {
     events: mpsc::UnboundedSender<PeerEvent>,
@@ -89,7 +89,7 @@ impl Inbox {
     }
 }
 
-/// How much of one connection may be unread.
+/// The limit on unread input from one connection.
 #[derive(Clone, Debug)]
 pub(crate) struct UnreadLimit(Arc<Semaphore>);
 

@@ -1,7 +1,7 @@
 //! One server of a ZooKeeper ensemble: the sockets, the threads and the clock around it.
 //!
 //! ```text
-//!   member    Core: where the two halves meet; the replica's turns
+//!   member    ServerState, shared with the client side; the replica's turns
 //!   election  the other servers, port 3888       clients  2181: sessions, requests, watches
 //!   quorum    the other servers, port 2888       words    four letters
 //!   disk      the log's thread and the data's    admin    8080, and metrics
@@ -47,7 +47,7 @@ pub use zookeeper_member::LoginSettings;
 use std::future::Future;
 use tokio::sync::{mpsc, oneshot};
 
-/// Somebody wants to know what a server is busy with, and is told in a few lines.
+/// A request for a short report of what the server is busy with.
 pub type ActivityRequest = oneshot::Sender<String>;
 
 /// Runs a server until `stop` returns: it hands leadership over then, and ends. Returns earlier only with an error.

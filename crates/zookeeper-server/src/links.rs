@@ -1,10 +1,10 @@
-//! What stands between this server and the others, for whoever looks.
+//! The state of the links to other servers, for status reports.
 
 use consensus::{Link, LinkLoss, NodeId, SmallMap};
 use server::page::LinkState;
 use std::cell::RefCell;
 
-/// The last that is known of each connection. Two servers have one for elections, and a leader has another one to each learner.
+/// The last known state of each connection. Two servers have one for elections, and a leader has another one to each learner.
 #[derive(Default)]
 pub(crate) struct Links(RefCell<SmallMap<(NodeId, Link), LinkState>>);
 

@@ -1,5 +1,5 @@
-//! The lists of servers that matter here: the one that this server was started with, and those by which it went before, as long as they
-//! count (see `zab`'s `lists`). They are kept beside the data, one after the other, with an empty line between.
+//! The server lists that this server uses: the one it was started with, and its earlier ones for as long as they count (see `zab`'s
+//! `lists`). They are stored beside the data, separated by empty lines.
 
 use super::error::StartError;
 use bytes::Bytes;

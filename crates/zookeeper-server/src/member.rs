@@ -1,13 +1,13 @@
-//! Where the member and its clients meet.
+//! The state shared by the member and its client side.
 //!
 //! One thread of a server has the replica, the links to other servers, and the clients' connections, if not their sockets. So the two
 //! halves share a [`ServerState`] in an `Rc`, without a lock. Between two *turns* the clients' half may look at everything; whatever it
 //! wants done it leaves here, and the next turn takes it:
 //!
 //! ```text
-//!   clients:  ask, hand_over                ──▶ Core (queues) ──▶ turn: replica, effects in order
-//!             tree, status, learners …      ◀── Core (looks)         │
-//!             what came of it               ◀────────────────────────┘   (zookeeper_member::turn)
+//!   clients:  ask, hand_over           ──▶ ServerState (queues) ──▶ turn: replica, effects in order
+//!             tree, status, learners … ◀── ServerState (reads)       │
+//!             what came of it          ◀─────────────────────────────┘   (zookeeper_member::turn)
 //! ```
 //!
 //! What was left during one go of the runtime makes one turn: its writes are proposed together, its questions confirmed together.
@@ -34,7 +34,7 @@ use tokio::sync::oneshot;
 use zookeeper::config::Ensemble;
 use zookeeper_member::{Outcome, ReplicaRequests};
 
-/// What both halves share.
+/// The state shared by the member side and the client side.
 pub(crate) struct ServerState {
     config: Rc<Config>,
     clock: Clock,
@@ -68,7 +68,7 @@ pub(crate) struct ServerState {
 /// How many decisions are kept in memory; the journal on the disk has more.
 const DECISIONS_KEPT: usize = 64;
 
-/// A decision, as people read it.
+/// A decision, as human-readable text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LoggedDecision {
     /// Milliseconds since 1970.
@@ -76,7 +76,7 @@ pub(crate) struct LoggedDecision {
     pub(crate) text: String,
 }
 
-/// What the clients' half wants done.
+/// Commands queued by the client side for the next turn.
 #[derive(Default)]
 pub(crate) struct ClientCommands {
     pub(crate) requests: ReplicaRequests,
@@ -92,7 +92,7 @@ impl ClientCommands {
     }
 }
 
-/// What a server is, in the words that `srvr` uses.
+/// A server's mode, as `srvr` names it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Mode {
     /// It looks for a leader, or for its way to one: it serves nobody.
@@ -162,12 +162,12 @@ impl ServerState {
         assert!(self.quorum.set(quorum).is_ok(), "there is one quorum port");
     }
 
-    /// What the server was told before it started.
+    /// The settings that the server was started with.
     pub(crate) fn config(&self) -> &Rc<Config> {
         &self.config
     }
 
-    /// The list of servers in force: what this server was told, or what the log has made of it.
+    /// The current list of servers: the configured one, or the result of reconfigs in the log.
     pub(crate) fn servers(&self) -> Ref<'_, Ensemble> {
         self.servers.borrow()
     }
@@ -198,7 +198,7 @@ impl ServerState {
         self.wake();
     }
 
-    /// Wants leadership handed to whoever is furthest ahead.
+    /// Requests a leadership transfer to the most up-to-date member.
     pub(crate) fn hand_over(&self) -> oneshot::Receiver<Outcome> {
         let (tell, told) = oneshot::channel();
         // Those of clients count from below.
@@ -219,14 +219,14 @@ impl ServerState {
         self.serving.get()
     }
 
-    /// Role, epoch, leader, and how far log and tree are (`applied.zxid()` is the zxid that clients are told).
+    /// Role, epoch, leader, and the positions of log and tree (`applied.zxid()` is the zxid reported to clients).
     pub(crate) fn status(&self) -> replica::Status {
         let replica = self.replica.borrow();
         // The replica of an observer takes its master for the leader.
         replica::Status { leader: replica.consensus().leader(), ..replica.status() }
     }
 
-    /// The last transaction that clients are told of.
+    /// The last transaction, as reported to clients.
     pub(crate) fn last_told(&self) -> Position {
         let applied = StateMachine::applied(self.replica.borrow().machine());
         zookeeper_member::last_told(applied, &self.protocol(), self.config.is_standalone())

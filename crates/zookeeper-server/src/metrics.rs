@@ -1,5 +1,4 @@
-//! What a server counts, under the names that ZooKeeper gives it: the source of `mntr`, of the AdminServer's `monitor`, and of what
-//! Prometheus reads.
+//! The server's metrics, under ZooKeeper's names. They feed `mntr`, the AdminServer's `monitor`, and Prometheus.
 //!
 //! ZooKeeper has some five hundred values, most of which tell of its own queues and threads. Here are those that mean something in this
 //! server, each with ZooKeeper's meaning. Nothing is shared between threads, so all are plain numbers.
@@ -14,7 +13,7 @@ pub(crate) use tally::MetricsState;
 use text::Value;
 use zookeeper_member::{Counters, Distribution, PacketSizes};
 
-/// What the member's half has counted since it started, or since `srst`. The clients' half: [`Counters`].
+/// The member side's metrics since startup or `srst`. For the client side, see [`Counters`].
 #[derive(Default)]
 pub(crate) struct Metrics {
     /// How often this server looked for a leader.
@@ -62,10 +61,10 @@ macro_rules! each {
     ($kind:ident, $value:expr) => { Value::$kind(&$value) };
 }
 
-/// What is not counted but looked at when somebody asks: `name`, value.
+/// Values that are sampled on request instead of counted: `name`, value.
 pub(crate) type Gauges = Vec<(&'static str, Gauge)>;
 
-/// A value of a moment.
+/// A sampled value.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Gauge {
     /// A whole number.
@@ -74,7 +73,7 @@ pub(crate) enum Gauge {
     Real(f64),
 }
 
-/// Everything that is known when somebody asks.
+/// All values that go into one metrics report.
 pub(crate) struct MetricsInput<'a> {
     /// What is looked at.
     pub(crate) gauges: Gauges,

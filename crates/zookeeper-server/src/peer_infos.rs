@@ -1,4 +1,4 @@
-//! Which of the other servers are Quorate's: only among those is a restore safe.
+//! Tracks which other servers run Quorate. A restore is safe only if all of them do.
 //!
 //! A Java server that gets its leader's snapshot keeps its old log. When it leads later, it brings others up to date from that log
 //! (`LearnerHandler.syncFollower`), in which nothing tells of a restore. A server that missed the restore would go on with the old tree.
@@ -8,7 +8,7 @@ use consensus::{NodeId, SmallMap};
 use std::cell::RefCell;
 use zookeeper::config::Ensemble;
 
-/// What each server said of itself last. It is not forgotten when that server goes away.
+/// The latest information that each peer sent about itself. It is kept when the peer disconnects.
 #[derive(Default)]
 pub(crate) struct PeerInfos(RefCell<SmallMap<NodeId, PeerInfo>>);
 
@@ -18,7 +18,7 @@ struct PeerInfo {
 }
 
 impl PeerInfos {
-    /// A notification has told this.
+    /// Records what a peer's notification said.
     pub(crate) fn hear(&self, peer: NodeId, is_quorate: bool, lists: Vec<Ensemble>) {
         self.0.borrow_mut().insert(peer, PeerInfo { is_quorate, lists });
     }
@@ -34,7 +34,7 @@ impl PeerInfos {
 }
 
 impl ServerState {
-    /// All other servers: those of the list, and whoever else follows this one.
+    /// All other servers: those on the list, and any other learners of this server.
     pub(crate) fn others(&self) -> Vec<NodeId> {
         let (servers, protocol) = (self.servers(), self.protocol());
         let all = servers.servers.keys().copied().chain(protocol.learners().map(|(id, _)| id));

@@ -1,10 +1,10 @@
-//! Servers that log in to each other (Java: `SaslQuorumAuthLearner`, `SaslQuorumAuthServer`).
+//! Authentication between servers (Java: `SaslQuorumAuthLearner`, `SaslQuorumAuthServer`).
 //!
-//! Whoever opens a connection logs in, before anything else is said at the quorum port and right after the greeting at the election port. Who
-//! does not begins with something else, which tells by its first eight bytes.
+//! The server that opens a connection logs in: first thing at the quorum port, and right after the greeting at the election port. The first
+//! eight bytes show whether a peer logs in or starts with something else.
 //!
 //! ```text
-//!   who calls                           who is called
+//!   caller                              called server
 //!      ── in progress, nothing ──▶
 //!      ◀── in progress, challenge ──
 //!      ── in progress, answer ──▶
@@ -232,7 +232,7 @@ mod tests {
         PeerLogins { own: Some(OutgoingLogin::Password { user, password }), others, required }
     }
 
-    /// How it ends for who calls and for who is called, and whether what is said next arrives whole.
+    /// Returns whether the login succeeds for the caller and for the called server, and whether the next bytes arrive intact.
     async fn meet(caller: &PeerLogins, called: &PeerLogins) -> (bool, bool, bool) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("its address");

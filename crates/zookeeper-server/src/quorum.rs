@@ -83,7 +83,7 @@ pub(crate) struct Quorum {
     encoded: RefCell<SmallMap<(bool, Position), Bytes>>,
 }
 
-/// A link that stands.
+/// An established link.
 struct OpenLink {
     link: Rc<Link>,
     task: AbortHandle,
@@ -159,7 +159,7 @@ impl Quorum {
         }));
     }
 
-    /// Other lists count than before: whoever is on them may lead.
+    /// Applies changed server lists. Any server on them may become the leader.
     pub(crate) fn learn(&self, lists: &ServerLists) {
         *self.places.borrow_mut() = places(lists, self.me);
     }
@@ -242,7 +242,7 @@ impl Quorum {
         }
     }
 
-    /// Whether a peer has taken all but little of what it was told. If it has not, `PeerEvent::Drained` says when it has.
+    /// Whether a peer's outbox is nearly empty. If it is not, `PeerEvent::Drained` follows when it is.
     pub(crate) fn is_drained(&self, peer: NodeId) -> bool {
         self.links.borrow().get(&peer).is_none_or(|standing| standing.link.is_drained())
     }
@@ -293,7 +293,7 @@ impl Quorum {
         self.inbox.put(PeerEvent::Unreachable { peer, link: LinkKind::Quorum, how });
     }
 
-    /// Somebody's first packet has said that it is a learner, and which one.
+    /// Handles a connection whose first packet identified the peer as a learner.
     fn on_learner(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket, unread: BytesMut, first: Packet) {
         let follows = self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|it| it.outgoing);
         let is_listed = |peer: &NodeId| self.places.borrow().contains_key(peer);

@@ -1,5 +1,5 @@
-//! Servers whose list changes while they run (`reconfigEnabled`): what the protocol calls memberships are here texts with addresses, and files beside
-//! zoo.cfg, as Java's servers keep them (`QuorumPeer.setQuorumVerifier`, `QuorumPeerConfig.editStaticConfig`).
+//! Dynamic reconfiguration (`reconfigEnabled`). The protocol's memberships are stored as texts with addresses, in files beside zoo.cfg, as
+//! Java's servers store them (`QuorumPeer.setQuorumVerifier`, `QuorumPeerConfig.editStaticConfig`).
 //!
 //! ```text
 //!   zoo.cfg                    names the file with the list: dynamicConfigFile=…
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use zab::Reconfiguration;
 use zookeeper::config::{Ensemble, membership, read_membership};
 
-/// What a server must know to have its list changed.
+/// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReconfigSettings {
     /// zoo.cfg, which this server rewrites when the list changes.
@@ -35,7 +35,7 @@ pub(crate) fn reconfiguration(config: &Config) -> Option<Reconfiguration> {
     Some(Reconfiguration { read: read_membership, present: membership(&config.ensemble), pending })
 }
 
-/// The files beside zoo.cfg.
+/// The dynamic configuration files beside zoo.cfg.
 #[derive(Debug)]
 pub(crate) struct DynamicConfigFiles {
     zoo_cfg: PathBuf,
@@ -107,7 +107,7 @@ impl DynamicConfigFiles {
         self.write(&self.zoo_cfg, &after)
     }
 
-    /// Replaces a file as a whole. Whoever may read zoo.cfg, and nobody else, may read it: there may be passwords in it.
+    /// Replaces a file atomically. It gets the same permissions as zoo.cfg, because it may contain passwords.
     fn write(&self, path: &Path, text: &[u8]) -> io::Result<()> {
         let path = canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let mut aside = path.clone().into_os_string();

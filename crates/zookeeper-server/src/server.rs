@@ -1,4 +1,4 @@
-//! The life of a server.
+//! A server's lifecycle: startup and shutdown.
 //!
 //! ```text
 //!   ports, folders, the tree of the newest snapshot ──▶ turns, other servers, clients ──▶ ready
@@ -46,10 +46,10 @@ const HANDOVER: Duration = Duration::from_secs(2);
 const DRAIN: Duration = Duration::from_secs(1);
 const DRAIN_LOOK: Duration = Duration::from_millis(5);
 
-/// Whoever wants to know something.
+/// Incoming requests for an activity report.
 type ActivityRequests = mpsc::UnboundedReceiver<ActivityRequest>;
 
-/// The word to stop.
+/// The signal to stop.
 type StopSignal<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 
 /// See [`super::run_until`]. Boxed on both sides, so that a server is compiled here, and not by everybody who runs one.
@@ -77,7 +77,7 @@ async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) 
     // Closes every socket at once; then nobody sends to the disk's threads any more, and they end.
     drop(local);
     let (stopped, threads) = lived.inspect_err(|why| {
-        // Whoever asks later why the server was away finds the reason where all others are.
+        // Record the reason in the journal, where the operator finds all other reasons for an outage.
         let text = format!("server {id} did not start: {why}");
         if let Err(fault) = journal_add(&kept, &moment(wall().0), &text) {
             warn!(%fault, "could not write to the journal");
@@ -97,7 +97,7 @@ async fn live(
     stop: StopSignal<'_>,
     questions: ActivityRequests,
 ) -> Result<ServerEnd, StartError> {
-    // First the ports: two servers that were told the same ones are told apart before either touches its data.
+    // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
     let ports = Ports::bind(&config).await?;
     if let Some(files) = DynamicConfigFiles::new(&config) {
         files.check().map_err(|error| {
@@ -137,9 +137,10 @@ async fn live(
     Ok((stopped, threads))
 }
 
-/// Where others find this server.
+/// The ports of this server.
 struct Ports {
-    /// Whoever is connected and does not vote is waited for, and whoever refuses is not: this server refuses until it can vote.
+    /// Peers wait for a server that is connected and does not vote, but not for one that refuses connections. So this server refuses until
+    /// it can vote.
     election: Vec<ReservedPort>,
     quorum: Vec<TcpListener>,
     clients: ClientPorts,
@@ -162,7 +163,7 @@ impl Ports {
     }
 }
 
-/// What is alive of a server.
+/// The running parts of a server.
 struct RunningServer<T> {
     core: Rc<ServerState>,
     turns: T,
@@ -214,10 +215,10 @@ fn assemble(
     Ok(RunningServer { core, turns, clients, threads: vec![log.handle, data.handle] })
 }
 
-/// Says what the server is busy with to whoever asks.
+/// Answers each request with a report of what the server is busy with.
 async fn answer(clients: Rc<Clients>, mut questions: ActivityRequests) {
     while let Some(question) = questions.recv().await {
-        // Whoever did not wait needs no answer.
+        // Skip the report if the caller has stopped waiting.
         if !question.is_closed() {
             clients.count_relayed();
             let _ = question.send(report(&clients));

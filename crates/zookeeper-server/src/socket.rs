@@ -1,4 +1,4 @@
-//! A connection, encrypted or not, for those who write what it takes at the moment and read what is there.
+//! A plain or TLS connection, with non-blocking reads and writes.
 
 use server::task::spawn_local;
 use std::io::{self, ErrorKind, IoSlice};
@@ -10,13 +10,13 @@ use tls::EncryptedSocket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// One of the two.
+/// A plain or TLS socket.
 pub(crate) enum Socket {
     Plain(TcpStream),
     Secure(SecureSocket),
 }
 
-/// Takes its leave when it is dropped.
+/// A TLS socket that ends its TLS session when it is dropped.
 pub(crate) struct SecureSocket(Rc<EncryptedSocket>);
 
 impl Drop for SecureSocket {
@@ -84,7 +84,7 @@ impl Socket {
     /// Says that there is no more to come.
     pub(crate) fn hang_up(&self) {
         match self {
-            // Whoever has gone need not be told.
+            // Ignore the error: the other side may have closed already.
             Socket::Plain(socket) => drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write)),
             Socket::Secure(secure) => secure.0.hang_up(),
         }

@@ -1,4 +1,4 @@
-//! The loop around the replica: it gathers all that has happened, lets the replica think, and carries out what it wants.
+//! The event loop around the replica: it collects events, passes them to the replica, and carries out the effects.
 //!
 //! Everything that is ready is handled before anything is carried out, so that what goes to one server, and what goes to the log,
 //! goes together.
@@ -50,13 +50,13 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// At most so many of each kind are taken at a time.
 const BATCH: usize = 1024;
 
-/// What comes in, beside what clients want.
+/// The loop's inputs, other than client commands.
 pub(crate) struct Inputs {
     pub(crate) peers: mpsc::UnboundedReceiver<PeerEvent>,
     pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
 }
 
-/// Where things go.
+/// The destinations of the replica's effects.
 pub(crate) struct Outputs {
     pub(crate) clients: Rc<Clients>,
     pub(crate) election: Rc<Election>,
@@ -66,7 +66,7 @@ pub(crate) struct Outputs {
     pub(crate) snapshotting: SnapshotTransfers,
 }
 
-/// The loop.
+/// The server's event loop.
 pub(crate) struct ServerLoop {
     core: Rc<ServerState>,
     lists: ServerLists,
@@ -107,7 +107,7 @@ pub(crate) struct ServerLoop {
     timer_at: Instant,
 }
 
-/// What was gathered in one go.
+/// The inputs collected for one turn.
 struct Batch {
     peers: Vec<PeerEvent>,
     disk: Vec<DiskEvent>,
@@ -642,7 +642,7 @@ impl ServerLoop {
         }
     }
 
-    /// For whoever asks this server, and for whoever reads the journal in the morning.
+    /// Records a text for the status page and in the journal, where the operator can read it later.
     fn write_down(&self, text: String) {
         let wall = wall().0;
         self.put(wall, &text, self.notes.note(wall, || self.with_name(&text)));

@@ -1,4 +1,4 @@
-//! Four-letter words: what a server says of itself to whoever connects and says one.
+//! Four-letter words: commands with which any connecting client can ask a server about its state.
 //!
 //! The texts are ZooKeeper's, letter by letter as far as scripts and monitors look at them (Java: `org.apache.zookeeper.server.command`).
 

@@ -1,4 +1,4 @@
-//! What clients and servers say to each other over the client port, for both sides.
+//! The protocol of the client port, for both clients and servers.
 //!
 //! ```text
 //! client → server   │ length │ ConnectRequest │     then  │ length │ xid: int │ operation: int │ record │ …
@@ -24,7 +24,7 @@ pub use znodes::Reconfig;
 use crate::Malformed;
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Xids that mean something (Java: `ClientCnxn`).
+/// Reserved xids (Java: `ClientCnxn`).
 pub mod xid {
     /// A watch event.
     pub const EVENT: i32 = -1;

@@ -27,20 +27,20 @@ use consensus::{Configuration, Hierarchy, NodeId};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Who is a member, and how votes are counted.
+/// The members of an ensemble, and how their votes are counted.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ensemble {
     /// The servers, by `myid`.
     pub servers: BTreeMap<NodeId, Server>,
     /// Groups of servers, by number, for hierarchical quorums. Empty: majorities of all.
     pub groups: BTreeMap<u64, Vec<NodeId>>,
-    /// Weights that were given to servers. Whoever has none given weighs 1.
+    /// The configured weights of servers. The default weight is 1.
     pub weights: BTreeMap<NodeId, u64>,
     /// The zxid of the transaction that made it so; 0: it was so from the beginning.
     pub version: u64,
 }
 
-/// A line that does not say what it should.
+/// An invalid line in a configuration text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BadLine {
     /// Its number, from 1.

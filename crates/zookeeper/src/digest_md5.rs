@@ -17,7 +17,7 @@ const ANSWER_BYTES_MAX: usize = 4096;
 /// How often a nonce was used. Java goes by this, whatever the answer says.
 const ONCE: &[u8] = b"00000001";
 
-/// What is logged in to.
+/// The service that a client or a server logs in to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Service {
     protocol: &'static str,
@@ -30,7 +30,7 @@ pub const CLIENTS: Service = Service { protocol: "zookeeper", realm: "zk-sasl-md
 /// A server, by another one (Java: `QuorumAuth`).
 pub const SERVERS: Service = Service { protocol: "zookeeper-quorum", realm: "zk-quorum-sasl-md5" };
 
-/// Somebody who has shown that he knows a user's password.
+/// A user who has proved knowledge of the password.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthenticatedUser {
     /// The user.
@@ -39,12 +39,12 @@ pub struct AuthenticatedUser {
     pub reply: String,
 }
 
-/// What is answered to a challenge.
+/// The response to a challenge.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ChallengeResponse {
     /// The answer.
     pub text: Vec<u8>,
-    /// What is replied to it by somebody who knows the password.
+    /// The reply expected from a server that knows the password.
     pub reply: String,
 }
 
@@ -109,7 +109,7 @@ impl Service {
     }
 }
 
-/// What a proof is made of.
+/// The inputs from which a digest is computed.
 struct DigestInput<'a> {
     service: &'a Service,
     nonce: &'a [u8],

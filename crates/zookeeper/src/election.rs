@@ -1,4 +1,4 @@
-//! The election port: who speaks, then what it thinks of the election (Java: `QuorumCnxManager`, `FastLeaderElection`).
+//! The protocol of the election port: a greeting that identifies the sender, then its votes (Java: `QuorumCnxManager`, `FastLeaderElection`).
 
 mod greeting;
 mod notification;

@@ -1,8 +1,7 @@
-//! ZooKeeper's bytes: jute records, client requests and replies, election notifications, quorum packets, transactions.
+//! ZooKeeper's wire formats: jute records, client requests and replies, election notifications, quorum packets, transactions.
 //!
-//! Quorate speaks to ZooKeeper's clients and stands beside ZooKeeper's servers, so every byte here is ZooKeeper's (3.9.3's, where
-//! versions differ). Whoever has bytes from a client, a peer or the log comes here for what they mean; whoever has something to
-//! say comes here for its bytes. No sockets and no files.
+//! Quorate serves ZooKeeper's clients and runs in one ensemble with ZooKeeper's servers, so every byte here is ZooKeeper's (3.9.3's, where versions
+//! differ). Other crates use this one to decode bytes from a client, a peer or the log, and to encode what they send. No sockets and no files.
 //!
 //! | bytes | module | meaning |
 //! |---|---|---|

@@ -1,9 +1,9 @@
-//! Bytes from outside that do not say what they should.
+//! The error for malformed input.
 
 use std::borrow::Cow;
 use std::fmt;
 
-/// Where bytes stop making sense, and what was expected there.
+/// A decoding error: its offset, and what was expected there.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Malformed {
     /// Bytes from the beginning of what was being read.

@@ -1,4 +1,4 @@
-//! Operations, as clients and peers write them down: the record behind a request's header.
+//! Operations as clients and peers encode them: the record after a request's header.
 
 mod multi;
 mod query;
@@ -8,5 +8,5 @@ pub(crate) use multi::MultiHeader;
 pub(crate) use query::{number_of_query, read_query, write_query};
 pub(crate) use write::{number_of, read_reconfig, read_write, try_write, write_reconfig, write_write};
 
-/// What a record says, if its bytes make sense.
+/// The result of decoding a record.
 pub(crate) type DecodeResult<T> = Result<T, crate::Malformed>;

@@ -1,4 +1,4 @@
-//! What a leader and its learner say to each other over the quorum port (Java: `QuorumPacket`, `Leader`, `LearnerHandler`, `Learner`).
+//! The protocol between a leader and its learner on the quorum port (Java: `QuorumPacket`, `Leader`, `LearnerHandler`, `Learner`).
 //!
 //! ```text
 //! │ type: int │ zxid: long │ data: buffer or null │ authinfo: vector of ids or null │

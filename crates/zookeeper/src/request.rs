@@ -41,8 +41,8 @@ fn write(request: &Request, writer: &mut Writer) {
     writer.ids(&request.ids);
 }
 
-/// The write that a packet asks for. Operations that do not make sense are refused through the log ([`Op::Refused`]), so that whoever
-/// asked is answered; an error means that the packet itself is none.
+/// Decodes the write in a packet. Invalid operations are refused through the log ([`Op::Refused`]), so that the client gets a reply. An
+/// error means that the packet itself is malformed.
 pub fn decode(packet: &Bytes, limit: usize) -> Result<Request, Malformed> {
     let mut reader = Reader::new(packet, packet.len());
     let kind = reader.int()?;
@@ -67,8 +67,8 @@ pub(crate) fn operation_of(data: &[u8]) -> Option<i32> {
     data.get(12..)?.first_chunk().map(|int| i32::from_be_bytes(*int))
 }
 
-/// The packet by which a learner asks when everything proposed so far is committed. No session of its own is needed: the leader
-/// answers whoever asked, in order.
+/// The packet with which a learner asks the leader to reply once everything proposed so far is committed. It needs no session of its own:
+/// the leader replies to the learner that asked, in order.
 ///
 /// But no transaction may have its session and cxid: a Java follower would take that for its observer's sync, and apply it twice
 /// (`CommitProcessor.run`). Without a session containers are deleted, by Java's leaders with the cxid 0 and by ours with negative ones.

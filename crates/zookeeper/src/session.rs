@@ -3,8 +3,8 @@
 /// What Java mixes into a session's id before it seeds its generator (`ZooKeeperServer.superSecret`).
 const SECRET: i64 = 0xB341_5C00;
 
-/// A session's password: the first bytes of `java.util.Random`, seeded with its id (`ZooKeeperServer.generatePasswd`). Whoever knows
-/// this rule and an id knows the password; it keeps clients apart, not enemies.
+/// A session's password: the first bytes of `java.util.Random`, seeded with its id (`ZooKeeperServer.generatePasswd`). It can be computed
+/// from the id, so it prevents mix-ups between clients but does not stop an attacker.
 pub fn password(session: i64) -> [u8; 16] {
     const MULTIPLIER: u64 = 0x5_DEEC_E66D;
     const MASK: u64 = (1 << 48) - 1;

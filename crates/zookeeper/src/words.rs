@@ -1,6 +1,6 @@
 //! Four-letter words: instead of a frame a connection may begin with one, and is answered with text.
 
-/// A word that there is (Java: `FourLetterCommands`).
+/// A known four-letter word (Java: `FourLetterCommands`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[expect(missing_docs, reason = "the names are ZooKeeper's own")]
 pub enum FourLetterWord {
@@ -24,7 +24,7 @@ pub enum FourLetterWord {
     Wchc,
     Wchp,
     Wchs,
-    /// Not a word, but what telnet sends when it is told to close. It is answered with nothing.
+    /// Not a word, but the bytes that telnet sends when the user closes it. There is no reply.
     TelnetClose,
 }
 

@@ -1,4 +1,4 @@
-//! `cluster 3 [key=value…]`: the members, all followers of nobody.
+//! `cluster 3 [key=value…]`: creates the members, all followers without a leader.
 
 use crate::args::{self, Args, BadArgument};
 use crate::member::Member;

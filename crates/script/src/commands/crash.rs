@@ -9,7 +9,7 @@ use crate::protocol::{Outcome, Protocol};
 use crate::world::World;
 use consensus::{Input, NodeId, Position};
 
-/// Power is lost: what was not synced is gone. No member is told.
+/// Power is lost: unsynced writes are gone. No member is notified.
 pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
     for id in args.nodes()? {
         stop(world, id)?;
@@ -47,7 +47,7 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
     Ok(())
 }
 
-/// Starts members from what their disks hold, with other settings if told so, and tells both sides of their links.
+/// Starts members from their disks, with new settings if any are given, and notifies both sides of their links.
 pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
     let timer = args.key("timer").map(args::span).transpose()?;
     let mut changes = Vec::new();
@@ -66,7 +66,7 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
                 return Err(BadArgument::boxed(key, "one of the settings"));
             }
         }
-        // Whoever still believes in a link to the process that is gone now hears that it is not.
+        // Peers that still hold a link to the old process now learn that it is broken.
         world.break_links(id)?;
         start(world, id)?;
         let told = world.member(id)?.tell();

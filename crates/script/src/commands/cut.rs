@@ -1,5 +1,5 @@
-//! `cut`, `heal`, `isolate`, `partition`, `links`: which links lose everything. No member is told; but a link that is lost as a whole is
-//! found to be gone when its path heals.
+//! `cut`, `heal`, `isolate`, `partition`, `links`: choose which links drop all messages. No member is notified. But a link that is lost as
+//! a whole is detected as broken when its path heals.
 
 use crate::args::{self, Args};
 use crate::protocol::{Outcome, Protocol};

@@ -1,4 +1,4 @@
-//! `deliver`, `drop` and `copy [from=1] [to=2] [Name] [count=1]`: the fate of what is under way.
+//! `deliver`, `drop` and `copy [from=1] [to=2] [Name] [count=1]`: deliver, drop or duplicate messages in flight.
 
 use crate::args::Args;
 use crate::network::InFlight;
@@ -36,7 +36,7 @@ pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
     Ok(())
 }
 
-/// Some of the messages under way.
+/// A selection of the messages in flight.
 struct MessageSelection<'a> {
     from: Option<NodeId>,
     to: Option<NodeId>,

@@ -1,4 +1,4 @@
-//! `log 1 1x3 4x2 [term=5] [vote=2]`: what a member's log holds when the story begins.
+//! `log 1 1x3 4x2 [term=5] [vote=2]`: sets a member's log at the start of the script.
 
 use super::cluster::{connect, start};
 use crate::args::{self, Args, BadArgument};

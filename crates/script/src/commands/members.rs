@@ -1,4 +1,4 @@
-//! `change 1 "add 4"`, `join 4` and `members [1…]`: members that come and go.
+//! `change 1 "add 4"`, `join 4` and `members [1…]`: membership changes.
 
 use super::cluster::{MEMBERS_MAX, connect, start};
 use crate::args::{self, Args, BadArgument};

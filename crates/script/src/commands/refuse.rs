@@ -1,4 +1,4 @@
-//! `refuse 1 at 2 3`: some members find that nobody listens at another's address.
+//! `refuse 1 at 2 3`: some members find that connections to another member are refused.
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{Outcome, Protocol};

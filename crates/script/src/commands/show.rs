@@ -1,4 +1,4 @@
-//! `show [1…]` and `pending`: the logs, and what is under way.
+//! `show [1…]` and `pending`: print the logs, and the messages in flight.
 
 use crate::args::Args;
 use crate::protocol::{Outcome, Protocol};

@@ -1,4 +1,4 @@
-//! `snapshot 1 [cut=3]`: a member saves a snapshot and lets the log before it go, but for what is held.
+//! `snapshot 1 [cut=3]`: a member saves a snapshot and drops the log before it, except for entries that are held.
 
 use crate::args::Args;
 use crate::disk::SavedSnapshot;

@@ -1,4 +1,4 @@
-//! `status [1…]`: where members stand.
+//! `status [1…]`: prints the state of members.
 
 use crate::args::Args;
 use crate::protocol::{Outcome, Protocol};

@@ -1,4 +1,4 @@
-//! `transfer 1 [2]`: an operator asks 1 to hand leadership to 2, or to whoever is furthest ahead.
+//! `transfer 1 [2]`: an operator asks 1 to hand leadership to 2, or to the most up-to-date member.
 
 use crate::args::{self, Args};
 use crate::protocol::{Outcome, Protocol};

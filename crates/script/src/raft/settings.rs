@@ -1,4 +1,4 @@
-//! What `cluster` can set.
+//! Raft's settings for the `cluster` command.
 
 use crate::args;
 use consensus::NodeId;

@@ -57,7 +57,7 @@ pub(super) fn tell(names: &mut ContextNames, message: &Message) -> String {
     if message.term == 0 { format!("{name}{rest}") } else { format!("{name} term {}{rest}", message.term) }
 }
 
-/// Contexts by the order in which they were first told of: rounds 1, 2, …
+/// Contexts, numbered in the order in which they were first printed: rounds 1, 2, …
 #[derive(Clone, Default)]
 pub struct ContextNames {
     contexts: Vec<Bytes>,

@@ -1,4 +1,4 @@
-//! What `cluster` can set.
+//! Zab's settings for the `cluster` command.
 
 use super::memberships;
 use crate::args;

@@ -1,4 +1,4 @@
-//! Jute's plain types out of pieces whose borders mean nothing.
+//! Reads jute's primitive types from chunks that may be split anywhere.
 
 use alloc::format;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! A change meets those who watch.
+//! Fires the watches that a change triggers.
 
 use super::{AddMode, Watches};
 use crate::{Acl, Event, NodeEvent, Tree, path};
@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// What a watcher hears, in the wire's numbers.
+/// The type of a watch event, with its number on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum WatchEvent {
     /// The node is there.
@@ -27,7 +27,7 @@ impl WatchEvent {
     }
 }
 
-/// One watcher hears one thing.
+/// One event for one watcher.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FiredWatch<W> {
     /// Who.

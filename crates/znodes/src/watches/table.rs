@@ -33,7 +33,7 @@ impl WatchModes {
     }
 }
 
-/// Who watches which paths.
+/// Watches, indexed by path and by watcher.
 #[derive(Clone, Debug)]
 pub(super) struct WatchTable<W: Ord + Copy> {
     by_path: BTreeMap<Arc<str>, BTreeMap<W, WatchModes>>,

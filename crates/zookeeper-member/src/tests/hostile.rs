@@ -1,4 +1,4 @@
-//! Whatever clients send, a server lives on.
+//! Tests that a server survives any input from clients.
 
 use super::*;
 use consensus::Chance;

@@ -1,4 +1,4 @@
-//! Requests: their order, and what is answered to those that cannot be answered.
+//! Tests of the order of requests, and of the errors for those that cannot be served.
 
 use super::*;
 use zookeeper::client::ClientRequest;

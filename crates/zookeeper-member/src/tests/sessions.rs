@@ -1,4 +1,4 @@
-//! Sessions: how they begin, move and end, and who is let in at all.
+//! Tests of how sessions begin, move and end, and of which clients are admitted.
 
 use super::*;
 use crate::SessionTouch;
@@ -6,7 +6,7 @@ use consensus::{Role, SessionNote};
 use zab::{Message, Packet};
 use zookeeper::session::password;
 
-/// What a replica is given.
+/// An input to a replica.
 type ReplicaInput = replica::Event<Message, Tree, Request, znodes::Query>;
 
 #[test]

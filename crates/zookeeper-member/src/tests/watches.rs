@@ -1,4 +1,4 @@
-//! Watches: what is heard, when, and by whom.
+//! Tests of watches: which client gets which event, and when.
 
 use super::*;
 use znodes::{AddMode, SetWatches, WatcherType};
@@ -39,7 +39,7 @@ fn the_answer_to_a_sync_names_nothing_that_a_watch_is_still_to_tell() {
             Incoming::Event { zxid, .. } | Incoming::Reply { zxid, .. } => *zxid,
         })
         .collect();
-    // A client that is cut off in between says that it has seen what the answer names, and is told of nothing before it.
+    // A client that is disconnected in between reports the reply's zxid as seen, and then gets no event from before that zxid.
     assert!(zxids.len() == 2 && zxids[0] < zxids[1], "{zxids:?}");
 }
 
@@ -122,7 +122,7 @@ fn many_watches_go_piece_by_piece_and_fire_for_nobody_meanwhile() {
     assert_eq!(world.connections.watches().len(), 2_501);
     world.leave(leaver);
     assert!(world.connections.watches().len() > 1_000, "not all at once");
-    // Somebody else in its place hears nothing of them.
+    // A new client in the same slot gets no events from these watches.
     let next = world.client();
     world.call(stays, &Call::write(2, create("/2499", "")));
     world.turn();

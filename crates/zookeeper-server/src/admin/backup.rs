@@ -1,5 +1,5 @@
-//! `snapshot` and `restore`: the commands that hand out everything, and replace it (Java: `Commands.SnapshotCommand`, `RestoreCommand`).
-//! Whoever asks has to say who he is, and needs every right to the root.
+//! The `snapshot` and `restore` commands, which download and replace all data (Java: `Commands.SnapshotCommand`, `RestoreCommand`). The
+//! caller must authenticate, and needs all permissions on the root node.
 
 use super::super::clients::Clients;
 use super::super::turn::AdminRequest;
@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// For so long the rest of an upload is read that was refused.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// One of the two.
+/// Either `snapshot` or `restore`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum BackupCommand {
     Snapshot,
@@ -38,14 +38,14 @@ pub(super) enum BackupCommand {
 const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] =
     [(BackupCommand::Snapshot, ["snapshot", "snap"], Method::GET), (BackupCommand::Restore, ["restore", "rest"], Method::POST)];
 
-/// When each was begun last.
+/// When each command was last started.
 #[derive(Default)]
 pub(super) struct LastRuns {
     snapshot: Cell<Option<Instant>>,
     restore: Cell<Option<Instant>>,
 }
 
-/// Why a command is not carried out.
+/// The HTTP status and the reason with which a command is refused.
 pub(super) type Refusal = (StatusCode, String);
 
 /// The names under which they are listed.
@@ -65,7 +65,7 @@ impl BackupCommand {
         COMMANDS.iter().find(|(command, ..)| *command == self).map_or("", |(_, names, _)| names[0])
     }
 
-    /// Carries it out for somebody who asks from there, and to its end even if he goes away.
+    /// Runs the command for the caller at `from`. It runs to completion even if the caller disconnects.
     pub(super) async fn run(
         self,
         clients: &Rc<Clients>,
@@ -142,7 +142,7 @@ impl BackupCommand {
     }
 }
 
-/// As whom somebody is known: `Authorization: SCHEME PROOF`, with the schemes of ZooKeeper's clients (`Commands.handleAuthentication`).
+/// The caller's identities, from `Authorization: SCHEME PROOF`. The schemes are those of ZooKeeper's clients (`Commands.handleAuthentication`).
 fn identify(clients: &Clients, from: SocketAddr, proof: &HeaderValue) -> Vec<Id> {
     let Ok(proof) = std::str::from_utf8(proof.as_bytes()) else { return Vec::new() };
     let mut parts = proof.split(' ');
@@ -191,7 +191,7 @@ async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last: &LastRuns) ->
     core.is_restoring.set(false);
     let position = restored.inspect_err(|_| {
         core.metrics.borrow_mut().restore_error_count += 1;
-        // Whoever is told what to do may try again when it is done.
+        // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
         last.restore.set(None);
     })?;
     core.metrics.borrow_mut().restore_time.add(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));

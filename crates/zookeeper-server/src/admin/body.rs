@@ -1,4 +1,4 @@
-//! What is answered over HTTP: a text, or one that is made page by page as its reader takes it.
+//! HTTP response bodies: a complete text, or one that is generated page by page as the client reads it.
 
 use super::super::clients::Clients;
 use super::super::words::{ListWriter, Name, PathList};
@@ -29,20 +29,20 @@ impl From<String> for TextWithList {
     }
 }
 
-/// The body of an answer.
+/// The body of an HTTP response.
 pub(super) enum ResponseBody {
     Whole(Full<Bytes>),
     Long(RemainingBody),
     File(FilePieces),
 }
 
-/// What is still to come of a file. If it cannot be read to its end, its reader sees that bytes are missing.
+/// The unsent part of a file. If the file cannot be read to its end, the client sees that bytes are missing.
 pub(super) struct FilePieces {
     pieces: mpsc::Receiver<Bytes>,
     left: u64,
 }
 
-/// What is still to be said.
+/// The unsent part of a body that is generated page by page.
 pub(super) struct RemainingBody {
     clients: Rc<Clients>,
     list: Option<PathList>,
@@ -141,7 +141,7 @@ impl RemainingBody {
     }
 }
 
-/// Lists by their names within a field of an object, as the rest of the answer.
+/// Writes named lists as the fields of a JSON object, for the rest of the response.
 struct Fields {
     text: String,
     has_fields: bool,

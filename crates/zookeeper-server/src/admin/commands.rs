@@ -14,17 +14,17 @@ use std::time::UNIX_EPOCH;
 use zookeeper::config::{Address, HostPort};
 use zookeeper_member::{ConnectionSummary, PacketSizes};
 
-/// How it was asked.
+/// The HTTP method of the request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum CommandRequest {
     Get,
     Post,
 }
 
-/// What a command gives: its fields, or why there are none.
+/// The result of a command: its fields, or an error message.
 type CommandReply = Result<Fields, String>;
 
-/// A list from its beginning.
+/// Creates a list with its cursor at the start.
 type ListConstructor = fn() -> PathList;
 
 struct Command {

@@ -1,4 +1,4 @@
-//! JSON whose fields stay in the order in which they were put there, as people read it.
+//! JSON that keeps its fields in insertion order, for human readers.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::ser::{Formatter, PrettyFormatter};
@@ -54,7 +54,7 @@ impl Formatter for JavaFormatter {
     }
 }
 
-/// A value.
+/// A JSON value.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Json {
     Null,

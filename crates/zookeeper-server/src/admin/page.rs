@@ -1,4 +1,4 @@
-//! `/quorate/status`: what this server is, and why it decided what it decided last. Ours alone; Java has no such page.
+//! `/quorate/status`: this server's state and the reasons for its latest decisions. Java has no such page.
 
 use crate::clients::Clients;
 use crate::member::ServerState;

@@ -1,4 +1,4 @@
-//! The ensemble as this server sees it, in a browser: `/quorate/`. It tells what the protocol does, and nothing of nodes, data and sessions.
+//! `/quorate/`: a browser page of the ensemble as this server sees it. It shows what the protocol does, but no nodes, data or sessions.
 
 use super::body::ResponseBody;
 use super::{Clients, page};

@@ -1,4 +1,4 @@
-//! The two sides of a client's connection on the server's thread: of its socket, or of the mailbox behind which that is.
+//! The read and write halves of a client connection on the server's thread. They wrap its socket, or the mailbox that leads to it.
 
 use super::super::encryption::ClientStream;
 use super::super::socket::Socket;
@@ -13,14 +13,14 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use zookeeper_member::{ReadPermit, SendResult};
 
-/// The reading side. Plain ones are read without asking twice whether there is more. When it is dropped, the socket is closed.
+/// The read half. Plain sockets are read without a second call to check for more data. Dropping it closes the socket.
 pub(super) enum Reader {
     Plain(OwnedReadHalf),
     Secure(Rc<Socket>),
     Relayed(Arc<Mailbox>),
 }
 
-/// The writing side. When it is dropped, the client hears that there is no more to come.
+/// The write half. When it is dropped, the client sees the end of the stream.
 pub(super) enum Writer {
     Plain(OwnedWriteHalf),
     Secure(Rc<Socket>),

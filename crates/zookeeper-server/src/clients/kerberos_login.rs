@@ -1,4 +1,4 @@
-//! Clients that log in with Kerberos: their tokens are judged on other threads, while their connections wait.
+//! Kerberos logins of clients. Tokens are verified on other threads while their connections wait.
 
 use super::super::blocking_pool::BlockingPool;
 use super::Clients;
@@ -14,7 +14,7 @@ use zookeeper_member::{ConnectionId, KerberosOutcome};
 /// So many tokens are judged at a time.
 const THREADS: usize = 2;
 
-/// How clients log in with Kerberos, and as whom they are known then.
+/// Kerberos settings for client logins, and the rules that map principals to user names.
 #[derive(Clone, Debug)]
 pub struct ClientKerberos {
     /// The section `Server` of jaas.conf.
@@ -27,7 +27,7 @@ pub struct ClientKerberos {
     pub removes_realm: bool,
 }
 
-/// Logins that are not complete.
+/// Kerberos logins in progress.
 #[derive(Default)]
 pub(super) struct KerberosLogins {
     begun: RefCell<HashMap<ConnectionId, ServerHandshake>>,

@@ -51,9 +51,8 @@ pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
     if wanted == 0 { possible } else { possible.min(wanted) }
 }
 
-/// What is taken before anything else is done: a server learns early that another one listens there. (Of two that start at once the second learns it when it
-/// has read its data.) A client that calls while
-/// this server is busy with its data is refused, and tries another.
+/// The client, admin and metrics ports. They are bound first, so that a server finds out early if another one listens there. (If two start at once,
+/// the second finds out after loading its data.) A client that connects while this server loads its data is refused, and tries another server.
 pub(crate) struct ClientPorts {
     clients: Option<ReservedPort>,
     secure_clients: Option<ReservedPort>,
@@ -109,10 +108,10 @@ enum Encryption {
     Required(ClientTls),
 }
 
-/// Connections of each address that are not clients' yet.
+/// For each IP address, the number of connections that are not admitted as clients yet.
 type CountByAddress = Rc<RefCell<HashMap<IpAddr, usize>>>;
 
-/// One of them.
+/// One connection counted in a `CountByAddress`.
 struct AddressSlot(CountByAddress, IpAddr);
 
 impl AddressSlot {

@@ -1,4 +1,4 @@
-//! What befalls clients' connections, as log lines.
+//! Log lines for events on client connections.
 
 use tracing::field::display;
 use tracing::{Level, debug, enabled, info, warn};

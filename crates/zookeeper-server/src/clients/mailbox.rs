@@ -1,4 +1,4 @@
-//! What the two threads of a connection share: its [`ConnectionRelay`], how far each side has come with ending, and who waits for whom.
+//! The state shared by the two threads of a connection: its [`ConnectionRelay`], each side's progress in closing, and the wakers.
 
 use bytes::BytesMut;
 use server::clock::Clock;
@@ -9,10 +9,10 @@ use tls::ShownCertificate;
 use tokio::io::ReadBuf;
 use zookeeper_member::{ConnectionRelay, PublishedNodes, ReadPermit, RelayedReads, SendResult};
 
-/// How a TLS handshake ended: with the certificate that was shown, if any.
+/// The result of a TLS handshake, with the client's certificate if it presented one.
 pub(super) type HandshakeOutcome = io::Result<Option<ShownCertificate>>;
 
-/// One connection's.
+/// The mailbox of one connection.
 #[derive(Default)]
 pub(super) struct Mailbox(Mutex<State>);
 
@@ -29,7 +29,7 @@ struct State {
     client_task: Option<Waker>,
 }
 
-/// How far the server's thread has come with a connection.
+/// The state of a connection on the server's thread.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) enum ServerStage {
     #[default]

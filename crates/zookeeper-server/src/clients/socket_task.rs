@@ -1,7 +1,7 @@
 //! A connection's socket, and the task that waits for it.
 //!
-//! What is to be sent is offered to the socket at once, by whoever has something to say; the task only waits: for bytes from the client,
-//! for room where the socket took not all, and for a wink when what was held back may go on.
+//! The code that produces output writes it to the socket at once. The task only waits: for bytes from the client, for room after a partial
+//! write, and for a wake-up when held-back work may continue.
 
 use super::Clients;
 use super::halves::{Reader, Writer};
@@ -20,8 +20,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::task::yield_now;
 use zookeeper_member::{ConnectionId, ReadPermit, RelayedReads, SendResult};
 
-/// A client that was told goodbye may take so long to close its side: what it has sent meanwhile must not make the kernel throw away
-/// what it was told last.
+/// How long a client may take to close its side after the server has hung up. Closing earlier, with unread input from the client, could
+/// make the kernel discard the last reply.
 const FAREWELL_PATIENCE: Duration = Duration::from_secs(1);
 /// So long it may take to read what is left for it on its thread.
 const MAILBOX_PATIENCE: Duration = Duration::from_secs(10);
@@ -137,7 +137,7 @@ pub(super) async fn serve(clients: Rc<Clients>, halves: (Reader, Writer), addres
     let line = Rc::new(SocketWriter::new(writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &line, shown) else { return };
     while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == NextOutput::Turn {
-        // To wake up at once would leave out whoever waits for a socket or the clock.
+        // Waking up at once would starve the tasks that wait for a socket or a timer.
         yield_now().await;
     }
     line.hang_up();
@@ -157,7 +157,7 @@ pub(super) async fn serve(clients: Rc<Clients>, halves: (Reader, Writer), addres
     clients.left(address);
 }
 
-/// What comes next for a client.
+/// The next step of a client's socket task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum NextOutput {
     /// More, when others had their turn.
@@ -200,7 +200,7 @@ fn poll_once(
         if line.is_over() {
             return Poll::Ready(NextOutput::End);
         }
-        // Whoever changes this says so: `may_listen`.
+        // Code that changes this calls `may_listen`.
         line.is_deaf.set(!clients.is_listening_to(id));
         if line.is_deaf.get() {
             return Poll::Pending;

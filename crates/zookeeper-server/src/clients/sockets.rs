@@ -1,4 +1,4 @@
-//! Where the connections' output goes.
+//! The table of sockets that receive the connections' output.
 
 use super::socket_task::SocketWriter;
 use bytes::BytesMut;
@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::{Arc, PoisonError, RwLock};
 use zookeeper_member::{ConnectionId, PublishedNodes, ReadPermit, SendResult, Sockets, Update};
 
-/// The sockets of all connections, each at its connection's place.
+/// The sockets of all connections, indexed by the connection's slot.
 pub(super) struct ClientSockets {
     lines: Vec<Option<(ConnectionId, Rc<SocketWriter>)>>,
     /// If they are on other threads.

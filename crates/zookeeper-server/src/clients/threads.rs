@@ -1,4 +1,4 @@
-//! A connection on a client's thread: its socket, its TLS, and the reads that its [relay](zookeeper_member::Relay) answers.
+//! A connection on a client's thread: its socket, its TLS, and the reads that its [relay](zookeeper_member::ConnectionRelay) answers.
 
 use super::super::encryption::{ClientStream, ClientTls};
 use super::SCRATCH_BYTES;
@@ -27,7 +27,7 @@ thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; SCRATCH_BYTES]);
 }
 
-/// The threads, and what they read from.
+/// The client threads, and the published nodes that they read.
 pub(super) struct SocketThreads {
     threads: ClientThreads,
     /// Locked before a mailbox, never after.
@@ -69,7 +69,7 @@ impl SocketThreads {
     }
 }
 
-/// This thread's end of a mailbox. When it is dropped, the server hears that the socket is gone.
+/// The client thread's end of a mailbox. Dropping it signals to the server's thread that the socket is gone.
 struct ClientEnd(Arc<Mailbox>);
 
 impl Drop for ClientEnd {
@@ -87,7 +87,7 @@ struct RelayedSocket {
     /// What was taken from the mailbox, and how much of it the socket has.
     output: BytesMut,
     sent: usize,
-    /// The client was told that no more comes.
+    /// The write side is shut down: the client gets no more bytes.
     is_shut: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The thread for everything on the disk that nobody's sync may wait for: old entries, snapshots, the journal.
+//! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots, the journal.
 
 use super::super::engine::Tree;
 use super::super::error::StopError;
@@ -17,7 +17,7 @@ use zookeeper::{Malformed, txn};
 /// So many bytes of old entries are looked at together.
 const READ_BYTES: usize = 8 << 20;
 
-/// What the data thread is to do, in order.
+/// A command for the data thread. Commands run in order.
 pub(crate) enum DataCommand {
     /// Read old entries.
     Fetch(Fetch),

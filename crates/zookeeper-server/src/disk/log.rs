@@ -13,7 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-/// What the log thread is to do, in order.
+/// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {
     /// Write and sync these.
     Persist(Vec<Persist>),

@@ -1,4 +1,4 @@
-//! From a snapshot to the tree that this server serves.
+//! Loads the tree that this server serves from a snapshot.
 
 use super::super::config::Config;
 use super::super::engine::Tree;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use storage::zookeeper::SnapshotReader;
 use znodes::Settings;
 
-/// Makes trees that behave as this server's are to.
+/// Builds trees with this server's settings.
 #[derive(Clone, Debug)]
 pub(crate) struct TreeLoader {
     settings: Arc<Settings>,

@@ -1,4 +1,4 @@
-//! Snapshots on their way between the disk and other servers.
+//! Snapshot transfers between the disk and other servers.
 
 use super::super::engine::Tree;
 use super::super::error::StopError;
@@ -15,7 +15,7 @@ use zookeeper::quorum::snapshot::signature;
 /// How many pieces wait between the network and the disk.
 const PIECES: usize = 4;
 
-/// The snapshots of other servers that arrive here, and this server's that leave.
+/// Receives other servers' snapshots and sends this server's.
 pub(crate) struct SnapshotTransfers {
     snapshots: Snapshots,
     restorer: TreeLoader,
@@ -23,8 +23,8 @@ pub(crate) struct SnapshotTransfers {
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
 }
 
-/// A leader's snapshot that is here whole, and the tree that it makes: once it is in force it is all that this server has, so a
-/// tree is made of it before anything is given up for it.
+/// A fully received snapshot from the leader, and the tree built from it. Once installed it is this server's only data, so the tree is
+/// built before any old data is discarded.
 pub(crate) struct ReceivedSnapshot {
     pub(crate) sealed: SealedSnapshot,
     pub(crate) tree: Box<Tree>,

@@ -1,5 +1,5 @@
-//! A snapshot's file that an operator brings: it is read whole and written anew before anything is given up for it. All of that takes long,
-//! and has threads of its own.
+//! A snapshot file uploaded by an operator. It is fully read and rewritten before any old data is discarded. This is slow, so it runs on
+//! its own threads.
 
 use super::super::engine::Tree;
 use super::{ReceivedSnapshot, TreeLoader};
@@ -14,13 +14,13 @@ use znodes::ConfigNode;
 /// Bytes of a tree that are written at a time.
 const PIECE: usize = 1 << 20;
 
-/// Makes trees of such files, and snapshots of those.
+/// Builds trees from uploaded files, and snapshots from those trees.
 pub(crate) struct UploadReader {
     snapshots: Snapshots,
     restorer: TreeLoader,
 }
 
-/// What a whole file held.
+/// The tree read from a complete upload.
 pub(crate) struct UploadedTree {
     tree: Box<Tree>,
     /// The latest transaction of which it tells.

@@ -1,4 +1,4 @@
-//! Connections that carry nothing between elections, and must be there when one begins.
+//! Keep-alive for election connections. They are idle between elections, and must work when one begins.
 //!
 //! A firewall forgets a connection over which nothing came for a while, and tells neither end: votes would go into it for as long as the
 //! kernel repeats them, a quarter of an hour. So the kernel asks now and then whether the other end is still there, which also keeps it

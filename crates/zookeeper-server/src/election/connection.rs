@@ -1,4 +1,4 @@
-//! Notifications over a connection that stands.
+//! Sends and receives notifications over an established connection.
 
 use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
 use super::super::lists::ServerLists;
@@ -78,7 +78,7 @@ async fn read(
         }
         let Ok(ReceivedNotification { notification, .. }) = heard else { continue };
         if stranger {
-            // It is told who leads if it wants to know. Whoever is done with its election would only answer.
+            // Reply with the leader only if the sender is looking for one. A server that has finished its election would only reply again.
             if notification.state == State::Looking {
                 election.inbox.put(PeerEvent::Stranger { sid, room });
             }

@@ -50,7 +50,7 @@ async fn greet(election: &Election, stream: TcpStream, places: &[HostPort]) -> i
         None => Socket::Plain(stream),
     };
     let greeting = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
-    // In one piece: Java reads it before it accepts anybody else's connection.
+    // Send it in one write: Java accepts no other connection until it has read the greeting.
     (&socket).write_all(&greeting.encode()).await?;
     if let Some(logins) = &election.logins {
         logins.log_in(&socket, places).await?;

@@ -1,4 +1,4 @@
-//! What happens at the election port, over real sockets.
+//! Tests of the election port, over real sockets.
 
 use super::super::address::{listen, take};
 use super::super::config::Config;
@@ -25,7 +25,7 @@ use zookeeper::election::{InitialMessage, encode, frame, notification};
 /// What nothing in these tests takes.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Server 2 of three, and what the others' election ports would be.
+/// Server 2 of three, and listeners that stand in for the other two election ports.
 struct World {
     election: Rc<Election>,
     port: u16,

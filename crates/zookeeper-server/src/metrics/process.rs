@@ -1,4 +1,4 @@
-//! This process, as Java's Prometheus provider tells it (io.prometheus.client.hotspot.StandardExports).
+//! Process metrics, as Java's Prometheus provider reports them (io.prometheus.client.hotspot.StandardExports).
 
 use server::process_usage::{ProcessUsage, open_files, open_files_max};
 

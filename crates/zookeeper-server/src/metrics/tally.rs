@@ -1,10 +1,10 @@
-//! What the member's half counts, in the course of its turns.
+//! Updates the member side's metrics during its turns.
 
 use super::Metrics;
 use consensus::{Append, Instant, Persist, Position, Role};
 use std::time::Duration;
 
-/// What has to be remembered to count it.
+/// The state kept between turns to compute these metrics.
 #[derive(Default)]
 pub(crate) struct MetricsState {
     role: Option<Role>,

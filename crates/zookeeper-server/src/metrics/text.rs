@@ -1,10 +1,10 @@
-//! How values are written down.
+//! Text formats for metrics.
 
 use super::{Gauge, MetricsInput};
 use std::fmt::{self, Write};
 use zookeeper_member::Distribution;
 
-/// A value, as whoever lists them gets it.
+/// A metric's value, as passed to the code that lists the metrics.
 pub(super) enum Value<'a> {
     /// Goes up and down.
     Gauge(Gauge),

@@ -61,7 +61,7 @@ impl PeerInitiator {
         let begun = match timeout(KDC_SLOW, &mut call).await {
             Ok(begun) => begun?,
             Err(_) => {
-                // Whoever gives up on this login will say only that the time is over.
+                // Log the cause here: the code that gives up on this login reports only a timeout.
                 warn!("this server waits for the KDC, for a ticket for {}", self.service_at(host));
                 call.await?
             }

@@ -1,4 +1,4 @@
-//! A learner's way to its leader.
+//! Opens a learner's connection to its leader.
 
 use super::super::address::connect;
 use super::super::socket::Socket;

@@ -1,4 +1,4 @@
-//! A snapshot that a leader sends: it goes to a file as it comes, and nothing else is read from its link meanwhile.
+//! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is read from the link meanwhile.
 
 use super::super::inbox::{ConnectionId, PeerEvent};
 use super::Quorum;
@@ -13,10 +13,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use zookeeper::quorum::snapshot::signature;
 
-/// So often the member is told that a snapshot comes: its leader says nothing else meanwhile.
+/// How often the member is notified that a snapshot is still arriving. The leader sends nothing else meanwhile.
 const TELL: Duration = Duration::from_secs(1);
 
-/// A snapshot on its way in: each piece is answered with how far the snapshot has come.
+/// A snapshot being received. Each piece is answered with the progress so far.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     pub(crate) bytes: mpsc::Sender<Bytes>,

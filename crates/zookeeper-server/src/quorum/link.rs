@@ -1,4 +1,4 @@
-//! A link that stands: packets in, packets out.
+//! Reads and writes packets on an established link.
 
 use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
 use super::outbox::{Outbox, OutgoingSnapshot, QueueHead};
@@ -31,7 +31,7 @@ pub(crate) struct Link {
     outbox: RefCell<Outbox>,
     /// The writer waits for the socket or for a snapshot's next piece: whatever is pushed is its business.
     writing: Cell<bool>,
-    /// Whether somebody wants to know when the outbox is drained.
+    /// Whether the member waits for the outbox to drain.
     awaited: Cell<bool>,
     /// Wakes the writer.
     wake: Notify,
@@ -87,7 +87,7 @@ impl Link {
         drained
     }
 
-    /// Whether somebody who wants to know when the outbox is drained is to be told so now.
+    /// Whether the member must be notified now: it was waiting, and the outbox has drained.
     pub(crate) fn tells_drained(&self) -> bool {
         let tells = self.awaited.get() && self.outbox.borrow().is_drained();
         self.awaited.set(self.awaited.get() && !tells);
@@ -220,7 +220,7 @@ fn check(packet: &Packet, is_changed_by_log: bool) -> Result<(), String> {
     match packet {
         Packet::Proposal { entry } | Packet::Inform { entry } => {
             txn::decode(&entry.data).map_err(|malformed| malformed.to_string())?;
-            // Whoever cannot read a list of servers cannot count by it.
+            // A server that cannot parse a list of servers cannot compute quorums from it.
             let read = if is_changed_by_log { list_in(&entry.data).map(drop) } else { Ok(()) };
             read.map_err(|why| format!("its list of servers cannot be read: {why}"))
         }

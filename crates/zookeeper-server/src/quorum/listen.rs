@@ -21,7 +21,7 @@ use zookeeper::quorum::{PROTOCOL_VERSION, PacketExtras, decode};
 /// The longest data of a first packet: a LearnerInfo has 20 bytes.
 const FIRST_LENGTH_MAX: usize = 1 << 10;
 
-/// At which port somebody has come in.
+/// The port on which a peer connected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum PortKind {
     /// The one for the learners of a leader.

@@ -1,7 +1,7 @@
 //! The port at which a follower serves observers (`observerMasterPort`; Java: `ObserverMaster.start`).
 //!
-//! It is open only while the protocol serves observers, as Java's is: an observer that tries the leader there is refused, and goes on to the next
-//! server. Whoever comes in has a link like that of any learner, with the same TLS and the same login.
+//! Like Java's, it is open only while the protocol serves observers. An observer that tries this port on the leader is refused, and moves
+//! on to the next server. A connected observer has a link like that of any learner, with the same TLS and the same login.
 
 use super::super::address::{listen, take};
 use super::super::config::Config;
@@ -21,7 +21,7 @@ use zookeeper::config::HostPort;
 /// Between two attempts to take the port.
 const TAKE_AGAIN: Duration = Duration::from_secs(1);
 
-/// The port, which has the same number on all servers.
+/// The observer port. Its number is the same on all servers.
 pub(super) struct ObserverPort {
     number: u16,
     /// On which of this server's addresses.
@@ -59,7 +59,7 @@ impl Quorum {
         self.dial(peer, self.observer_port.as_ref().map(|port| port.number));
     }
 
-    /// Whether somebody who begins with this packet is at the right port. An observer at a follower's quorum port takes it for the leader.
+    /// Whether a peer that starts with this packet is at the right port. An observer at a follower's quorum port takes it for the leader.
     pub(super) fn lets_in(&self, door: PortKind, first: &Packet) -> bool {
         let is_open = self.observer_port.as_ref().is_some_and(|port| port.task.borrow().is_some());
         (door == PortKind::Observers) == (is_open && matches!(first, Packet::LearnerInfo { observer: true, .. }))

@@ -1,4 +1,4 @@
-//! What waits to be written to a peer.
+//! The queue of outgoing data for a peer.
 
 use super::wire::QuorumSocket;
 use bytes::{Buf, Bytes, BytesMut};
@@ -15,7 +15,7 @@ pub(super) const COPIED_MAX: usize = 4 << 10;
 /// So many pieces are written at a time.
 const SLICES: usize = 32;
 
-/// A snapshot on its way out: pieces of its file, in order. It was whole if they end without an error.
+/// A snapshot being sent: the pieces of its file, in order. It is complete if they end without an error.
 #[derive(Debug)]
 pub(crate) struct OutgoingSnapshot {
     pub(crate) pieces: mpsc::Receiver<Result<Bytes, String>>,
@@ -36,7 +36,7 @@ enum SnapshotChunk {
     Snapshot(OutgoingSnapshot),
 }
 
-/// What stands at the beginning of the queue.
+/// The item at the head of the queue.
 pub(crate) enum QueueHead {
     /// Nothing: all was written.
     All,

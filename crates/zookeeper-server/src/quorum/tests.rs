@@ -1,4 +1,4 @@
-//! What happens between a leader's quorum port and its learners, over real sockets.
+//! Tests of a leader's quorum port and its learners, over real sockets.
 
 use super::super::address::{listen, take};
 use super::super::config::Config;

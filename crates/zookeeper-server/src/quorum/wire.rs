@@ -1,4 +1,4 @@
-//! The socket of a link. `quorate dev` may cut the way of one that this server has opened (see [`server::cuts`]): then nothing passes over it.
+//! The socket of a link. `quorate dev` can cut a connection that this server opened (see [`server::cuts`]). Then no bytes pass over it.
 
 use super::super::socket::Socket;
 use bytes::BytesMut;
@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 /// So much is decrypted at a time: a record.
 const PIECE: usize = 16 << 10;
 
-/// A socket, and its way if that may be cut.
+/// A socket, and its cut switch if it can be cut.
 pub(crate) struct QuorumSocket {
     /// There until it is dropped.
     socket: Option<Socket>,

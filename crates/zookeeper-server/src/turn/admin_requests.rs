@@ -1,4 +1,4 @@
-//! What operators want of this server's data: a snapshot of it, or another tree in its place.
+//! Operator requests for this server's data: take a snapshot, or restore another tree.
 
 use super::super::engine::Event;
 use super::ServerLoop;
@@ -6,7 +6,7 @@ use super::restore::PreparedRestore;
 use storage::zookeeper::DurableSnapshot;
 use tokio::sync::oneshot;
 
-/// What an operator wants.
+/// A request from an operator.
 pub(crate) enum AdminRequest {
     /// A snapshot, once it is durable.
     Snapshot(oneshot::Sender<DurableSnapshot>),
@@ -16,7 +16,7 @@ pub(crate) enum AdminRequest {
     Replace(PreparedRestore),
 }
 
-/// Operators who wait.
+/// Pending operator requests.
 #[derive(Default)]
 pub(super) struct AdminRequests {
     new: Vec<AdminRequest>,
@@ -48,7 +48,7 @@ impl AdminRequests {
 }
 
 impl ServerLoop {
-    /// Comes last of all that the replica is told in a turn.
+    /// Runs last in a turn, after all other inputs to the replica.
     pub(super) fn on_admin_requests(&mut self) {
         for order in std::mem::take(&mut self.orders.new) {
             match order {
@@ -61,7 +61,7 @@ impl ServerLoop {
             return;
         }
         let waiting = std::mem::take(&mut self.orders.waiting);
-        // Otherwise they are told that nobody is served here.
+        // Otherwise the requests are dropped, and the operators get the error that this server is not serving.
         if self.core.replica.borrow().serving() {
             self.orders.begun = waiting;
             self.handle(Event::TakeSnapshot);

@@ -1,4 +1,4 @@
-//! An operator's snapshot takes the place of an ensemble's history (DESIGN 27).
+//! Replaces an ensemble's history with an operator's snapshot (DESIGN 27).
 //!
 //! ```text
 //!   follower ── wants to lead ──▶ leader, which steps down and votes for it
@@ -8,9 +8,9 @@
 //!   all others                    end before R, where its log begins: they get the snapshot (SNAP)
 //! ```
 //!
-//! To Zab this is a proposal like any other. Only the leader of e gives out zxids of e, so R stands for nothing else anywhere. It is committed once
-//! a quorum has it, and nobody serves it before. If the others elect a leader without it, this server is told to cut it off, cannot, and gets that
-//! leader's snapshot.
+//! To Zab this is a proposal like any other. Only the leader of e gives out zxids of e, so R stands for nothing else anywhere. It is
+//! committed once a quorum has it, and nobody serves it before. If the others elect a leader without it, that leader asks this server to
+//! truncate it. This server cannot, and gets that leader's snapshot.
 
 use super::super::assemble;
 use super::super::config::Config;
@@ -30,14 +30,14 @@ use zookeeper::config::Ensemble;
 /// Nobody waits for the answer. Clients' tokens count from below, the server's own from above.
 const NO_REPLY: Token = Token(u64::MAX / 2);
 
-/// An operator's snapshot that is ready to be put into force.
+/// An operator's snapshot that is ready to be installed.
 pub(crate) struct PreparedRestore {
     pub(crate) snapshot: ReceivedSnapshot,
     /// The epoch that this server led when it gave the snapshot its zxid.
     pub(crate) led: u64,
     /// The latest epoch of which the tree tells: all transactions from now on are to be of later ones.
     pub(crate) beyond: u64,
-    /// Told once the snapshot is in force here, or why nothing was changed.
+    /// Receives `Ok` once the snapshot is installed here, or the reason why nothing was changed.
     pub(crate) tell: oneshot::Sender<Result<(), String>>,
 }
 
@@ -99,7 +99,8 @@ impl ServerLoop {
     pub(super) async fn finish_restore(&mut self) -> Result<(), StopError> {
         let Some(PreparedRestore { snapshot, beyond, tell, .. }) = self.orders.replacement.take() else { return Ok(()) };
         let (accepted, current) = (self.core.protocol().accepted_epoch(), self.core.protocol().current_epoch());
-        // Durable before the snapshot is. Whoever gets the snapshot has accepted a later epoch still, so every leader of this tree has.
+        // This is durable before the snapshot is. A server that gets the snapshot has accepted an even later epoch, so every leader of this
+        // tree has too.
         let promise = Promise { epoch: accepted.max(beyond), current, ..Promise::default() };
         self.tell_log(LogCommand::Persist(vec![Persist { ticket: Ticket(0), promise: Some(promise), append: None }]));
         self.tell_data(DataCommand::Replace(snapshot));

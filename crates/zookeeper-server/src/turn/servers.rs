@@ -1,4 +1,4 @@
-//! What a turn has to do with the list of servers: hearing by which lists others go, and keeping those that count.
+//! Server lists within a turn: learning which lists peers use, and keeping those that count.
 
 use super::super::error::StopError;
 use super::ServerLoop;
@@ -14,7 +14,7 @@ impl ServerLoop {
     /// What goes with a message says which servers there are, or who leads next.
     pub(super) fn hear_beside(&self, peer: NodeId, message: &mut Message, also: Option<PacketExtras>) {
         if self.files.is_none() {
-            // Without reconfigEnabled a change of the servers is not followed, whichever way it is told.
+            // Without reconfigEnabled a change of the servers is ignored, whichever packet announces it.
             if let (Message::Packet(Packet::Inform { entry }), Some(PacketExtras::Successor(_))) = (&*message, also) {
                 *message = Message::Packet(Packet::Activate { position: entry.position });
             }
@@ -93,7 +93,7 @@ impl ServerLoop {
                 list.version
             );
         }
-        // A stranger has no vote here, and so its lists decide nothing. Once somebody names it who has a vote, it connects anew and says them again.
+        // An unknown server has no vote here, so its lists decide nothing. Once a voter names it, it reconnects and sends them again.
         if !self.connections.contains_key(&(peer, Link::Election)) {
             return;
         }

@@ -1,8 +1,8 @@
-//! Lists that may be too long for one moment: who watches what, and whose ephemeral nodes there are.
+//! Lists that may be too long to produce in one step: watches and ephemeral nodes.
 //!
-//! They are told page by page. Between two pages everybody else has a turn, and the next one is made once the reader has taken the last:
-//! however long a list is, it takes the memory of a page. What is there from the first page to the last is told once; of what comes and
-//! goes meanwhile, nobody could say when it should have been asked for.
+//! They are sent page by page. Other tasks run between two pages, and the next page is made once the client has read the last one. So a
+//! list of any length needs the memory of one page. An item that exists from the first page to the last is listed exactly once. An item
+//! that is added or removed meanwhile may or may not be listed.
 
 use super::super::clients::Clients;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use zookeeper_member::ConnectionId;
 /// A page has a little more.
 const PAGE_BYTES: usize = 64 << 10;
 
-/// A list, and how far it was told.
+/// A list, and the position up to which it was written.
 pub(crate) enum PathList {
     /// Each session with the paths that it watches.
     Watchers(ListCursor<ConnectionId>),
@@ -23,17 +23,17 @@ pub(crate) enum PathList {
     Ephemerals(ListCursor<i64>),
 }
 
-/// The last path that was told of, and below whom.
+/// The last path that was written, and the watcher or session it was listed under.
 type ListCursor<K> = Option<(K, Arc<str>)>;
 
-/// What a list names.
+/// An item of a list: a session or a path.
 #[derive(Clone, Copy)]
 pub(crate) enum Name<'a> {
     Session(i64),
     Path(&'a str),
 }
 
-/// What it is written on.
+/// The output to which a list is written.
 pub(crate) trait ListWriter {
     /// What follows belongs to this one.
     fn heading(&mut self, name: Name<'_>);

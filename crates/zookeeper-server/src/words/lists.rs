@@ -122,7 +122,7 @@ pub(super) fn wchp() -> (String, Option<RemainingOutput>) {
     (String::new(), Some(RemainingOutput { roll: PathList::Watched(None), colon: "", end: |_| "\n".to_owned() }))
 }
 
-/// What is still to be said behind the beginning of an answer.
+/// The unsent rest of a response, after its first part.
 pub(crate) struct RemainingOutput {
     roll: PathList,
     /// What stands behind headings.
@@ -142,7 +142,7 @@ impl RemainingOutput {
     }
 }
 
-/// Names one below the other.
+/// Writes names, one per line.
 struct NameList {
     text: String,
     colon: &'static str,

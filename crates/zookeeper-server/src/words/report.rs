@@ -1,4 +1,5 @@
-//! What the server is busy with, for people who wonder why it hangs. Java's servers answer SIGQUIT with a dump of their threads; here the queues tell.
+//! A report of what the server is busy with, to diagnose a hang. Java's servers answer SIGQUIT with a thread dump; this report shows the
+//! queues instead.
 
 use super::super::clients::Clients;
 use super::super::member::LoggedDecision;
@@ -12,7 +13,7 @@ use zookeeper_member::ConnectionSummary;
 
 /// So many clients are named, those first that wait longest.
 const CLIENTS: usize = 20;
-/// So many decisions are told again.
+/// The number of recent decisions in the report.
 const DECISIONS: usize = 10;
 
 /// Lines for people.

@@ -1,4 +1,4 @@
-//! What is known about this server, for whoever asks: words, the AdminServer, Prometheus.
+//! Information about this server, for four-letter words, the AdminServer and Prometheus.
 
 use super::super::clients::Clients;
 use super::super::member::Mode;

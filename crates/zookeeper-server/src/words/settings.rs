@@ -1,4 +1,4 @@
-//! `conf`, `dirs` and `envi`: what the server was told, and where it runs.
+//! `conf`, `dirs` and `envi`: the server's settings and its environment.
 
 use super::super::clients::Clients;
 use super::super::config::Config;

@@ -1,4 +1,4 @@
-//! `srvr`, `stat` and `mntr`: how the server is.
+//! `srvr`, `stat` and `mntr`: the server's state and statistics.
 
 use super::super::clients::Clients;
 use super::super::member::Mode;

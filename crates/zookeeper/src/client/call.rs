@@ -19,7 +19,7 @@ pub struct Call {
     pub request: ClientRequest,
 }
 
-/// What a client asks for.
+/// The content of a client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientRequest {
     /// A write, closeSession among them. One that is [`Op::Refused`] is answered through the log.
@@ -33,7 +33,7 @@ pub enum ClientRequest {
     },
     /// I live.
     Ping,
-    /// I am somebody.
+    /// The client authenticates.
     Auth {
         /// In which scheme.
         scheme: String,
@@ -70,7 +70,7 @@ pub enum ClientRequest {
     },
     /// reconfig.
     Reconfig(Reconfig),
-    /// A request whose record makes no sense, or an operation that does not exist: it is answered with this, in its turn, by whoever was asked.
+    /// A request with an invalid record or an unknown operation. The server that received it replies with this error, in request order.
     Refused(ErrorCode),
 }
 

@@ -1,4 +1,4 @@
-//! How a session begins, or is taken up again.
+//! The handshake that creates or resumes a session.
 
 use crate::Malformed;
 use crate::jute::{Reader, Writer};
@@ -17,7 +17,8 @@ pub struct ConnectRequest {
     pub session: i64,
     /// That session's password.
     pub password: Bytes,
-    /// Whether a server without a leader will do. `None`: a client of before 3.4, which does not say, and is not to be told.
+    /// Whether the client accepts a server without a leader. `None`: a client older than 3.4, which does not send this flag and must not
+    /// get it in the response.
     pub read_only: Option<bool>,
 }
 

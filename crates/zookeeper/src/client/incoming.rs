@@ -1,4 +1,4 @@
-//! What a client hears: replies and events, from bytes.
+//! Decodes what a client receives: replies and events.
 
 use super::xid;
 use crate::jute::Reader;
@@ -30,7 +30,7 @@ pub enum Incoming {
     },
 }
 
-/// What a reply says.
+/// The content of a reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Reply {
     /// That it was done: pings, setWatches, removeWatches, delete, closeSession, …

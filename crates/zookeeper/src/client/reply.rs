@@ -1,4 +1,4 @@
-//! Replies and events to bytes, as frames appended to what a connection has yet to send.
+//! Encodes replies and events as frames, appended to a connection's output buffer.
 
 use super::xid;
 use crate::jute::Writer;
@@ -15,7 +15,7 @@ pub fn encode_header(xid: i32, zxid: i64, err: i32, out: &mut BytesMut) {
     reply(xid, zxid, err, out, |_| {});
 }
 
-/// The answer to a write or read. `op` is the number of the operation that was asked for: it decides what is told.
+/// Encodes the reply to a write or read. `op` is the opcode of the request: it decides which record the reply has.
 pub fn encode_answer(xid: i32, zxid: i64, op: i32, response: &Response, out: &mut BytesMut) {
     match response {
         Ok(answer) => reply(xid, zxid, 0, out, |writer| record(op, answer, writer)),
@@ -117,7 +117,7 @@ fn multi(results: &[OpAnswer], writer: &mut Writer) {
     for result in results {
         match result {
             OpAnswer::Done { kind, answer } => {
-                // Whatever told a Stat of a new node is answered as create2, deleteContainer as delete.
+                // Every create that returns a Stat is answered as create2, and deleteContainer as delete.
                 let kind = match *kind {
                     opcode::CREATE_CONTAINER | opcode::CREATE_TTL => opcode::CREATE2,
                     opcode::DELETE_CONTAINER => opcode::DELETE,

@@ -1,9 +1,9 @@
-//! Hosts and ports, as texts name them.
+//! Hosts and ports in configuration texts.
 
 use std::fmt;
 use std::net::IpAddr;
 
-/// A host, by name or address, and a port. Names are looked up by whoever connects, each time anew.
+/// A host, by name or address, and a port. The connecting server resolves the name again on every attempt.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct HostPort {
     /// The host; an IPv6 address without its brackets.

@@ -1,4 +1,4 @@
-//! Lists of servers as the protocol knows them: memberships, whose text is the list (`reconfigEnabled`).
+//! Converts between server lists and the protocol's memberships, whose text is the list (`reconfigEnabled`).
 
 use super::{Ensemble, reconfigure};
 use crate::txn;
@@ -20,7 +20,7 @@ pub fn list_of(membership: &Membership) -> Result<Ensemble, String> {
     Ok(list)
 }
 
-/// The list that a transaction brings, if it is a reconfig. Whoever cannot read it must not log it.
+/// The server list in a transaction, if it is a reconfig. A server that cannot parse the list must not log the transaction.
 pub fn list_in(data: &Bytes) -> Result<Option<Ensemble>, String> {
     if !txn::is_reconfig(data) {
         return Ok(None);

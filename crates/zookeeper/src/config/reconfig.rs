@@ -1,4 +1,4 @@
-//! How a new list of servers is made of the one in force (Java: `PrepRequestProcessor.pRequest2Txn`, case reconfig).
+//! Computes a new list of servers from the current one (Java: `PrepRequestProcessor.pRequest2Txn`, case reconfig).
 //!
 //! What is wrong is answered with the error that Java gives: a number that is none, or a list that nobody could lead, is not caught where
 //! Java reads the request, and comes out as MARSHALLINGERROR.

@@ -1,4 +1,4 @@
-//! The text, both ways.
+//! Parses and formats the configuration text.
 
 use super::{BadLine, Ensemble, Server};
 use consensus::NodeId;

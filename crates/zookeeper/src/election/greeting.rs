@@ -1,4 +1,4 @@
-//! The first bytes of whoever opens a connection. Nothing is said back.
+//! The first bytes from the server that opens a connection. There is no reply.
 //!
 //! ```text
 //! │ version: long │ sid: long │ length: int │ host:port, or host:port|host:port… │      since 3.5
@@ -16,7 +16,7 @@ const VERSION_1: i64 = -65536;
 /// Several.
 const VERSION_2: i64 = -65535;
 
-/// Who opened a connection.
+/// The greeting that identifies the server that opened a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InitialMessage {
     /// Its `myid`. [`i64::MAX`]: an observer that wants no number of its own.

@@ -1,4 +1,4 @@
-//! What a server thinks of the election.
+//! Election notifications: a server's state and vote.
 //!
 //! ```text
 //! │ length │ state: int │ leader: long │ zxid: long │ round: long │ epoch: long │ version: int │ length │ configuration │

@@ -1,4 +1,4 @@
-//! Reading: nothing is believed before it was looked at, nothing is set aside on the word of a length or count.
+//! Decodes jute. All input is validated, and no memory is allocated just because a length or count says so.
 
 use crate::Malformed;
 use bytes::Bytes;

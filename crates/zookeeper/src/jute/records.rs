@@ -5,7 +5,7 @@ use crate::Malformed;
 use znodes::{Acl, Id, Permissions, Stat};
 
 impl Reader<'_> {
-    /// Somebody.
+    /// Reads an identity: a scheme and an id.
     pub fn id(&mut self) -> Result<Id, Malformed> {
         Ok(Id { scheme: self.text("a scheme")?, id: self.text_or_null()? })
     }

@@ -1,4 +1,4 @@
-//! Writing.
+//! Encodes jute.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

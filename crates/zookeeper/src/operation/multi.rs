@@ -10,7 +10,7 @@ use crate::jute::{Reader, Writer};
 use crate::{Malformed, opcode};
 use znodes::{Op, ReadOp};
 
-/// What stands before each operation, before each result, and at the end.
+/// The header before each operation, before each result, and at the end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct MultiHeader {
     pub(crate) kind: i32,

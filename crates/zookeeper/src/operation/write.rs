@@ -29,7 +29,7 @@ pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<Dec
     })
 }
 
-/// Where an operation stands.
+/// Whether an operation stands alone or is part of a multi.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum OpContext {
     Alone,
@@ -115,8 +115,8 @@ pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
     Ok(Reconfig { joining, leaving, members, from_version: reader.long()? })
 }
 
-/// What is refused for this reason by whoever reads it. Where that is possible it is a whole record: to what it cannot read Java's leader gives no zxid of its
-/// own, and so its followers no answer. (Only a multi has its zxid before it is read.)
+/// Writes a record that the reading server refuses with this error. Where possible the record is complete: Java's leader gives an
+/// unreadable request no zxid of its own, so its followers send no reply. (Only a multi has its zxid before it is read.)
 fn write_refused(op: i32, error: ErrorCode, writer: &mut Writer) {
     match (op, error) {
         (

@@ -1,4 +1,4 @@
-//! Bytes to packets.
+//! Decodes quorum packets.
 
 use super::number;
 use crate::jute::Reader;
@@ -18,7 +18,7 @@ pub const TXN_MAX: usize = 64 << 20;
 /// The most that the ids of a client may take (Java: no bound).
 const IDS: usize = 1 << 20;
 
-/// A packet from the other side, and what the protocol's core leaves to whoever wants it.
+/// A packet from a peer, with the extra fields that the protocol's core leaves to the driver.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReceivedPacket {
     /// What it says.
@@ -27,7 +27,7 @@ pub struct ReceivedPacket {
     pub also: PacketExtras,
 }
 
-/// What some packets say beside what the core wants to know.
+/// Fields of some packets that the protocol's core does not use.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PacketExtras {
     /// Nothing.
@@ -152,7 +152,7 @@ fn packet_of(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
     Ok(ReceivedPacket { packet, also: PacketExtras::Nothing })
 }
 
-/// The commit of a change of the servers. What observers are told has the transaction behind it.
+/// The commit of a change of the servers. The packet for observers also carries the transaction.
 fn change(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let successor = Reader::new(data, data.len()).long()?;
     let Ok(successor) = u64::try_from(successor) else {

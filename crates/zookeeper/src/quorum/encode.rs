@@ -1,4 +1,4 @@
-//! Packets to bytes.
+//! Encodes quorum packets.
 
 use super::{PROTOCOL_VERSION, number};
 use crate::jute::Writer;
@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::{NodeId, Position, SessionNote};
 use zab::Packet;
 
-/// Who speaks, and what it says of itself in packets that the protocol's core leaves to whoever knows it.
+/// The sender's id and configuration. The protocol's core leaves these packet fields to the driver.
 #[derive(Clone, Debug)]
 pub struct SenderInfo {
     /// Its `myid`, for FOLLOWERINFO and OBSERVERINFO.

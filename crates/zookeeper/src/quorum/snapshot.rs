@@ -1,4 +1,4 @@
-//! Where a snapshot on the wire ends: nobody says how long it is, so it is read as it passes.
+//! Finds the end of a snapshot on the wire. Its length is not sent, so it is parsed as it passes.
 //!
 //! ```text
 //! │ count │ session: long, timeout: int │ … │ count │ key: long, access list │ … │ path │ data │ key: long │ 60 bytes │ … │ "/" │ "BenWasHere" │
@@ -21,7 +21,7 @@ pub fn signature() -> Bytes {
 /// A node's bytes behind its data: the key of its access list, and its numbers.
 const NODE_TAIL: usize = 68;
 
-/// Follows a snapshot as it passes, whatever pieces it comes in.
+/// Scans a snapshot as it passes, in pieces of any size.
 #[derive(Debug)]
 pub struct Scanner {
     limit: usize,
@@ -33,7 +33,7 @@ pub struct Scanner {
     passed: u64,
 }
 
-/// What a piece was.
+/// The result of scanning one piece.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ScanResult {
     /// So many of its bytes belong to the body.
