@@ -1,10 +1,10 @@
-//! Which process speaks for a member.
+//! Tells a member's real process from a copy of it.
 //!
 //! A copy of a member's folder knows everything by which a member is known, its birth included, and if it is started elsewhere it calls on
 //! the very cluster that it was copied from. What tells it from the member is where it is found: others know a member's address from the
 //! log, and at that address the member answers, not its copy.
 
-/// What a fresh connection to a member's own address finds.
+/// The result of a new connection to a member's own address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AddressProbe {
     /// The process that calls itself by this number.

@@ -1,4 +1,4 @@
-//! Whether two members belong to the same founding of a cluster.
+//! Detects members that belong to different bootstraps of a cluster.
 //!
 //! A member's id follows from its address and the cluster's name, so a cluster that is founded anew on empty disks has the ids of the one
 //! before, and its terms, too. A member that kept its disk would take the new log for the continuation of its own. So each disk gets a
@@ -20,7 +20,7 @@ use core::num::NonZeroU64;
 /// No cluster has had nearly so many members. More births are not read: each insertion moves the others.
 const MEMBERS_MAX: usize = 4096;
 
-/// The number of a disk on which a member was made: drawn by chance, and never changed.
+/// The random id of the disk on which a member was created. It never changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Birth(NonZeroU64);
 
@@ -49,7 +49,7 @@ impl fmt::Debug for Birth {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Births(SmallMap<NodeId, Birth>);
 
-/// A member that two others know by different births: they belong to different foundings.
+/// A member for which two members know different births. The two belong to different bootstraps of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BirthMismatch {
     /// Whom.

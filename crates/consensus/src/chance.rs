@@ -1,4 +1,4 @@
-//! Seeded chance, as an argument.
+//! A seeded random number generator, passed as an argument.
 
 use core::time::Duration;
 

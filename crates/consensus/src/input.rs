@@ -1,10 +1,10 @@
-//! What comes in at a protocol's one door.
+//! The inputs of a protocol.
 
 use crate::{Entry, EntryKind, NodeId, Position, Reader, Snapshot, Ticket};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// What a protocol is told. Each variant says when.
+/// An input to a protocol. Each variant says when the driver sends it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Input<M> {
     /// The deadline has passed.
@@ -45,8 +45,8 @@ pub enum Input<M> {
         commands: Vec<Bytes>,
     },
 
-    /// Somebody wants to read what was committed when this input arrived. Answered by `Output::ReadReady` or `Output::Drop`.
-    /// Raft: ReadIndex (thesis §6.4). Zab: SYNC.
+    /// The caller wants to read everything that was committed when this input arrived. Answered by `Output::ReadReady` or `Output::Drop`. Raft:
+    /// ReadIndex (thesis §6.4). Zab: SYNC.
     Read {
         /// Names the read in its answer; never used twice.
         id: ReadId,
@@ -67,7 +67,7 @@ pub enum Input<M> {
     /// Entries that were asked for with `Output::Fetch`, read from the log on disk: a run without gaps, from the first index asked
     /// for, cut short by the budget. Empty if the log no longer holds the first (Raft), or nothing at all in that range (Zab).
     Fetched {
-        /// For whom they were asked.
+        /// The reader that the entries were fetched for.
         reader: Reader,
         /// The entries.
         entries: Vec<Entry>,
@@ -119,18 +119,18 @@ pub enum Input<M> {
         change: Bytes,
     },
 
-    /// An operator wants this member to hand leadership to `to`, or to whoever is furthest ahead.
+    /// An operator wants this member to hand leadership to `to`, or to the most up-to-date member.
     TransferLeadership {
         /// The member that is to lead.
         to: Option<NodeId>,
     },
 }
 
-/// Names a pending read.
+/// The id of a pending read.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReadId(pub u64);
 
-/// Which of the links between two members.
+/// The kind of a link between two members.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Link {
     /// Raft's only one.
@@ -141,7 +141,7 @@ pub enum Link {
     Quorum,
 }
 
-/// What is known about why a link is gone.
+/// The reason why a link was lost, as far as it is known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LinkLoss {
     /// Time-outs, resets, errors of any other kind: the peer may live on.
@@ -150,7 +150,7 @@ pub enum LinkLoss {
     Refused,
 }
 
-/// What members tell each other beside the log.
+/// A message between members that is not part of log replication.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SideMessage {
     /// A client's write for the leader to prepare and propose. Raft: MsgProp, whose bytes are the command itself. Zab: REQUEST.
@@ -159,7 +159,7 @@ pub enum SideMessage {
     Sessions(SessionNote),
 }
 
-/// What ZooKeeper's members tell each other about clients' sessions, which the leader alone lets expire.
+/// A message between ZooKeeper's members about client sessions. Only the leader expires sessions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionNote {
     /// To the leader: these sessions were heard from, and may be silent for so many milliseconds from now on. Travels with the answer to a
@@ -172,7 +172,7 @@ pub enum SessionNote {
         /// Its time-out in milliseconds.
         timeout: i32,
     },
-    /// From the leader: the answer. If it lives, it is now served by whoever asked.
+    /// The leader's answer. If the session is valid, the member that asked now serves it.
     Revalidated {
         /// The session.
         session: i64,

@@ -1,4 +1,4 @@
-//! Both sides of a replicated log.
+//! The interfaces on both sides of a replicated log: the consensus protocol and the state machine.
 //!
 //! A *consensus protocol* decides in which order commands enter a log that a quorum of members keeps ([`Consensus`]). A *state
 //! machine* turns that log into answers ([`StateMachine`]). This crate holds what the two promise each other, in words that fit
@@ -49,7 +49,7 @@ pub use time::Instant;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// A member's number: etcd's member id, ZooKeeper's `myid`.
+/// A member's id: etcd's member id, ZooKeeper's `myid`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
@@ -65,15 +65,15 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// A protocol that orders commands: one door in, one door out.
+/// A protocol that orders commands. It takes inputs and emits outputs.
 ///
 /// Implementations are deterministic. They never read a clock, never block, and never fail: what they refuse they say in an
 /// [`Output`].
 pub trait Consensus {
-    /// What members say to each other.
+    /// A message between members.
     type Message;
 
-    /// Why the protocol did what it did: data first, a plain sentence through `Display`.
+    /// A decision of the protocol with its reason. It is structured data; `Display` formats it as a sentence.
     type Decision: fmt::Display;
 
     /// Takes one input at time `now` and appends what follows from it to `out`.

@@ -1,4 +1,4 @@
-//! What a log is made of: positions, entries, promises, snapshots.
+//! The types of a log: positions, entries, promises, snapshots.
 
 use crate::{Configuration, NodeId};
 use bytes::Bytes;
@@ -74,7 +74,7 @@ pub struct Entry {
     pub data: Bytes,
 }
 
-/// Who reads an entry.
+/// The kind of an entry: for the state machine or for the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EntryKind {
     /// The state machine.
@@ -83,7 +83,7 @@ pub enum EntryKind {
     Configuration,
 }
 
-/// What a member must never forget, beside its log: synced before anything that depends on it leaves.
+/// The state that a member must persist in addition to its log. It is synced before any message that depends on it is sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Promise {
     /// The highest epoch that this member takes part in: Raft's term, Zab's acceptedEpoch.
@@ -96,7 +96,7 @@ pub struct Promise {
     pub committed: u64,
 }
 
-/// What a snapshot stands for; its bytes travel apart.
+/// The metadata of a snapshot. The snapshot's bytes are sent separately.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Snapshot {
     /// The last entry whose effect it holds.

@@ -1,4 +1,4 @@
-//! The log's other side: what turns commands into answers.
+//! The state machine interface: it applies commands and returns responses.
 
 use crate::{Configuration, Instant, NodeId, Position, SessionNote};
 use alloc::string::String;
@@ -14,15 +14,15 @@ use core::time::Duration;
 pub trait StateMachine: Sized {
     /// A client's write, as it arrives.
     type Request;
-    /// What the log carries: deterministic.
+    /// A command in the log. It is deterministic.
     type Command;
     /// A client's read.
     type Query;
-    /// The answer to either; outcomes that clients call errors are answers, too.
+    /// The response to a write or a read. Errors for the client are responses, too.
     type Response;
-    /// What others than the asking client want to hear of a command that was applied: what watches are about.
+    /// An event of an applied command, for watchers rather than for the client that sent it.
     type Event;
-    /// Where a snapshot in progress stands.
+    /// The progress of a snapshot that is being taken.
     type Cursor;
 
     /// What the clocks say. Told before anything else that comes of an event; a machine that does not care need not listen.
@@ -132,22 +132,22 @@ pub trait StateMachine: Sized {
     fn end_snapshot(&mut self, cursor: Self::Cursor);
 }
 
-/// A state machine that can be made anew of its snapshot alone. (One that keeps its data in a file of its own needs that file,
-/// too, and is made by who has it.)
+/// A state machine that can be restored from its snapshot alone. (A machine that keeps its data in its own file needs that file too, so the file's
+/// owner creates it.)
 pub trait Restore: StateMachine {
     /// The machine that a snapshot holds, from its pieces in order (their borders may have moved).
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Self, RestoreError>;
 }
 
-/// Names a query that a machine answers in parts.
+/// The id of a query that the machine answers in parts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct LongQuery(pub u64);
 
-/// Wall-clock time since 1970, of which only the leader's counts.
+/// Wall-clock time since 1970. Only the leader's value is used.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct WallTime(pub Duration);
 
-/// A snapshot that cannot be understood.
+/// The error for a snapshot that cannot be decoded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RestoreError {
     /// Bytes from the snapshot's beginning.

@@ -1,10 +1,11 @@
-//! What comes out at a protocol's one door.
+//! The outputs of a protocol.
 
 use crate::{Entry, Link, LinkLoss, NodeId, Position, Promise, ReadId, SideMessage, Snapshot};
 use alloc::vec::Vec;
 use core::fmt;
 
-/// What a protocol asks for. Each may be carried out the moment it is emitted: whatever had to wait for a sync has waited.
+/// An action that a protocol requests from its driver. The driver may run it at once: an output that depends on a sync is emitted only after that
+/// sync.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Output<M, D> {
     /// Write and sync this, then say `Input::Persisted`. Several may be open at once; they take effect in order.
@@ -13,8 +14,8 @@ pub enum Output<M, D> {
     /// Send a message. Messages to one peer leave in order; they may be lost, late or doubled (Raft), or are lost as a whole with
     /// their link (Zab).
     Send {
-        /// To whom: a member of the configuration, or whoever has spoken to this one (somebody who has just come does not know the leader from
-        /// the log yet). Never oneself.
+        /// The receiver: a member of the configuration, or a peer that has sent this member a message (a new member does not know the leader from the
+        /// log yet). Never this member itself.
         to: NodeId,
         /// What.
         message: M,
@@ -100,8 +101,8 @@ pub enum Output<M, D> {
     Explain(D),
 }
 
-/// What is to be written and synced, as one. If a crash leaves a part of it, that has to begin with the promise: whoever holds an entry has to know
-/// what was known to be committed when it came.
+/// Data to write and sync as one unit. If a crash leaves only a part, that part must begin with the promise: a member that holds an entry must know
+/// what was known to be committed when the entry arrived.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Persist {
     /// Grows by one with each.
@@ -121,14 +122,14 @@ pub struct Append {
     pub entries: Vec<Entry>,
 }
 
-/// Numbers what was to be persisted, from 1 in each process.
+/// The sequence number of a persist request. It starts at 1 in each process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Ticket(pub u64);
 
-/// Entries wanted from the log on disk.
+/// A request to read entries from the log on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fetch {
-    /// For whom.
+    /// The reader that needs the entries.
     pub reader: Reader,
     /// The first index wanted. Zab: a zxid. Since those have gaps, the answer begins with the last entry at or before it, or with
     /// the log's first if that is the very next; it is empty if the log begins later.
@@ -139,7 +140,7 @@ pub struct Fetch {
     pub budget: usize,
 }
 
-/// Who reads old entries.
+/// The consumer of fetched entries: the state machine or a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Reader {
     /// The state machine, which lags behind the log (after a restart, say).
@@ -148,7 +149,7 @@ pub enum Reader {
     Peer(NodeId),
 }
 
-/// What a member is. ZooKeeper: LOOKING is a candidate; FOLLOWING and OBSERVING name the leader that was elected.
+/// The role of a member. ZooKeeper: LOOKING is a candidate; FOLLOWING and OBSERVING name the leader that was elected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// Follows `leader`, if it knows one.
@@ -192,7 +193,7 @@ impl Role {
     }
 }
 
-/// Something that was asked for and will not happen.
+/// A request that the protocol has dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dropped {
     /// All commands of the last `Input::Propose`.
@@ -209,7 +210,7 @@ pub enum Dropped {
     Reconfiguration,
 }
 
-/// Why.
+/// The reason why a request was dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropReason {
     /// Nobody leads, as far as this member knows.
@@ -222,7 +223,7 @@ pub enum DropReason {
     LeaderChanged,
     /// Too much is on its way already; an earlier change of the members, for example.
     Busy,
-    /// It names somebody who is not a voter, or oneself.
+    /// The target is not a voter, or is this member itself.
     BadTarget,
     /// It took longer than an election timeout.
     TimedOut,

@@ -1,4 +1,4 @@
-//! Who is a member, and how many of them make a decision.
+//! Cluster membership and quorums.
 
 use crate::NodeId;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub struct Hierarchy {
     pub weights: BTreeMap<NodeId, u64>,
 }
 
-/// How a ballot stands.
+/// The current result of a vote count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Tally {
     /// A quorum said yes.
@@ -51,7 +51,7 @@ impl Configuration {
         self.voters.len() / 2 + 1
     }
 
-    /// Whether those for whom `holds` is true make a quorum. Nobody is a quorum of nobody.
+    /// Whether the members for which `holds` is true form a quorum. Without voters there is no quorum.
     pub fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         match &self.hierarchy {
             None => !self.voters.is_empty() && self.voters.iter().filter(|&&id| holds(id)).count() >= self.majority(),
@@ -106,7 +106,7 @@ impl Configuration {
         values.iter_mut().zip(&self.voters).for_each(|(place, &id)| *place = Some(value(id)));
         values.sort_unstable();
         if self.hierarchy.is_some() {
-            // Whoever is above one value is above every smaller one: the greatest that makes a quorum is found from the top.
+            // A member that has reached a value has also reached every smaller one. So search from the top for the greatest value with a quorum.
             return values.iter_mut().rev().filter_map(Option::take).find(|reached| self.is_quorum(|id| value(id) >= *reached));
         }
         values[values.len().checked_sub(self.majority())?].take()

@@ -1,4 +1,4 @@
-//! A map and a set for few things: the members of a cluster, say. Each is a sorted vector.
+//! A map and a set for few items, such as the members of a cluster. Each is a sorted vector.
 //!
 //! They are ordered and behave as `BTreeMap` and `BTreeSet` do. With a few entries they are faster, and each pair of key and value types
 //! costs a fraction of the time to compile. An insertion or removal moves all entries behind it: what clients can make large belongs in a B-tree.

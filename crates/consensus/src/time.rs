@@ -1,4 +1,4 @@
-//! Monotonic time, as an argument.
+//! Monotonic time, passed as an argument.
 
 use core::fmt;
 use core::ops::{Add, Sub};

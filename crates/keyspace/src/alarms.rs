@@ -12,7 +12,7 @@ pub(crate) struct Alarms {
     guard: AlarmRestriction,
 }
 
-/// What is forbidden.
+/// The restriction that the raised alarms impose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum AlarmRestriction {
     /// Nothing.

@@ -1,4 +1,4 @@
-//! What comes back.
+//! Queries and response types.
 
 use crate::{
     Alarm, AuthAnswer, Credentials, Downgrade, KeyspaceError, LeaseCounts, Member, Privilege, RangeRequest, Renewal, TxnRequest,
@@ -52,7 +52,7 @@ pub enum Query {
     Credentials(Bytes),
     /// Whether who asks has a right. Only within [`Query::By`]: otherwise everybody has it.
     May(Privilege),
-    /// What somebody asks: it is judged at the moment at which it is answered. Never one of these within another.
+    /// A query of an authenticated user. Permissions are checked when it is answered. Never nested.
     By {
         /// Who; empty: he did not say.
         user: Bytes,
@@ -64,7 +64,7 @@ pub enum Query {
 }
 
 impl Query {
-    /// What is asked, whoever asks.
+    /// The query itself, without the user.
     pub fn asked(&self) -> &Query {
         match self {
             Query::By { query, .. } => query,
@@ -73,7 +73,7 @@ impl Query {
     }
 }
 
-/// An answer that is no error. The variant is the request's own.
+/// A successful response. The variant is the request's own.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
     /// To a range, read or command.
@@ -151,7 +151,7 @@ pub enum Answer {
     CompactionHashes(Vec<HashKv>),
 }
 
-/// A key and what is known of it.
+/// A key with its value and metadata.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct KeyValue {
     /// The key.
@@ -168,7 +168,7 @@ pub struct KeyValue {
     pub lease: i64,
 }
 
-/// Keys.
+/// The response to a range request.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RangeAnswer {
     /// The revision now; within a transaction that has written, the one being made.
@@ -181,7 +181,7 @@ pub struct RangeAnswer {
     pub count: i64,
 }
 
-/// A put was done.
+/// The response to a put.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PutAnswer {
     /// The revision that it made.
@@ -190,7 +190,7 @@ pub struct PutAnswer {
     pub prev_kv: Option<KeyValue>,
 }
 
-/// A delete was done.
+/// The response to a delete.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DeleteRangeAnswer {
     /// The revision that it made; if nothing was there to delete, the one that was.
@@ -201,7 +201,7 @@ pub struct DeleteRangeAnswer {
     pub prev_kvs: Vec<KeyValue>,
 }
 
-/// A transaction was done.
+/// The response to a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TxnAnswer {
     /// The revision that it made, or the one that was if nothing changed. 0 in a nested transaction, whose header etcd leaves
@@ -228,7 +228,7 @@ pub enum OpAnswer {
     Empty,
 }
 
-/// Who is in the cluster.
+/// The member list of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MembersAnswer {
     /// In order of id.
@@ -237,7 +237,7 @@ pub struct MembersAnswer {
     pub removed: Vec<u64>,
 }
 
-/// A lease.
+/// The response to a lease query.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LeaseAnswer {
     /// Its id.
@@ -253,7 +253,7 @@ pub struct LeaseAnswer {
     pub keys: Vec<Bytes>,
 }
 
-/// What commands have done since this machine was made: not a part of its state.
+/// Operation counts since this machine was created. They are not part of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct KeyCounts {
     /// Ranges that transactions read.
@@ -266,7 +266,7 @@ pub struct KeyCounts {
     pub txns: u64,
 }
 
-/// Where the machine stands.
+/// The status of the state machine.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
     /// The revision now; 1 before the first write.
@@ -289,7 +289,7 @@ pub struct Status {
     pub alarms: Vec<Alarm>,
 }
 
-/// The checksum by which members compare themselves.
+/// The checksum that members use to compare their data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct HashKv {
     /// The revision now.

@@ -1,9 +1,9 @@
 //! Applying commands. One that deletes or reads many keys is applied in parts, with other work in between.
 //!
 //! So are many small ones that come together: what is deleted in one turn of the member's loop shares the room for a part. What the parts have
-//! changed bears the revision that the command is about to make. Until the last part is done the newest revision is the one before, and
-//! everybody reads as of that. So nobody sees a command half done. (Whoever asks a lease for its keys does: as in etcd, it loses them one by
-//! one.)
+//! changed bears the revision that the command is about to make. Until the last part is done the newest revision is the one before, and everybody
+//! reads as of that. So nobody sees a command half done. (The exception is a client that lists a lease's keys: as in etcd, the lease loses them one
+//! by one.)
 
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
@@ -28,7 +28,7 @@ pub(crate) struct UnfinishedCommand {
     work: RemainingWork,
 }
 
-/// What is left to do once a command was looked at.
+/// The work that remains for a command after its first step.
 enum RemainingWork {
     /// Nothing.
     Done(Answer),

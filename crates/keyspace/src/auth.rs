@@ -1,16 +1,16 @@
-//! Users, roles and what they may do.
+//! Users, roles and permissions.
 //!
-//! A *role* permits to read or write keys and ranges; a *user* has roles. Who has the role `root` may do everything, and nobody else may
-//! change users and roles. All of that is replicated, and is judged where an entry is applied ([`authorize`]): by who asked for it, and by the
-//! *auth revision* at which he was known, which each change of users and roles makes one larger.
+//! A *role* permits to read or write keys and ranges; a *user* has roles. A user with the role `root` may do everything, and nobody else may change
+//! users and roles. All of that is replicated, and is judged where an entry is applied ([`authorize`]): by the user who sent it, and by the *auth
+//! revision* at which that user was authenticated. Each change of users and roles increments that revision.
 //!
 //! ```text
 //!   entry ── header: user, auth revision ──▶ judge ──▶ apply
 //!   read  ── user ─────────────────────────▶ judge ──▶ view
 //! ```
 //!
-//! Passwords come here as hashes, and are compared elsewhere. Who has logged in is no part of the state: each log-in is told to whoever
-//! keeps account of them ([`LoginEvent`]).
+//! Passwords come here as hashes, and are compared elsewhere. Logins are not part of the state: each one is reported to the server's token store
+//! ([`LoginEvent`]).
 //!
 //! Source: `server/auth/store.go` of etcd 3.5.33, whose order of checks this is.
 
@@ -94,7 +94,7 @@ impl AuthStore {
     }
 }
 
-/// The store, and who is told of log-ins.
+/// The auth store, and the queue of login events.
 #[derive(Debug, Default)]
 pub(crate) struct Auth {
     /// Views share it.
@@ -174,7 +174,7 @@ impl AuthStore {
         self.roles.get_mut(name).ok_or(AuthError::RoleNotFound)
     }
 
-    /// Whoever switches it on must be able to switch it off.
+    /// Require a root user, so that auth can be disabled again.
     fn enable(&mut self) -> Result<AuthAnswer, AuthError> {
         if !self.is_enabled() {
             let root = self.users.get(ROOT).ok_or(AuthError::RootUserNotExist)?;

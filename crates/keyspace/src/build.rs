@@ -1,4 +1,4 @@
-//! The machine that the rows of a data file hold. See [`crate::row`] for what they look like.
+//! Builds a keyspace from the rows of a data file. See [`crate::row`] for their format.
 //!
 //! A file may hold ten million keys, so the index is not filled one by one: marks are gathered as they come, by revision, sorted by
 //! key, and then become a map whose nodes are full. No value is read.
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use consensus::RestoreError;
 use core::fmt;
 
-/// Rows of which no machine can be made.
+/// The error for rows that do not form a valid keyspace.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RowError {
     /// Which row: of the change at this revision, or another if there is none.
@@ -41,7 +41,7 @@ impl From<RestoreError> for RowError {
     }
 }
 
-/// A machine in the making.
+/// Builds a keyspace row by row.
 #[derive(Debug)]
 pub struct KeyspaceBuilder {
     head: SnapshotHead,

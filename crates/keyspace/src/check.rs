@@ -1,7 +1,7 @@
-//! What is wrong with a request, before it goes anywhere.
+//! Validates requests before they are processed.
 //!
-//! These are the checks of etcd's gRPC layer (api/v3rpc/key.go), in its order, so that a request with two faults gets the same one
-//! named. Whoever takes requests from clients calls them before proposing. A log made by Go members holds only what passed them.
+//! These are the checks of etcd's gRPC layer (api/v3rpc/key.go), in its order, so that a request with two faults gets the same one named. The server
+//! calls them before it proposes a client's request. A log made by Go members holds only what passed them.
 
 use crate::{DeleteRangeRequest, KeyspaceError, Op, PutRequest, RangeRequest, TxnRequest};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -68,7 +68,7 @@ fn check_txn_requests(request: &TxnRequest, max_ops: usize) -> Result<(), Keyspa
     Ok(())
 }
 
-/// What a list of steps may change.
+/// The keys that a list of transaction steps may change.
 #[derive(Default)]
 struct TxnWriteSet<'a> {
     puts: BTreeSet<&'a [u8]>,

@@ -1,4 +1,4 @@
-//! What the log carries.
+//! The commands in the log.
 
 use crate::{AuthRequest, Caller, CompactRequest, DeleteRangeRequest, Member, PutRequest, RangeRequest, TxnRequest};
 use alloc::boxed::Box;
@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 /// A command: what etcd's log entries say, as data. A client's request *is* the command (`prepare` is the identity).
 ///
-/// Whoever takes requests from clients checks them first ([`crate::check_put`] and its siblings); the machine applies what is in
-/// the log as etcd does, checked or not.
+/// The server validates client requests first ([`crate::check_put`] and its siblings); the machine applies what is in the log as etcd does, checked
+/// or not.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Writes one key.
@@ -49,7 +49,7 @@ pub enum Command {
     Downgrade(Downgrade),
     /// A question or a change about users and roles.
     Auth(AuthRequest),
-    /// What somebody wants who said who he is: whether he may is judged when it is applied. Never one of these within another.
+    /// A command of an authenticated user. Permissions are checked when it is applied. Never nested.
     By(Caller, Box<Command>),
     /// A command that this version cannot apply, by name. The codec refuses them, because skipping one would
     /// make members differ; here it changes nothing and is answered by [`crate::KeyspaceError::Unsupported`].
@@ -57,7 +57,7 @@ pub enum Command {
 }
 
 impl Command {
-    /// What is wanted, whoever wants it.
+    /// The command itself, without the caller.
     pub fn wanted(&self) -> &Command {
         match self {
             Command::By(_, command) => command,
@@ -66,16 +66,16 @@ impl Command {
     }
 }
 
-/// Makes a lease.
+/// A request to grant a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseGrantRequest {
-    /// Its id, which whoever proposes this has chosen: not 0.
+    /// The lease id, chosen by the proposer. Never 0.
     pub id: i64,
     /// How long it lives without a sign of life, in seconds.
     pub ttl: i64,
 }
 
-/// How long a lease has left.
+/// A checkpoint of a lease's remaining TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseCheckpoint {
     /// Which.
@@ -95,7 +95,7 @@ pub struct AlarmRequest {
     pub alarm: AlarmKind,
 }
 
-/// What to do with an alarm.
+/// The action of an alarm request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AlarmAction {
     /// List.
@@ -106,7 +106,7 @@ pub enum AlarmAction {
     Deactivate,
 }
 
-/// Which alarm.
+/// The kind of an alarm.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum AlarmKind {
     /// None in particular: when listing, all.
@@ -135,7 +135,7 @@ pub struct Downgrade {
     pub version: String,
 }
 
-/// A change of the members.
+/// A membership change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MemberChange {
     /// AddNode or AddLearnerNode.

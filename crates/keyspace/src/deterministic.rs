@@ -1,4 +1,4 @@
-//! Transactions that every member of a cluster carries out alike.
+//! Rewrites transactions so that every member of a cluster applies them the same way.
 //!
 //! Members of other kinds and versions apply what clients of this one ask for, and they do not all look at the same parts of a transaction:
 //!

@@ -1,10 +1,10 @@
-//! What clients are told when it cannot be done.
+//! Errors that are returned to clients.
 
 use crate::AuthError;
 use alloc::string::String;
 use core::fmt;
 
-/// An outcome that clients call an error: the same on every member, in etcd's own words.
+/// An error for the client. It is the same on every member, and has etcd's own message.
 ///
 /// clientv3 recognises errors by their text, so `Display` is exact (etcd's api/v3rpc/rpctypes/error.go).
 #[derive(Clone, PartialEq, Eq, Debug)]

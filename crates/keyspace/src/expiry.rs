@@ -1,4 +1,4 @@
-//! Leases' clocks. Only the member that leads keeps them (DESIGN 18); what all members keep is in [`crate::leases`].
+//! Lease expiry timers. Only the member that leads keeps them (DESIGN 18); what all members keep is in [`crate::leases`].
 //!
 //! ```text
 //!   granted or renewed ──▶ half of what is left has passed (at most five minutes) ──▶ checkpoint, and so on
@@ -43,7 +43,7 @@ const HEARD_LATE: Duration = Duration::from_millis(100);
 /// The place of a checkpoint that will be after all that the log holds.
 const DECIDED: u64 = u64::MAX;
 
-/// How a member keeps leases' clocks when it leads: no part of the state.
+/// The settings for lease timers on the leader. They are not part of the state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LeaseSettings {
     /// What a leader that has just been elected adds to the life of every lease: an election timeout, as long as clients may have
@@ -61,7 +61,7 @@ impl Default for LeaseSettings {
     }
 }
 
-/// What became of a sign of life.
+/// The result of a lease keep-alive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Renewal {
     /// The lease lives for its whole TTL from now on.
@@ -79,7 +79,7 @@ pub enum Renewal {
     NotLeader,
 }
 
-/// What happened to leases here, since this member started.
+/// Lease counters since this member started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaseCounts {
     /// Granted.
@@ -109,7 +109,7 @@ impl LeaseCounts {
     }
 }
 
-/// The clocks, and what goes with them.
+/// The lease timers, with their settings and counters.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseExpiry {
     pub(crate) settings: LeaseSettings,
@@ -120,13 +120,13 @@ pub(crate) struct LeaseExpiry {
     pub(crate) begins_whole: bool,
 }
 
-/// A leader's clocks: one for each lease.
+/// A leader's timers: one for each lease.
 #[derive(Debug, Default)]
 struct LeaseTimers {
     clocks: BTreeMap<i64, LeaseTimer>,
     /// When to look at which lease again: once for each whose end has not been decided.
     agenda: BTreeSet<(Instant, i64)>,
-    /// Leases whose end this leader has put into the log, whoever wanted it, and where.
+    /// Leases whose revocation this leader has proposed, for any reason, with its log index.
     ending: BTreeMap<i64, u64>,
     /// Not before this.
     rest: Instant,
@@ -200,7 +200,7 @@ impl LeaseExpiry {
         self.tally.grant(ttl);
         let Some(clocks) = &mut self.leading else { return };
         clocks.set(id, self.now + seconds(ttl), self.now, self.settings.checkpoints);
-        // Somebody did not wait for the grant to revoke it.
+        // A client proposed the revocation before the grant was applied.
         if clocks.ending.contains_key(&id) {
             clocks.look_no_more(id);
         }
@@ -231,8 +231,8 @@ impl LeaseExpiry {
         }
     }
 
-    /// A command goes into the log at `index`. Whoever wanted it: a lease that is to end is not to be ended a second time, because by
-    /// then there might be a new one of the same id.
+    /// Notes that a command goes into the log at `index`. A lease with a pending revocation, from any source, must not be revoked again: by then a
+    /// new lease might have the same id.
     pub(crate) fn proposed(&mut self, index: u64, command: &Command) {
         let Some(clocks) = &mut self.leading else { return };
         match command {
@@ -259,7 +259,7 @@ impl LeaseExpiry {
         if clock.ends <= self.now {
             return Renewal::Expired;
         }
-        // A lease that somebody is about to revoke has no more place in the agenda, and gets none.
+        // A lease with a pending revocation is no longer in the agenda, and is not added again.
         clocks.renew(id, self.now + seconds(terms.ttl), self.now, self.settings.checkpoints);
         self.tally.renewed += 1;
         Renewal::Renewed { ttl: terms.ttl, checkpointed: terms.remaining_ttl > 0 || clock.noted > applied }

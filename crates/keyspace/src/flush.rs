@@ -1,4 +1,4 @@
-//! What a machine hands over to the disk: everything that changed since it last did, as one.
+//! Flushes: all changes since the previous flush, written to disk as one unit.
 //!
 //! ```text
 //!   flush() ──▶ Flush ──▶ written behind the machine, in one transaction ──▶ flushed()
@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
-/// What changed since the last flush.
+/// The changes since the last flush.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Flush {
     /// The last entry whose effect it holds.

@@ -59,10 +59,10 @@ pub(crate) struct CompactionHash {
     comparable: bool,
 }
 
-/// What a checksum is taken of.
+/// The data that a checksum covers.
 #[derive(Debug)]
 enum HashSubject {
-    /// The history, as somebody asked for it.
+    /// The history, for a HashKV request.
     History,
     /// The history, by a compaction. Of those etcd takes a deletion exactly at the end for something that is left.
     Compaction,
@@ -70,7 +70,7 @@ enum HashSubject {
     Whole(Vec<u8>),
 }
 
-/// What comes next.
+/// The stage of a checksum in progress.
 #[derive(Debug)]
 enum Stage {
     /// To look, from this key on, whether any exists at that revision.

@@ -67,7 +67,7 @@ pub(crate) struct KeyHistory {
     pub(crate) lease: i64,
 }
 
-/// A mark without its revision.
+/// A [`KeyRevision`] without its revision.
 #[derive(Clone, Copy)]
 struct OlderRevision {
     created: i64,

@@ -13,7 +13,7 @@ pub(crate) struct Index {
     keys: SharedMap<Bytes, KeyHistory>,
 }
 
-/// What a put found and made.
+/// The outcome of a put in the index.
 pub(crate) struct PutOutcome {
     /// The key, as the index holds it.
     pub(crate) key: Bytes,

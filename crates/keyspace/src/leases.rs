@@ -1,4 +1,4 @@
-//! Leases, as data: what was granted, and which keys hang on it. Their clocks run elsewhere.
+//! Lease data: the granted leases and their attached keys. Their timers are kept elsewhere.
 
 use crate::row::encode_lease;
 use crate::{KeyspaceError, LeaseAnswer};
@@ -11,7 +11,7 @@ use core::ops::Bound;
 /// The longest life of a lease, in seconds (etcd's MaxLeaseTTL).
 const MAX_TTL: i64 = 9_000_000_000;
 
-/// How long a lease lives.
+/// The TTL of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LeaseTtl {
     /// What was granted, in seconds.

@@ -11,7 +11,7 @@
 //!                      └ sweep ┘
 //!   Query   ──▶ read  ── view ── index, Values
 //!   ReadView ─ the same over copies of both, on any thread
-//!   Watches ── after each turn, beside the machine: what is new, and for whom
+//!   Watches ── after each turn, beside the machine: new events for each watcher
 //! ```
 //!
 //! What is here is what etcd 3.5.16 does with the same log, down to the order of sub-revisions and of checks: members of both kinds

@@ -1,4 +1,4 @@
-//! Who is in the cluster, as far as the log says.
+//! The cluster's members, as recorded in the log.
 
 use crate::{KeyspaceError, MemberChange, MembersAnswer};
 use alloc::string::String;

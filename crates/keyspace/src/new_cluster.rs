@@ -1,4 +1,4 @@
-//! The same keys in another cluster: what a restored member begins with.
+//! Prepares a restored keyspace for a new cluster, with the same keys.
 
 use crate::members::Members;
 use crate::restore::MAX_COUNT;
@@ -15,8 +15,8 @@ impl<V: Values> Keyspace<V> {
         self.downgrade = Downgrade::default();
     }
 
-    /// Makes the newest revision so much newer, and compacts at it. Clients that had seen more than is here would otherwise wait for
-    /// revisions that they take for old ones: now a watch that goes on from there is told that it missed something.
+    /// Raises the newest revision by `by`, and compacts at it. Otherwise clients that have seen later revisions would wait for revisions that they
+    /// consider old. Now a watch that resumes from there learns that it has missed events.
     ///
     /// # Errors
     ///

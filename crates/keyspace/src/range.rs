@@ -1,4 +1,4 @@
-//! Which keys a request means.
+//! The key range of a request.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The keys of one moment, to be read on any thread while the machine goes on.
+//! A point-in-time view of the keys. Any thread can read it while the machine continues.
 //!
 //! A view shares index and values with the machine, which copies what it changes. So a view needs no lock and holds no sweep back. It keeps
 //! memory and pages of the data file from being used again, and should not be held for long.
@@ -27,7 +27,7 @@ const PIECE_STEP: usize = 32;
 /// So many keys are measured together, in the order in which they were written: a file's pages are read once for all of them.
 const MEASURED_AT_ONCE: usize = 1 << 17;
 
-/// The keys at one moment. Check [`ReadView::is_whole`] after each read: if it is false, the answer must be discarded.
+/// A point-in-time view of the keys. Check [`ReadView::is_whole`] after each read: if it is false, the answer must be discarded.
 pub struct ReadView<V> {
     index: Index,
     values: V,
@@ -39,7 +39,7 @@ pub struct ReadView<V> {
     fetches_all: bool,
 }
 
-/// What is left of a range that is read in pieces. Any view that has its revision can go on with it.
+/// The position in a range that is read in pieces. Any view that has its revision can go on with it.
 #[derive(Clone, Debug)]
 pub struct RangeCursor {
     next: Bytes,

@@ -1,9 +1,9 @@
-//! What clients ask for: etcd's KV requests as plain data.
+//! etcd's KV requests as plain data.
 
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Asks for keys. The fields are those of etcd's RangeRequest; their zero values mean the same.
+/// A request to read keys. The fields are those of etcd's RangeRequest; their zero values mean the same.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RangeRequest {
     /// The key, or the first of the range.
@@ -34,7 +34,7 @@ pub struct RangeRequest {
     pub max_create_revision: i64,
 }
 
-/// In which order a range comes.
+/// The sort order of a range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum SortOrder {
     /// By key; if the target is something else, ascending by that.
@@ -46,7 +46,7 @@ pub enum SortOrder {
     Descend,
 }
 
-/// What a range is ordered by.
+/// The field that a range is sorted by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum SortTarget {
     /// The key.
@@ -130,7 +130,7 @@ pub struct Compare {
     pub operand: Operand,
 }
 
-/// How two values must relate.
+/// The operator of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Relation {
     /// =
@@ -162,7 +162,7 @@ pub enum Operand {
     Undefined(i32),
 }
 
-/// Forgets what can only be read at revisions before `revision`.
+/// A request to discard the history that is readable only at revisions before `revision`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CompactRequest {
     /// The first revision that stays readable.

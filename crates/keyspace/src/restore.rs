@@ -1,4 +1,4 @@
-//! The machine that a snapshot holds. See [`crate::snapshot`] for the layout.
+//! Restores a keyspace from a snapshot. See [`crate::snapshot`] for the layout.
 //!
 //! The bytes come from a disk or a peer, so nothing in them is believed: every length is met by bytes that have arrived before
 //! memory is taken for it, and a history that could not have happened is refused.
@@ -198,7 +198,7 @@ impl SnapshotHead {
     }
 }
 
-/// A machine in the making.
+/// A keyspace that is being restored.
 struct RestoreInProgress<V> {
     keyspace: Keyspace<V>,
     last_lease: Option<i64>,
@@ -257,7 +257,7 @@ impl<V: Values> RestoreInProgress<V> {
     }
 }
 
-/// The pieces as one stream.
+/// Reads a snapshot's chunks as one stream.
 struct ChunkReader<'a> {
     chunks: &'a mut dyn Iterator<Item = Bytes>,
     current: Bytes,
@@ -323,7 +323,7 @@ impl<'a> ChunkReader<'a> {
     }
 }
 
-/// A frame, of which less and less is left.
+/// A frame whose payload is consumed as it is read.
 pub(crate) struct Frame {
     pub(crate) kind: u8,
     offset: u64,

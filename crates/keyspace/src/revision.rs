@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-/// When something was written: `main` counts the writes since the cluster began, `sub` the changes within one of them.
+/// The revision of a change: `main` counts the writes since the cluster began, `sub` the changes within one of them.
 ///
 /// A put is one change; a transaction or the revocation of a lease may make many, which share `main`. Clients see only `main`,
 /// and count it from 1, the revision of the empty store; the first write makes revision 2. Signed, as in etcd's API.

@@ -10,7 +10,7 @@
 //! A mark is what the index must know of a change, so that a start reads no values. The rows of a file, put together, make a snapshot:
 //! the head, leases ([`lease_frame`]), changes ([`change_frame`]), the end ([`snapshot_end`]).
 //!
-//! Rows carry no checksum: whoever keeps them does. What cannot be understood is `None`.
+//! Rows carry no checksum: the storage layer adds its own. A row that cannot be decoded gives `None`.
 
 use crate::history::KeyRevision;
 use crate::leases::LeaseTtl;

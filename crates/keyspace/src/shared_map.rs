@@ -1,7 +1,7 @@
 //! An ordered map whose copies share what they have in common: a B+ tree of counted nodes.
 //!
-//! A copy costs one pointer, and never changes with its original: a change first copies the nodes on its way that somebody else holds, too.
-//! While there is no copy, nothing is copied.
+//! A copy costs one pointer, and never changes with its original: a change first copies the nodes on its path that another copy shares. While there
+//! is no copy, nothing is copied.
 //!
 //! ```text
 //!   copy ──▶ root            root' ◀── map
@@ -117,7 +117,7 @@ fn child_for<K: Borrow<Q>, V, Q: Ord + ?Sized>(children: &[Child<K, V>], key: &Q
     children[1..].partition_point(|child| child.from.borrow() <= key)
 }
 
-/// Entries in order.
+/// An iterator over the entries, in order.
 pub struct Iter<'a, K, V> {
     map: &'a SharedMap<K, V>,
     entries: slice::Iter<'a, (K, V)>,

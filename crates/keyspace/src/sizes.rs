@@ -1,4 +1,4 @@
-//! What queries and answers weigh: so that much of either is not held, and not answered, at once.
+//! Size estimates of queries and answers. They limit how much is held or answered at once.
 
 use crate::{
     Answer, Command, Compare, KeyValue, LeaseAnswer, Op, OpAnswer, Operand, Privilege, Query, RangeAnswer, RangeRequest,

@@ -38,7 +38,7 @@ use bytes::Bytes;
 pub(crate) const MAGIC: &[u8; 16] = b"Quorate keyspace";
 pub(crate) const VERSION: u32 = 1;
 
-/// What a frame holds.
+/// The kinds of frames.
 pub(crate) mod kind {
     pub(crate) const HEADER: u8 = 1;
     pub(crate) const MEMBER: u8 = 2;
@@ -79,7 +79,7 @@ pub struct SnapshotCursor {
     checksum: Checksum,
 }
 
-/// What comes next.
+/// The stage of a snapshot in progress.
 #[derive(Debug)]
 enum Stage {
     /// What was copied when the snapshot began.

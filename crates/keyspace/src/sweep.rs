@@ -1,8 +1,8 @@
-//! Compaction: at once for readers, little by little for memory (DESIGN 17).
+//! Compaction: immediate for readers, while memory is freed step by step (DESIGN 17).
 //!
-//! A compaction moves the border below which nothing can be read, and that is all that clients see. What it made unreadable is
-//! swept up later, off the path of commands: as many keys at a time as [`Keyspace::sweep`] is told to, in a round over the index.
-//! Whoever calls it lets watchers see first what was applied.
+//! A compaction moves the border below which nothing can be read, and that is all that clients see. What it made unreadable is swept up later, off
+//! the path of commands: in a round over the index, with a budget of keys for each call of [`Keyspace::sweep`]. The caller first lets watchers see
+//! what was applied.
 //!
 //! ```text
 //!   first key ──── next ───────────── last key        first part of a round: from `next` to the last key
@@ -63,10 +63,9 @@ impl<V: Values> Keyspace<V> {
         from >= self.swept
     }
 
-    /// Frees about `budget` changes that a compaction made unreadable, or looks at as many keys for them. Returns whether something
-    /// is left, so that a budget of 0 merely asks: a compaction with `physical` is to be answered when nothing is. While a
-    /// snapshot holds the sweep back something is left and nothing is done ([`Keyspace::is_sweep_held`]), so whoever calls this
-    /// does so now and then and does not wait for it in a loop.
+    /// Frees about `budget` changes that a compaction made unreadable, or looks at as many keys for them. Returns whether something is left, so that
+    /// a budget of 0 merely asks: a compaction with `physical` is to be answered when nothing is. While a snapshot holds the sweep back something is
+    /// left and nothing is done ([`Keyspace::is_sweep_held`]), so the caller should call this from time to time, not in a busy loop.
     ///
     /// Nothing that clients can see depends on it but the size of the store.
     pub fn sweep(&mut self, mut budget: usize) -> bool {
@@ -100,7 +99,7 @@ impl<V: Values> Keyspace<V> {
         true
     }
 
-    /// Whether there is something to sweep up that must wait, for a snapshot or for a checksum that somebody asked for.
+    /// Whether a pending sweep must wait for a snapshot or for a requested checksum.
     pub fn is_sweep_held(&self) -> bool {
         let Some(sweep) = &self.sweep else { return false };
         self.compaction_hash.is_none() && self.pins.values().any(|&pinned| pinned < sweep.compacted)

@@ -1,11 +1,11 @@
-//! Where the history itself is kept: every change by its revision.
+//! The value store: every change, by revision.
 
 use crate::shared_map::{Counted, SharedMap};
 use crate::{KeyValue, Page, PageRequest, Revision};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// What one revision did to one key.
+/// The change of one key at one revision.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
     /// It was written. `mod_revision` is the revision's `main`.
@@ -41,10 +41,10 @@ impl Counted for Change {}
 /// What a change takes beside its key and value: the numbers, and the node of the map.
 const OVERHEAD: usize = size_of::<(Revision, Change)>();
 
-/// Changes by their revisions, to be read.
+/// Read access to changes by revision.
 ///
-/// A store whose reads may fail remembers that, and gives any answer then: whoever drives the machine looks for it before an answer
-/// leaves the member.
+/// If a read fails, the store records the failure and returns an arbitrary result. The driver must check for a failure before an answer leaves the
+/// member.
 pub trait ReadValues {
     /// The change at `at`.
     fn get(&self, at: Revision) -> Option<Change>;
@@ -107,14 +107,14 @@ pub trait Values: ReadValues {
 
 /// A store that can be read on other threads.
 pub trait SharedValues: Values {
-    /// What it held at one moment.
+    /// A point-in-time view of the store.
     type Frozen: ReadValues + Send + Sync;
 
     /// What it holds now, whatever is put and removed later. It costs next to nothing.
     fn freeze(&self) -> Self::Frozen;
 }
 
-/// Changes on their way to the disk.
+/// Changes that are not written to disk yet.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct UnwrittenChanges {
     /// What was put and is still there, in order.

@@ -1,4 +1,4 @@
-//! Numbers in seven bits a byte, the lowest first, as protobuf has them.
+//! Varints as in protobuf: seven bits per byte, the lowest first.
 
 use alloc::vec::Vec;
 

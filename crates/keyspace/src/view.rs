@@ -1,4 +1,4 @@
-//! Reading: ranges, as of a revision.
+//! Reads ranges at a revision.
 
 use crate::history::KeyRevision;
 use crate::index::Index;
@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use core::cmp::Ordering;
 
-/// What a reader sees.
+/// A reader's view of the keyspace.
 pub(crate) struct View<'a, V> {
     pub(crate) index: &'a Index,
     pub(crate) values: &'a V,
@@ -132,8 +132,7 @@ fn sort(hits: &mut [FoundKey<'_>], target: SortTarget, descends: bool) {
     hits.sort_by_key(|hit| if descends { -number(&hit.mark) } else { number(&hit.mark) });
 }
 
-/// The keys that a range found, while what they hold is fetched. That never changes, so it may take as long as it likes, if no sweep comes in
-/// between.
+/// Fetches the values of the keys that a range found. The values never change, so this may take any time, as long as no sweep runs in between.
 #[derive(Default)]
 pub(crate) struct RangeFetch {
     /// What is known so far.
@@ -147,7 +146,7 @@ pub(crate) struct RangeFetch {
     by_value: Option<Order>,
 }
 
-/// Something to fetch.
+/// A value that is not fetched yet.
 struct MissingValue {
     /// When it was written.
     at: Revision,

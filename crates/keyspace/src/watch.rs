@@ -1,4 +1,4 @@
-//! Watches: who wants to hear of which changes, and what each has been told.
+//! Watches: which watcher wants which changes, and what each has received.
 //!
 //! They stand beside the machine and pull (DESIGN 16): nothing is pushed by `apply`. A *watcher* is a cursor into the history, the
 //! next revision that it has not been given. Watchers belong to *streams*, and a stream has room for so many bytes that its client
@@ -51,7 +51,7 @@ use watcher::{SyncState, Watcher, Watchers};
 /// Settings of the watches.
 #[derive(Clone, Debug)]
 pub struct WatchOptions {
-    /// How often an idle watcher that wants to know is told how far it has come, to which up to a tenth is added for each stream.
+    /// The interval of progress notifications for an idle watcher that asked for them. Up to a tenth is added for each stream.
     pub progress_interval: Duration,
     /// About how many bytes a stream holds for a client that does not read: at most …
     pub room_max: usize,
@@ -93,16 +93,16 @@ pub struct Watches {
     /// How many bytes their keys have.
     key_bytes: usize,
     synced: WatchIndex,
-    /// Those for whom pages are read now, by their keys and by their cursors.
+    /// The watchers that pages are being read for, by key and by cursor.
     replaying: WatchIndex,
     cursors: BTreeSet<(i64, u32)>,
-    /// Streams for whom pages are to be read, in turn.
+    /// The streams that wait for pages, in turn.
     turns: VecDeque<StreamId>,
-    /// The page that is being read by somebody else.
+    /// The page that another thread is reading.
     asked: Option<PageRequest>,
     /// When each stream that wants progress notifications is due.
     ticks: BTreeSet<(Instant, StreamId)>,
-    /// Watchers for whom something was gathered.
+    /// The watchers that have collected events.
     touched: Vec<u32>,
     out: Vec<(StreamId, WatchResponse)>,
 }

@@ -17,7 +17,7 @@ pub(crate) struct WriteInProgress<'a, V> {
     at: Revision,
 }
 
-/// How far a deletion has come.
+/// The progress of a deletion.
 #[derive(Debug, Default)]
 pub(crate) struct DeletionProgress {
     /// The key to go on with.
@@ -131,8 +131,8 @@ impl<'a, V: Values> WriteInProgress<'a, V> {
         false
     }
 
-    /// Deletes up to `most` keys in `range`, in order, while there is room, and takes them off their leases. `deleted` is told when each was
-    /// last written. Returns how many there were, and the key to go on with, if there is more.
+    /// Deletes up to `most` keys in `range`, in order, while there is room, and takes them off their leases. Calls `deleted` with the revision of
+    /// each key's last write. Returns how many there were, and the key to go on with, if there is more.
     fn delete(&mut self, range: KeyRange<'_>, most: usize, mut deleted: impl FnMut(Revision)) -> (i64, Option<Bytes>) {
         let Keyspace { index, values, leases, room, .. } = &mut *self.keyspace;
         let budget = most.min(*room);

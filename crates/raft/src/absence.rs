@@ -1,16 +1,16 @@
-//! A member that stood still: a machine that was moved, saved or starved.
+//! Handles a pause of this member, for example when its machine was migrated, suspended or starved.
 //!
-//! It wakes up with its own absence on the clock, and would take that for the others' silence: they may have spoken all the while, and if all
-//! stood still together, nobody is missing. So whoever finds that its timer ended long ago hears what waits for it, and gives the others
-//! time for another heartbeat before it judges them, and for an answer if it leads, however far away they are:
+//! After the pause its clock has jumped, and the peers seem silent. But they may have been sending all the time, or all may have paused together. So
+//! a member whose timer expired long ago first reads its pending messages. Then it waits for one more heartbeat (a leader also for the answers,
+//! however far away the peers are) before it treats the peers as failed:
 //!
 //! ```text
 //!   follower  ──heard──────────────╳ stands still ╳──wakes──────heartbeat──▶ stands, if nothing was heard by now
 //!   leader    ──heartbeat──────────╳ stands still ╳──heartbeat──answers────▶ steps down, if no quorum has answered by now
 //! ```
 //!
-//! Only once for each silence, so that a machine that is always late judges, too. What rests on the clock does not wait: a lease for reads
-//! ends when it ends.
+//! This happens only once per silence, so a machine that is always late still detects failures. Guarantees that depend on the clock are not extended:
+//! a read lease expires on time.
 
 use crate::mutant::Mutant;
 use crate::role::Role;
@@ -48,7 +48,7 @@ impl Raft {
         }
     }
 
-    /// Until when this member does not hold a silence against anybody.
+    /// The time until which this member does not treat a silent peer as failed.
     pub(crate) fn judges_from(&self) -> Instant {
         if self.returned == Instant::ZERO {
             return Instant::ZERO;

@@ -1,5 +1,5 @@
-//! A member whose disk lost what was synced, and that takes part again. Quorate's servers refuse to start then (DESIGN 11); this is for others who
-//! embed the crate, and the simulator runs it.
+//! Lets a member rejoin after its disk has lost synced data. Quorate's servers refuse to start then (DESIGN 11); this is for others who embed the
+//! crate, and the simulator runs it.
 //!
 //! It may have voted in this very term or in a later one, and it may have confirmed entries that are committed because of that. Until
 //! it knows better it is no part of any quorum: it neither votes nor stands, it confirms entries only once they are committed
@@ -20,14 +20,14 @@ use crate::{Body, Decision, Raft};
 use bytes::Bytes;
 use consensus::{Instant, NodeId, Ticket};
 
-/// Why this member does not vote yet.
+/// The state of a member that does not vote yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Abstention {
     since: Instant,
     stage: AbstentionStage,
 }
 
-/// How far it has come.
+/// The stage of an abstention.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum AbstentionStage {
     /// No leader is known.

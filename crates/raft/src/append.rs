@@ -64,10 +64,10 @@ impl Raft {
         self.send(leader, Body::HeartbeatAck { context });
     }
 
-    /// A leader of a lower term: it is told ours. Otherwise a member that raised its term while it was cut off could neither win
-    /// (the others are in lease) nor follow (it ignores the leader). This one disturbance frees it (etcd PR #5468).
+    /// Replies with our term to a leader of a lower term. Otherwise a member that raised its term while it was cut off could neither win (the others
+    /// are in lease) nor follow (it ignores the leader). This one disturbance frees it (etcd PR #5468).
     ///
-    /// A leader that is no member any more is always told (§5.1): its successor sends it nothing.
+    /// A leader that is no longer a member always gets this reply (§5.1): its successor sends it nothing.
     pub(crate) fn on_late_leader(&mut self, leader: NodeId, theirs: u64) {
         let is_member = self.members.is_voter(leader) || self.members.all().learners.contains(&leader);
         if self.config.frees_stuck_candidates() || !is_member {

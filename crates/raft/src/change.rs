@@ -1,22 +1,22 @@
-//! Changes of the members (Raft thesis §4; etcd's raft.go and confchange).
+//! Membership changes (Raft thesis §4; etcd's raft.go and confchange).
 //!
 //! ```text
 //!   Reconfigure ──▶ an entry like any other ──▶ committed by the old members ──▶ applied ──▶ reconfigure(): the new ones count
 //! ```
 //!
-//! The paper lets a configuration count from the moment when it is in the log. etcd lets it count once it is applied, and so does this
-//! crate, because members of both make one cluster. Then members may decide by configurations that are several changes apart, and of those
-//! not every two share a quorum. Three rules see to it that whoever can decide anything is at most one change apart:
+//! The paper lets a configuration count from the moment when it is in the log. etcd lets it count once it is applied, and so does this crate, because
+//! members of both make one cluster. Then members may decide by configurations that are several changes apart, and of those not every two share a
+//! quorum. Three rules ensure that all members that can decide anything are at most one change apart:
 //!
 //! 1. *One at a time.* A leader takes a change once it has applied the one before it, and everything that it found in its log when it was
 //!    elected, its own first entry included (the bug that Ongaro reported in 2015; etcd: pendingConfIndex). So of two changes in a log the
 //!    first is committed.
-//! 2. *Whoever holds the second knows that.* The leader knew it, and says it with every append. The follower writes it down in the very
-//!    write that holds the second, so a crash leaves both or neither: see `Disk::carries`.
-//! 3. *Whoever knows of a committed change applies it before it stands* (etcd: hasUnappliedConfChanges).
+//! 2. *A member that holds the second change knows that the first is committed.* The leader knew it, and says it with every append. The follower
+//!    writes it down in the very write that holds the second, so a crash leaves both or neither: see `Disk::carries`.
+//! 3. *A member applies every change that it knows to be committed before it campaigns* (etcd: hasUnappliedConfChanges).
 //!
-//! So who stands with a configuration that is two changes old does not hold the second of them. But that one is on a quorum of the members after
-//! the first, and each quorum of those before has a member in it. This member refuses its vote (§5.4.1).
+//! So a candidate with a configuration that is two changes old does not hold the second of them. But that one is on a quorum of the members after the
+//! first, and each quorum of those before has a member in it. This member refuses its vote (§5.4.1).
 
 use crate::members::Members;
 use crate::mutant::Mutant;
@@ -28,7 +28,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Reader};
 
-/// Where in the log members change, from what is applied on.
+/// The log indexes of membership changes, from the applied index on.
 #[derive(Clone, Debug)]
 pub(crate) struct ConfChangeIndexes {
     /// Whether an entry up to here is a change nobody has said: it was in the log when the process started.
@@ -262,7 +262,7 @@ impl Raft {
         }
     }
 
-    /// Nothing is kept for who is gone. Should it come back, it is somebody else.
+    /// Drops all state for a removed member. If it comes back, it is treated as a new member.
     fn forget_member(&mut self, gone: NodeId) {
         self.incarnations.remove(&gone);
         self.sending.remove(&gone);
@@ -286,8 +286,8 @@ impl Raft {
         self.role = if self.is_learner() { Role::Learner(following) } else { Role::Follower(following) };
     }
 
-    /// The leader that this member follows leaves. It tells another to stand; but whoever has stopped listening to it does not hear that, and need
-    /// not wait for a whole timeout.
+    /// Called when this member's leader leaves the cluster. The leader tells another member to campaign, but a member that has stopped listening to
+    /// it misses that message. It need not wait for a whole timeout.
     fn await_next_leader(&mut self) {
         let heartbeat = self.config.heartbeat_interval;
         let soon = self.now + self.chance.between(heartbeat * 2, heartbeat * 4);

@@ -1,4 +1,4 @@
-//! When entries are committed, and how they reach the state machine (Raft §5.3, §5.4.2).
+//! Commits entries and passes them to the state machine (Raft §5.3, §5.4.2).
 
 use crate::Raft;
 use crate::mutant::Mutant;
@@ -28,7 +28,7 @@ impl Raft {
         if self.history.term_at(held) != Some(self.term) && !self.config.is_bent(Mutant::CommitOldTermByCounting) {
             return;
         }
-        // Whoever is removed by it hears of it now or never.
+        // If this commits a membership change, it is the last chance to notify a removed member.
         let change = self.changes.are_within(self.committed, held);
         self.commit_to(held);
         for peer in self.followers() {

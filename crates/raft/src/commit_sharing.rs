@@ -1,4 +1,4 @@
-//! What is committed, told among members that cannot agree on a leader.
+//! Shares the commit index among members that cannot elect a leader.
 //!
 //! Members count from the moment when a change is applied. So some may still need the votes of those that others can do without:
 //!
@@ -7,9 +7,9 @@
 //!   1 asks ──▶ 3: yes     2: no, its log is longer   and 2 never stands: nobody leads, though all are there
 //! ```
 //!
-//! Had 1 known that the change is committed, it would not have needed 2. Only a leader says what is committed; so whoever answers a candidate, and
-//! whoever gets a no, says it as well, if there has been no leader for long or the candidate asks somebody who is no voter. An entry that is
-//! committed is so for ever and everywhere, so it does not matter who says it, and when: whoever holds that very entry may believe it.
+//! Had 1 known that the change is committed, it would not have needed 2. Normally only a leader announces what is committed. Here a member also
+//! announces it when it answers a candidate or gets a rejection, if there has been no leader for long or the candidate asks a non-voter. A committed
+//! entry stays committed on every member, so the sender and the time do not matter: any member that holds the same entry may trust the message.
 //!
 //! etcd's messages have no such word. It travels as the refusal of an append after entry 0, beside the terms: nobody ever refuses that, and etcd's
 //! own members make nothing of it (MsgAppResp; `Progress.MaybeDecrTo` calls it stale).
@@ -30,7 +30,7 @@ impl Raft {
         }
     }
 
-    /// Somebody says that this entry is committed.
+    /// Handles a peer's message that this entry is committed.
     pub(crate) fn on_told_committed(&mut self, from: NodeId, entry: Position) {
         if entry.index <= self.committed || !self.history.holds(entry) || self.installing.is_some() || self.leader().is_some() {
             return;

@@ -1,4 +1,4 @@
-//! How a Raft member is set up.
+//! The settings of a Raft member.
 
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, Position, Promise};
@@ -83,7 +83,7 @@ impl Config {
     }
 }
 
-/// What a member finds on its disk when it starts. All of it must be synced. The default, with a configuration, is a new member.
+/// The state that a member recovers from its disk at startup. All of it must be synced. The default, with a configuration, is a new member.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
     /// The promise that was persisted last.

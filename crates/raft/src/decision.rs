@@ -1,11 +1,11 @@
-//! Why this member did what it did: data first, plain sentences through `Display`.
+//! The decisions of a member, with their reasons. They are structured data; `Display` formats them as sentences.
 
 use alloc::collections::BTreeSet;
 use consensus::{Configuration, NodeId, Position};
 use core::fmt;
 use core::time::Duration;
 
-/// What a member decided, and why. `Display` makes a sentence of it, for logs and for people.
+/// A decision of a member, with its reason. `Display` makes a sentence of it, for logs and for people.
 ///
 /// "This member" is the one whose `Raft` emitted the decision with `Output::Explain`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -502,7 +502,7 @@ impl fmt::Display for StepDownReason {
     }
 }
 
-/// Members with commas between.
+/// Displays members, separated by commas.
 struct MemberList<'a>(&'a BTreeSet<NodeId>);
 
 impl fmt::Display for MemberList<'_> {
@@ -514,7 +514,7 @@ impl fmt::Display for MemberList<'_> {
     }
 }
 
-/// A span as people say it: milliseconds below a second, then seconds with one decimal.
+/// Displays a duration: milliseconds below a second, then seconds with one decimal.
 struct ShownDuration(Duration);
 
 impl fmt::Display for ShownDuration {

@@ -1,4 +1,4 @@
-//! What is on its way to the disk, and what waits for it.
+//! Tracks pending disk writes and the messages that wait for them.
 //!
 //! Votes, answers to appends, and whatever is said in a term that is not yet on disk leave only after the sync that they depend on
 //! (Raft thesis §3.8). So a driver may carry out every output at once: the waiting happens here.
@@ -136,7 +136,7 @@ impl Disk {
     pub(crate) fn on_promise(&mut self, term: u64) {
         self.promise_changed = true;
         self.promised_by = self.next;
-        // What was to be said in an older term is of no use to anybody now.
+        // Messages of an older term are obsolete.
         self.withheld.retain(|withheld| withheld.message.term >= term);
     }
 
@@ -196,9 +196,9 @@ impl Disk {
         self.withheld.push(MessageAwaitingSync { until, to, message });
     }
 
-    /// How much of what is committed this step's write may say. All of it, its own entries included: whoever holds a change of the members has to
-    /// know that the change before it is committed (see `change`). But if it cuts the log, only what stays: torn behind the promise, it would
-    /// leave old entries that pass for committed ones.
+    /// The highest commit index that this step's write may record. Normally that is all of it, including the write's own entries: a member that holds
+    /// a membership change must know that the previous change is committed (see `change`). If the write truncates the log, only the part that stays
+    /// counts. Otherwise a write torn after the promise would leave old entries that look committed.
     pub(crate) fn carries(&self, committed: u64) -> u64 {
         committed.min(self.cuts_after.unwrap_or(u64::MAX))
     }

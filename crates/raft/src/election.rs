@@ -249,8 +249,8 @@ impl Raft {
         }
     }
 
-    /// When to stand if nothing is heard until then: drawn anew at every reset, so that split votes are rare and do not last (§5.2). No
-    /// sooner than a few heartbeats after the leader itself would give up: it may be about to go on. Never, for who is no voter.
+    /// The time to campaign if no message arrives before it. It is random at every reset, so that split votes are rare and do not last (§5.2). It is
+    /// at least a few heartbeats after the leader itself would step down, because the leader may be about to continue. A non-voter never campaigns.
     pub(crate) fn draw_election_at(&mut self) -> Instant {
         let timeout = self.config.election_timeout;
         let drawn = self.chance.between(timeout * 27 / 20, timeout * 35 / 20);

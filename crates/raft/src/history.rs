@@ -1,4 +1,4 @@
-//! Which term each entry of the log belongs to, without the entries.
+//! The term of each log entry, stored without the entries.
 //!
 //! Terms only grow along a log, so the whole of it is a few runs: `1..=4 of term 1, 5..=9 of term 3`. That is all that elections
 //! and the consistency check of appends need, however long the log is.
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// What a history stands for, entry by entry.
+    /// A simple model of a history, with one term per entry.
     #[derive(Clone, Debug)]
     struct Plain {
         base: Position,

@@ -1,4 +1,4 @@
-//! What is always true of one member. Checked after every step wherever debug assertions are on.
+//! The invariants of one member. Checked after every step wherever debug assertions are on.
 
 use crate::Raft;
 use crate::role::Role;

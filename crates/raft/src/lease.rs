@@ -1,4 +1,4 @@
-//! Leases: what a voter promises a leader that it heard, and what a leader may make of it (Raft thesis §4.2.3, §6.4.1).
+//! Leases: the promise of a voter to a leader that it has heard from, and how the leader may use it (Raft thesis §4.2.3, §6.4.1).
 //!
 //! A voter that heard from a leader within the election timeout E votes for nobody else. So a leader whose heartbeat of time t was
 //! echoed by a quorum knows that no other can be elected before t + E on the voters' clocks, and may, if told to trust clocks,
@@ -63,7 +63,8 @@ impl Config {
         self.early_election && self.pre_vote && !self.lease_reads
     }
 
-    /// Whether a leader of a lower term is told ours. The paper's Raft has no need of that: there a candidate of a higher term is heard.
+    /// Whether this member replies with its term to a leader of a lower term. The paper's Raft does not need this: there, a candidate of a higher
+    /// term is never ignored.
     pub(crate) fn frees_stuck_candidates(&self) -> bool {
         self.pre_vote || self.check_quorum || self.vote_lease || self.lease_reads
     }

@@ -1,4 +1,4 @@
-//! Who decides. Everything that counts members asks here.
+//! Membership and quorums. All code that counts members uses this module.
 //!
 //! Most of the time that is one configuration. While several members change at once it is two, and every decision needs a quorum of each: see
 //! [`Joint`].
@@ -62,7 +62,7 @@ impl Joint {
     }
 }
 
-/// The members, and who of them decides.
+/// The current membership: one configuration, or a joint one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Members {
     One(Configuration),

@@ -55,8 +55,8 @@ pub enum Body {
         /// The index of the last entry that is known to equal the leader's.
         upto: u64,
     },
-    /// Answers `Append`: the sender's log does not hold `previous` (MsgAppResp, reject). With `previous` 0 and term 0 it answers nothing, and says
-    /// that `hint` is committed, to somebody who looks for a leader in vain.
+    /// Answers `Append`: the sender's log does not hold `previous` (MsgAppResp, reject). With `previous` 0 and term 0 it answers nothing, and tells a
+    /// member that cannot find a leader that `hint` is committed.
     Refused {
         /// The index of the `previous` that is missing.
         previous: u64,

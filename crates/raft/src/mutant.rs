@@ -1,8 +1,8 @@
-//! Known mistakes, to be put back one at a time: the proof that the prover would notice.
+//! Known bugs that can be switched on one at a time, to prove that the checks find them.
 
 use crate::Config;
 
-/// A mistake. Each bends one line, at the place where its rule acts.
+/// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the prover makes mistakes"))]
 pub enum Mutant {

@@ -56,7 +56,7 @@ pub enum ReplicationMode {
     },
 }
 
-/// What a refusal meant.
+/// The outcome of a follower's refusal of an append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RefusalOutcome {
     /// It answers an append that later answers have overtaken.

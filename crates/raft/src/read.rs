@@ -30,7 +30,7 @@ const CONTEXT_BYTES_MAX: usize = 1 << 10;
 /// A question without an answer is asked again after so many heartbeat intervals (etcd: 500 ms).
 pub(crate) const HEARTBEATS_TO_ASK_AGAIN: u32 = 5;
 
-/// This member's own reads.
+/// This member's own pending reads.
 #[derive(Clone, Debug)]
 pub(crate) struct PendingReads {
     /// In nobody's question yet.
@@ -53,7 +53,7 @@ struct PendingReadIndex {
     reads: Vec<ReadId>,
 }
 
-/// A leader's questions.
+/// A leader's ReadIndex rounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadIndexRounds {
     /// Followers' questions that wait for the next round.
@@ -63,7 +63,7 @@ pub(crate) struct ReadIndexRounds {
     beats: VecDeque<(Bytes, Instant)>,
 }
 
-/// A question to a quorum: do I still lead?
+/// One ReadIndex round: the leader asks a quorum to confirm that it still leads.
 #[derive(Clone, Debug)]
 struct ReadIndexRound {
     context: Bytes,
@@ -147,7 +147,7 @@ impl ReadIndexRounds {
 }
 
 impl Raft {
-    /// Somebody here wants to read.
+    /// Handles a local read request.
     pub(crate) fn on_read(&mut self, id: ReadId) {
         if self.reads.count >= READS_MAX {
             self.decline(Dropped::Read(id), DropReason::Busy);

@@ -1,4 +1,4 @@
-//! How much of the log stays for followers that come along, though this member has no use for it any more.
+//! Retains log entries for followers that are catching up, although this member no longer needs them.
 //!
 //! Were it cut before a follower has come to the end, that one would need a snapshot, and perhaps another one when it has this one, and so
 //! on for as long as more is written than is kept. So two kinds of followers are waited for:
@@ -14,7 +14,7 @@ use crate::Raft;
 use crate::mutant::Mutant;
 use consensus::Instant;
 
-/// A promise that the log goes on where a peer's snapshot ends.
+/// Keeps the log entries that follow a snapshot sent to a peer.
 #[derive(Clone, Debug)]
 pub(crate) struct LogRetention {
     /// At most what the snapshot covers.
@@ -38,7 +38,7 @@ impl Raft {
         sent.chain(gaining).min().unwrap_or(u64::MAX)
     }
 
-    /// The log is cut: whoever lacks less by the next time gains.
+    /// Called when the log is cut. A follower that lacks fewer entries at the next cut is catching up.
     pub(crate) fn compare_at_next_cut(&mut self) {
         self.holds.retain(|_, hold| hold.until > self.now);
         let last = self.history.last().index;

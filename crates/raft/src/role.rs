@@ -1,4 +1,4 @@
-//! What a member is, and what it must know to be that.
+//! The roles of a member, and the state of each role.
 
 use crate::read::ReadIndexRounds;
 use crate::transfer::LeaderTransfer;
@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use consensus::{Instant, NodeId, Position, SmallMap, Ticket};
 
-/// A role with its state: what is not in the variant cannot be used in it.
+/// A role with its state. A role can use only the state in its own variant.
 #[derive(Clone, Debug)]
 pub(crate) enum Role {
     /// Follows a leader, or waits for one.
@@ -22,7 +22,7 @@ pub(crate) enum Role {
     Learner(FollowerState),
 }
 
-/// What followers and learners know.
+/// The state of a follower or a learner.
 #[derive(Clone, Debug)]
 pub(crate) struct FollowerState {
     pub(crate) leader: Option<NodeId>,
@@ -58,7 +58,7 @@ pub(crate) struct DeferredPreVote {
     pub(crate) since: Instant,
 }
 
-/// What a pre-candidate knows. It follows nobody, so it holds no lease against others.
+/// The state of a pre-candidate. It follows nobody, so it holds no lease against others.
 #[derive(Clone, Debug)]
 pub(crate) struct PreCandidacy {
     pub(crate) since: Instant,
@@ -67,7 +67,7 @@ pub(crate) struct PreCandidacy {
     pub(crate) election_at: Instant,
 }
 
-/// What a candidate knows.
+/// The state of a candidate.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidacy {
     pub(crate) answers: BTreeMap<NodeId, bool>,
@@ -79,7 +79,7 @@ pub(crate) struct Candidacy {
     pub(crate) election_at: Instant,
 }
 
-/// What a leader knows.
+/// The state of a leader.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaderState {
     pub(crate) since: Instant,
@@ -89,7 +89,7 @@ pub(crate) struct LeaderState {
     pub(crate) progress: SmallMap<NodeId, Progress>,
     pub(crate) rounds: ReadIndexRounds,
     pub(crate) transfer: Option<LeaderTransfer>,
-    /// It told somebody to stand at once. That may come to pass at any time in this term, so there is no lease any more.
+    /// The leader has told a peer to campaign at once. The peer may do so at any time in this term, so the leader has no lease any more.
     pub(crate) lease_forgone: bool,
     /// It has tried to hand over because the write up to here was open for too long.
     pub(crate) hands_over: Option<u64>,

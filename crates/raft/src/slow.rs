@@ -1,4 +1,4 @@
-//! A member whose disk is slow.
+//! Handles a slow disk on this member.
 //!
 //! No timer waits for the disk: a leader whose log write hangs would say "I lead" and write nothing. Only a comparison shows whether another
 //! member would do better. Where all disks are slow (a shared volume, a backup at night) the leader stays, however slow they are; where a quorum of

@@ -33,7 +33,7 @@ impl Raft {
         let index = self.snapshot.position.index.max(base);
         let sending = self.sending.contains(&to);
         let Some(progress) = self.follower(to) else { return };
-        // To somebody who does not listen it would be sent over and over.
+        // Skip a silent follower: the snapshot would be sent to it again and again.
         if sending || progress.heard().is_none_or(|heard| now.since(heard) > timeout) {
             return;
         }
@@ -75,15 +75,15 @@ impl Raft {
             }
             return;
         }
-        // In a configuration without this member it could never stand again, unless the log behind the snapshot takes it back. That is so for
-        // who has just come, and knows of no configuration with itself: a snapshot may be older than its arrival.
+        // In a configuration without this member it could never stand again, unless the log behind the snapshot takes it back. That is the case for a
+        // new member that knows no configuration with itself: a snapshot may be older than its arrival.
         let comes = !self.configuration().contains(self.id());
         if snapshot.configuration.voters.is_empty() || !comes && !snapshot.configuration.contains(self.id()) {
             self.refuse_snapshot(from, position.index, DropReason::BadTarget);
             return;
         }
-        // Whoever leads says so by heartbeats: these bytes may have been synced for longer than their sender lived. But a candidate that lacks
-        // them cannot win.
+        // Only heartbeats identify the leader: syncing this snapshot may have taken longer than its sender lived. But a candidate that lacks the
+        // snapshot cannot win.
         if self.role.following().is_none() {
             self.become_follower(None);
         }

@@ -1,4 +1,4 @@
-//! What can be read of a member, for status pages and tests.
+//! Read-only accessors of a member, for status pages and tests.
 
 use crate::{Config, Joint, Progress, Raft};
 use consensus::{Configuration, NodeId, Position, Role};

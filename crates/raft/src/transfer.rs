@@ -67,7 +67,7 @@ impl Raft {
         }
     }
 
-    /// The target may have caught up: then it is told to stand.
+    /// Tells the target to campaign if it has caught up.
     pub(crate) fn advance_transfer(&mut self) {
         let last = self.history.last().index;
         let Some(leading) = self.role.leading_mut() else { return };

@@ -1,4 +1,4 @@
-//! Whom to vote for (Raft §5.2, §5.4.1; Pre-Vote: thesis §9.6).
+//! Decides on vote requests (Raft §5.2, §5.4.1; Pre-Vote: thesis §9.6).
 
 use crate::mutant::Mutant;
 use crate::role::DeferredPreVote;
@@ -61,7 +61,7 @@ impl Raft {
         }
     }
 
-    /// A request of a term that is over: the candidate is told so (§5.1).
+    /// Handles a request of an old term: tells the candidate that its term is over (§5.1).
     pub(crate) fn on_late_request(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, ballot, .. } = request;
         if ballot == Ballot::Real && self.vote == Some(candidate) {

@@ -1,4 +1,4 @@
-//! Committed entries meet the state machine.
+//! Applies committed entries to the state machine.
 //!
 //! A command that takes long is applied in parts, one a turn ([`StateMachine::begin_apply`]): heartbeats, votes and reads go on in between.
 
@@ -11,7 +11,7 @@ use consensus::{Consensus, Entry, EntryKind, Input, Position, Role, StateMachine
 /// After this many bytes of entries, and of answers to them, in one event the replica lets the driver look at its other work first.
 const APPLY_BYTES_PER_EVENT: usize = 4 << 20;
 
-/// Entries on their way into the machine.
+/// The queue of entries to apply.
 pub(crate) struct ApplyQueue<Event> {
     /// Those that it has not begun with.
     entries: VecDeque<Entry>,

@@ -1,10 +1,10 @@
-//! Changes of the members: they go into the log one at a time, and count from the moment when they are applied (as in etcd).
+//! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
 use crate::request::{Request, UnsentRequests};
 use crate::{Answer, Codec, Effect, Effects, Refusal, Replica};
 use consensus::{Consensus, DropReason, Dropped, Input, Output, Position, StateMachine};
 
-/// A leader's changes that the protocol has not taken yet.
+/// A leader's membership changes that the protocol has not accepted yet.
 pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
     /// The protocol refused the first of them when the machine stood here: an earlier change was not applied yet.
@@ -21,12 +21,12 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     /// Hands the protocol the next change, if it may take one by now.
     pub(crate) fn hand_over_change(&mut self, effects: &mut Effects<C, M>) {
         let Some(next) = self.consensus.next() else {
-            // Whoever leads next may take them.
+            // The next leader may accept them.
             self.changes.refused_at = None;
             self.unsent.append(&mut self.changes.waiting);
             return;
         };
-        // The protocol is told of what is applied at the next event.
+        // The protocol learns the applied position at the next event.
         if self.owed.is_some() || self.changes.refused_at.is_some_and(|at| self.machine.applied() <= at) {
             return;
         }
@@ -38,7 +38,8 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 let Request { id, token, deadline, encoded, .. } = request;
                 self.waiting.insert(id, token, next.epoch, None, deadline, encoded);
             }
-            // A new leader has to apply what it found in its log. But after another change this one may be wrong: whoever asked looks again.
+            // A new leader must first apply the entries that it found in its log. But after another change this one may be wrong, so then the client
+            // must check again.
             Some(DropReason::Busy) if self.machine.applied().epoch < next.epoch => {
                 self.changes.refused_at = Some(self.machine.applied());
                 self.changes.waiting.push_front(request);
@@ -69,7 +70,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             self.consensus.reconfigure(self.now, configuration.clone(), &mut self.scratch);
             self.outputs.extend(self.scratch.drain(..));
         }
-        // Somebody may be found elsewhere, too.
+        // A member's address may have changed, too.
         effects.push(Effect::Reconfigured(configuration));
     }
 }

@@ -1,17 +1,17 @@
-//! How commands become bytes: owned by the crate that knows the original system.
+//! The encoding of commands. The crate that knows the original system implements it.
 
 use alloc::string::String;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, StateMachine};
 use core::fmt;
 
-/// Names a client's write in the log, unique in the cluster and for ever. etcd: the 64-bit request id. ZooKeeper: session and cxid.
+/// The id of a client's write in the log. It is unique in the cluster and never reused. etcd: the 64-bit request id. ZooKeeper: session and cxid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestId(pub u128);
 
-/// Between a state machine's types and the log's bytes.
+/// Converts between a state machine's types and the log's bytes.
 pub trait Codec {
-    /// Whose commands these are.
+    /// The state machine whose commands are encoded.
     type Machine: StateMachine;
 
     /// The id under which `request` is to go into the log.
@@ -46,7 +46,7 @@ pub trait Codec {
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<<Self::Machine as StateMachine>::Command>, Undecodable>;
 }
 
-/// What a log entry says.
+/// A decoded log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DecodedEntry<C> {
     /// The request that it came from, if it names one.
@@ -55,7 +55,7 @@ pub struct DecodedEntry<C> {
     pub command: Option<C>,
 }
 
-/// Bytes that this version cannot understand. In the log that is fatal: skipping an entry would make members differ.
+/// The error for bytes that this version cannot decode. In the log that is fatal: skipping an entry would make members differ.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Undecodable(pub String);
 

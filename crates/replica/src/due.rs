@@ -1,7 +1,7 @@
-//! What time has brought about (expiries and the like): the leader that notices it proposes it in its own term, or nobody does.
+//! Commands from timers, such as expiries. The leader that notices one proposes it in its own term, or it is dropped.
 //!
-//! Such a request must not wait for whoever leads next, and must not be forwarded: the next leader's clocks start anew, and may have
-//! been told of a sign of life that this member has not heard of.
+//! Such a request must not wait for the next leader, and must not be forwarded. The next leader's timers start again, and it may have received a
+//! keep-alive that this member has not seen.
 //!
 //! The clocks are looked at when the driver says that it is time, and at no other event: more may have come together with that one.
 
@@ -10,7 +10,7 @@ use crate::{Codec, Replica};
 use alloc::collections::VecDeque;
 use consensus::{Consensus, Instant, StateMachine};
 
-/// What the machine's clocks have brought about and the log has not taken yet. Empty unless leading.
+/// Commands from the machine's timers that the log has not accepted yet. Empty unless leading.
 pub(crate) type TimerCommands<R> = VecDeque<Request<R>>;
 
 impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {

@@ -1,4 +1,4 @@
-//! What a replica is told and what it asks for.
+//! The events that a replica receives and the effects that it requests.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -8,11 +8,11 @@ use consensus::{
     Configuration, Entry, Fetch, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SessionNote, Snapshot, Ticket,
 };
 
-/// Names a client's pending request or query in its answer. Chosen by the driver, never used twice in a process.
+/// The id that matches a client's pending request or query with its answer. Chosen by the driver, never used twice in a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Token(pub u64);
 
-/// What a replica is told. See [`consensus::Input`] for those of the same name.
+/// An input to a replica. See [`consensus::Input`] for those of the same name.
 #[derive(Debug)]
 pub enum Event<M, Machine, Request, Query> {
     /// The deadline has passed. A driver says so after all else that it has gathered: what was said in time counts.
@@ -53,12 +53,12 @@ pub enum Event<M, Machine, Request, Query> {
     Persisted(Ticket),
     /// Old entries were read from the log.
     Fetched {
-        /// For whom.
+        /// The reader that the entries were fetched for.
         reader: Reader,
         /// What was there.
         entries: Vec<Entry>,
     },
-    /// Somebody wants a snapshot of what is applied here. Nothing happens while one [is taken](crate::Replica::takes_snapshot) already.
+    /// The driver requests a snapshot of the applied state. Nothing happens while one [is taken](crate::Replica::takes_snapshot) already.
     TakeSnapshot,
     /// The last piece of the snapshot that this replica takes was written; ready for the next.
     SnapshotChunkWritten,
@@ -94,12 +94,12 @@ pub enum Event<M, Machine, Request, Query> {
     TransferLeadership {
         /// Who asks.
         token: Token,
-        /// To whom; `None`: whoever is furthest ahead.
+        /// The target. `None`: the most up-to-date member.
         to: Option<NodeId>,
     },
 }
 
-/// What a replica asks for. Each may be carried out the moment it is emitted.
+/// An action that a replica requests from its driver. The driver may run it at once.
 #[derive(Debug)]
 pub enum Effect<M, D, Response, Event> {
     /// Write and sync, then say `Persisted`.
@@ -164,7 +164,7 @@ pub enum Effect<M, D, Response, Event> {
         /// What follows it.
         entries: Vec<Entry>,
     },
-    /// A command was applied, and this is what watchers want to hear of it. Comes before the answer to whoever sent the command.
+    /// A command was applied, and these are its events for watchers. Comes before the answer to the client that sent the command.
     Happened {
         /// Where it stands.
         position: Position,
@@ -190,7 +190,7 @@ pub enum Effect<M, D, Response, Event> {
     Stop(String),
 }
 
-/// How a request ended.
+/// The outcome of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer<R> {
     /// The machine's answer to a write, and where it was applied.

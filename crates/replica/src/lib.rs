@@ -97,11 +97,11 @@ impl Default for Options {
 pub enum Mutant {
     /// What was forwarded to a leader that died is forwarded to the next one as well.
     ForwardTwice,
-    /// What time has brought about waits like what clients want, for whoever leads.
+    /// Commands from timers wait for the next leader, like client requests.
     ForwardDue,
 }
 
-/// What a replica knows about itself, for status pages and metrics.
+/// The status of a replica, for status pages and metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Status {
     /// The epoch that it takes part in.
@@ -122,7 +122,7 @@ pub struct Status {
 pub type Effects<C, M> =
     Vec<Effect<<C as Consensus>::Message, <C as Consensus>::Decision, <M as StateMachine>::Response, <M as StateMachine>::Event>>;
 
-/// One member.
+/// One member of a cluster: a consensus protocol with a state machine.
 pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     me: NodeId,
     options: Options,
@@ -337,7 +337,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         &mut self.machine
     }
 
-    /// Ends this member, so that another replica can take its place: whoever waits is refused, and no event is heard any more.
+    /// Stops this member, so that another replica can replace it. All waiting requests are refused, and later events are ignored.
     pub fn end(&mut self, effects: &mut Effects<C, M>) {
         self.refuse_all(effects);
         self.end_transfer(Answer::Refused(Refusal::LeaderChanged), effects);
@@ -389,7 +389,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 Dropped::Snapshot => effects.push(Effect::DiscardSnapshot),
                 // `hand_over` proposes only where `next()` is `Some`, which promises acceptance.
                 Dropped::Proposal => unreachable!("a proposal was dropped although next() was Some: {reason:?}"),
-                // Looked for by whoever handed it over.
+                // `hand_over_change` checks for this refusal itself.
                 Dropped::Reconfiguration => {}
             },
             Output::Fetch(fetch) => effects.push(Effect::Fetch(fetch)),

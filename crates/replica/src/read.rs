@@ -1,4 +1,4 @@
-//! Reads: those that arrive together are confirmed by one question to the quorum, and answered in order, so many bytes at a time.
+//! Reads. Those that arrive together share one quorum check. They are answered in order, a limited number of bytes at a time.
 //!
 //! ```text
 //!   Queries ──▶ batches ──ReadReady──▶ ready ──▶ Answer
@@ -26,7 +26,7 @@ const ACCOUNT: usize = 256;
 /// Behind so many answers that are made in parts the others wait: each holds what it found.
 const LONG_MAX: usize = 8;
 
-/// Reads that wait.
+/// Pending reads.
 pub(crate) struct PendingReads<Q> {
     next: u64,
     waiting: usize,
@@ -58,7 +58,7 @@ struct PendingRead<Q> {
     deadline: Instant,
 }
 
-/// A read whose answer was begun.
+/// A read that is partly answered.
 struct LongRead {
     token: Token,
     /// What was applied then.

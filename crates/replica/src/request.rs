@@ -1,4 +1,4 @@
-//! The way of a write into the log: on the leader it is prepared and proposed, elsewhere it is forwarded.
+//! The path of a write into the log. The leader prepares and proposes it; other members forward it.
 
 use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, Token};
 use alloc::collections::{BTreeMap, VecDeque};
@@ -9,8 +9,8 @@ use consensus::{Consensus, EntryKind, Input, Instant, NodeId, Position, Role, Se
 /// How many requests a member gives back in an epoch. Members hear of another leader long before.
 const GIVEN_BACK_MAX: usize = 100_000;
 
-/// Requests that have not left yet: nobody leads, the link to the leader is down, or the log takes no more for now. Since nothing
-/// was done for them, they may wait for whoever leads next.
+/// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
+/// may wait for the next leader.
 pub(crate) struct UnsentRequests<R> {
     queue: VecDeque<Request<R>>,
     bytes: usize,
@@ -22,7 +22,7 @@ pub(crate) fn weight(encoded: &Bytes) -> usize {
     encoded.len() + ACCOUNT
 }
 
-/// A write on its way.
+/// A write request in progress.
 pub(crate) struct Request<R> {
     pub(crate) id: RequestId,
     /// Whom to answer; `None` if another member's client asks, or time itself.
@@ -119,7 +119,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 self.take_back(id, kind, data, request);
                 continue;
             }
-            // So is what finds no room, whoever sent so much.
+            // A request that does not fit in the queue is also dropped silently, no matter which peer filled the queue.
             if self.unsent.bytes() > self.options.waiting_bytes_max {
                 continue;
             }
@@ -173,7 +173,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    /// Hands over what has not left yet, as far as anybody takes it.
+    /// Proposes or forwards the unsent requests, as far as the protocol accepts them.
     pub(crate) fn hand_over(&mut self, effects: &mut Effects<C, M>) {
         self.begin_to_lead();
         self.hand_over_requests();

@@ -1,4 +1,4 @@
-//! Who waits for which entry, and when it is certain that nothing will come.
+//! Matches entries with waiting requests, and detects requests that will never be applied.
 
 use crate::request::weight;
 use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, Token};
@@ -10,7 +10,7 @@ use consensus::{Consensus, DropReason, Instant, NodeId, SmallSet, StateMachine};
 /// Which part of the time after which a link counts as lost a leader has to give something back.
 const RETURN_PART: u32 = 4;
 
-/// Requests that have left for the log and were not applied yet.
+/// Requests that were proposed or forwarded, and are not applied yet.
 #[derive(Default)]
 pub(crate) struct PendingWrites {
     pending: BTreeMap<RequestId, PendingWrite>,

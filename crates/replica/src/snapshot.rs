@@ -1,11 +1,11 @@
-//! Snapshots are taken piece by piece between other work, and arrive whole.
+//! Takes snapshots in pieces between other work, and installs received snapshots as a whole.
 
 use crate::apply::ApplyQueue;
 use crate::{Codec, Effect, Effects, Replica};
 use alloc::vec::Vec;
 use consensus::{Consensus, Entry, Input, Snapshot, StateMachine};
 
-/// What was applied since the last snapshot began.
+/// The entries and bytes applied since the last snapshot began.
 #[derive(Default)]
 pub(crate) struct SinceSnapshot {
     entries: u64,

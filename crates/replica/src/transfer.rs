@@ -1,9 +1,9 @@
-//! Handing leadership over, and telling who asked how it ended.
+//! Transfers leadership, and reports the outcome to the caller.
 
 use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, Token};
 use consensus::{Consensus, DropReason, Input, Instant, NodeId, Role, StateMachine};
 
-/// A transfer that somebody waits for.
+/// A leadership transfer whose outcome a caller waits for.
 pub(crate) struct LeaderTransfer {
     token: Token,
     to: Option<NodeId>,

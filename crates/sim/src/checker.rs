@@ -154,7 +154,7 @@ impl<P: SystemUnderTest> Checker<P> {
         }
     }
 
-    /// Somebody may join. There are never more than `members_max`.
+    /// Adds the record of a member that may join. There are never more than `members_max`.
     pub(crate) fn add_member(&mut self, id: NodeId, members_max: usize) {
         self.members.push(MemberRecord::new(id, members_max));
     }

@@ -20,7 +20,7 @@ pub(crate) fn describe_call(call: &ClientCall) -> String {
     }
 }
 
-/// Describes what a client is told.
+/// Describes the answer to a client.
 pub(crate) fn describe_answer<M: RegisterMachine>(answer: &Answer<M::Response>) -> String {
     let tell = |response| match M::register_answer(response) {
         Ok(RegisterAnswer { held: Some(held), .. }) => format!("it held {held}"),

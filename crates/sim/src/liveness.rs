@@ -34,7 +34,7 @@ const CATCHING_UP_MAX: u32 = 1000;
 enum Participation {
     /// Nothing passes in either direction.
     Apart,
-    /// It receives the core's messages, but the core receives none of its protocol.
+    /// It receives the core's messages, but the core receives none of its own.
     Hears,
     /// The core receives its messages, but it receives none.
     Speaks,

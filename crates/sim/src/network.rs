@@ -11,7 +11,7 @@ pub(crate) struct Network {
     chance: Chance,
 }
 
-/// The path from one member to another. The way back is a path of its protocol.
+/// The path from one member to another. The way back is a path of its own.
 #[derive(Clone, Debug)]
 pub(crate) struct Path {
     /// How many faults block the path now.

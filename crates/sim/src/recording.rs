@@ -1,4 +1,4 @@
-//! The last moments of a run, for who wants to see how it came to its end. `quorate sim --film` shows them in a browser.
+//! Records the last steps of a run, to show how it ended. `quorate sim --film` shows them in a browser.
 //!
 //! The same seed gives the same run. So a run is filmed the second time, when it is known where it ends: the first time it costs nothing.
 
@@ -28,7 +28,7 @@ pub fn film(options: &SimOptions) -> (Outcome, Vec<RecordedStep>) {
     (outcome, again.scenes)
 }
 
-/// What was seen so far.
+/// The steps recorded so far.
 pub(crate) struct Recording {
     /// After so many events it begins.
     after: u64,
@@ -39,7 +39,7 @@ pub(crate) struct Recording {
     shown: Vec<VisibleState>,
 }
 
-/// What makes a member look different: role and term, log and promise, and how much of it is synced, committed and applied.
+/// The visible state of a member: role and term, log and promise, and how much of it is synced, committed and applied.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct VisibleState(Role, u64, consensus::Position, [u64; 4], bool, bool);
 

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-/// A client's write. Each has a number of its protocol.
+/// A client's write. Each has a number of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Command {
     /// The operation's number, from 1.
@@ -40,7 +40,7 @@ pub(crate) enum Change {
     Servers(ServerList),
 }
 
-/// A list of ZooKeeper's servers: bit n stands for the server with the id n + 1. Who is in neither half is on no list.
+/// A list of ZooKeeper's servers: bit n stands for the server with the id n + 1. A server in neither field is on no list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ServerList {
     pub(crate) voters: u64,
@@ -148,7 +148,7 @@ impl<F: SnapshotFormat> RegisterMachine for RegisterMap<F> {
     }
 }
 
-/// Is told of everything that a state machine applies.
+/// A listener for everything that a state machine applies.
 pub(crate) trait ApplyListener {
     /// The machine of `member` has applied (or skipped) the entry at `position`. `digest` is `None` while it has none.
     fn applied(&self, member: usize, position: Position, op: u64, digest: Option<u64>);

@@ -283,7 +283,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn on_start(checker: &mut Checker<Self>, member: usize, found: &RecoveredState);
     /// The protocol was told that the members are others now.
     fn on_reconfigured(_checker: &mut Checker<Self>, _member: usize, _now: Instant) {}
-    /// Whether those for whom `holds` is true are a quorum by which this member may decide.
+    /// Whether the members for which `holds` is true are a quorum by which this member may decide.
     fn is_quorum_for(checker: &Checker<Self>, _member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
         checker.is_quorum(holds)
     }

@@ -1,4 +1,4 @@
-//! The file that says which disks the members of the cluster were made on, as far as this member has met them.
+//! The births file: the ids of the disks on which the members were created, for the members that this one has met.
 //!
 //! ```text
 //!   quorate births, format 1
@@ -19,7 +19,7 @@ const UNFINISHED: &str = "births.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate births, format ";
 
-/// Where a member keeps the births that it knows.
+/// The file in which a member stores the births that it knows.
 #[derive(Debug)]
 pub struct BirthsFile {
     disk: Disk,

@@ -1,4 +1,4 @@
-//! A stopped member's folder that is to be read and to stay as it is: opening one writes to it, so a copy is opened in its place.
+//! Copies a stopped member's folder, to read it without changing it. Opening a folder writes to it, so the copy is opened instead.
 
 use crate::births;
 use crate::data::{self, DataFolder, DataOptions};
@@ -53,7 +53,7 @@ pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, Op
 
 /// The same for a folder whose log was in a folder of its own, and is lost. The copy has a log that begins after what the data file holds.
 ///
-/// What the old log held beyond that is missing, and so is all that the member promised: the copy is for whoever founds another cluster with it.
+/// What the old log held beyond that is missing, and so is all that the member promised: use the copy only to bootstrap a new cluster.
 ///
 /// # Errors
 ///
@@ -128,7 +128,7 @@ fn lock_out(source: &Disk, from: &Path) -> Result<Option<FileLock>, OpenError> {
 
 fn copy_file(from: &Path, copy: &Disk, path: &str) -> Result<(), OpenError> {
     let source: disk::File = match File::open(from.join(path)) {
-        // Whoever opens the copy says what is missing.
+        // A missing file is reported when the copy is opened.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => Box::new(opened.map_err(fault(copy, DiskOperation::Open, path))?),
     };

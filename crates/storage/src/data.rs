@@ -48,7 +48,7 @@ pub(crate) use folder::FOLDER;
 /// etcd's state machine over a data file.
 pub type Machine = keyspace::Keyspace<DataValues>;
 
-/// How much memory a data file takes. Each start may choose anew.
+/// The memory limits of a data file. They may differ at each start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DataOptions {
     /// Bytes of pages that redb keeps. 8 MiB: the operating system keeps the rest.

@@ -1,4 +1,4 @@
-//! The one seam between a member and its disk.
+//! The only interface between a member and its disk.
 //!
 //! Everything that a member keeps goes through a [`Disk`], which is any [`FileSystem`]: a dozen methods, synchronous, without any policy. The
 //! product runs on the operating system's files ([`Disk::real`]); tests of real processes on files for which `kill -9` is a power failure
@@ -41,10 +41,10 @@ use std::{fmt, io};
 #[derive(Clone)]
 pub struct Disk(Arc<dyn FileSystem>);
 
-/// A file in it.
+/// A file on a [`Disk`].
 pub type File = Box<dyn DiskFile>;
 
-/// Keeps others from a locked file, until it is dropped.
+/// A file lock, held until it is dropped.
 pub type Lock = Box<dyn Send + Sync>;
 
 impl Disk {
@@ -83,7 +83,7 @@ impl fmt::Debug for Disk {
     }
 }
 
-/// What a [`Disk`] can do.
+/// The operations of a [`Disk`].
 pub trait FileSystem: Send + Sync + 'static {
     /// Opens a file that exists, for reading and writing.
     fn open(&self, path: &str) -> io::Result<File>;
@@ -112,8 +112,8 @@ pub trait FileSystem: Send + Sync + 'static {
     /// Makes what was created, renamed and removed in a folder durable.
     fn sync_dir(&self, folder: &str) -> io::Result<()>;
 
-    /// Opens or creates a file and keeps everybody else from locking it until what is returned is dropped or the process ends.
-    /// [`io::ErrorKind::WouldBlock`] if somebody else has it.
+    /// Opens or creates a file and locks it exclusively, until the returned lock is dropped or the process ends. Fails with
+    /// [`io::ErrorKind::WouldBlock`] if the file is locked already.
     fn lock(&self, path: &str) -> io::Result<Lock>;
 
     /// The path as a person would look for it.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-/// An operation on the disk that failed. Nobody recovers from it in place: the process says it and stops.
+/// A failed disk operation. There is no recovery in place: the process reports it and stops.
 ///
 /// A failed sync in particular is never tried again. The kernel may have thrown away the very pages that it could not write, and
 /// would report success for the rest.
@@ -19,14 +19,14 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Whether the system refuses because of what this process may do there, which stays so until somebody changes it.
+    /// Whether the error is about what this process may do at that path. Such an error lasts until the operator fixes it.
     pub fn is_lasting(&self) -> bool {
         use io::ErrorKind::{IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem};
         matches!(self.source.kind(), IsADirectory | NotADirectory | PermissionDenied | ReadOnlyFilesystem)
     }
 }
 
-/// What was tried on the disk.
+/// The kind of a disk operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskOperation {
     /// Create a file or a folder.

@@ -1,9 +1,9 @@
-//! Whose data it is.
+//! The identity of the member that owns the data.
 
 use consensus::NodeId;
 use std::fmt;
 
-/// Whose data a folder holds: written into every file of it, so that files of another member are never taken for one's own.
+/// The identity of a folder's owner. It is written into every file, so that another member's files are always detected.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Identity(pub [u8; 16]);
 

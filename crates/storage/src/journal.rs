@@ -1,4 +1,4 @@
-//! The journal: what a member decided and why, in lines of plain text, for people.
+//! The journal: a member's decisions and their reasons, as plain text for the operator.
 //!
 //! ```text
 //!   journal        the latest lines: when, a space, a sentence
@@ -62,8 +62,8 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Adds a line to the journal of a member that does not run: why it does not, say. Says nothing where there is no journal or where a
-    /// process has the folder, and does not repeat itself: whoever starts the member again and again is not to fill the journal with it.
+    /// Adds a line to the journal of a member that is not running, for example to say why it is not. Writes nothing if there is no journal or if a
+    /// process has locked the folder. Does not repeat a line, so that a restart loop cannot fill the journal.
     pub fn add(disk: &Disk, time: &str, text: &str) -> Result<(), Fault> {
         Journal::add_as(disk, LOCK, FILE, time, text)
     }
@@ -94,7 +94,7 @@ impl Journal {
         self.write(line(time, text).as_bytes())
     }
 
-    /// Appends a line that each later file begins with, too: whoever reads the last one alone is to know whose it is.
+    /// Appends a line that also begins each later file, so that the newest file alone identifies its member.
     pub fn begin(&mut self, time: &str, text: &str) -> Result<(), Fault> {
         self.append(time, text)?;
         self.heading = Some(line(time, text));

@@ -1,4 +1,4 @@
-//! The log and the data of a member, over one seam to the disk.
+//! The log and the data of a member, on top of one disk interface.
 //!
 //! ```text
 //!   data folder/
@@ -12,10 +12,10 @@
 //!
 //! The log may be in a folder of its own, on another disk ([`Folders`]).
 //!
-//! [`open_keyspace`] reads all of that and gives back a [`KeyspaceStore`], to be taken apart: its [`Log`] goes to the thread that writes,
-//! its [`LogReader`]s to whoever fetches old entries, its [`Machine`] with its [`DataFile`] to the replica and to whoever flushes
-//! behind it, its [`DataFolder`] to whoever receives snapshots. Nothing here has a thread or a clock of its own, so that the simulator runs
-//! the same code on a disk of its making.
+//! [`open_keyspace`] reads all of that and gives back a [`KeyspaceStore`], whose parts the caller distributes: its [`Log`] goes to the thread that
+//! writes, its [`LogReader`]s to the code that fetches old entries, its [`Machine`] with its [`DataFile`] to the replica and to the code that flushes
+//! it, its [`DataFolder`] to the code that receives snapshots. Nothing here has a thread or a clock of its own, so that the simulator runs the same
+//! code on a disk of its making.
 //!
 //! The rules that hold it together:
 //!
@@ -26,7 +26,7 @@
 //! - a log that begins behind the next entry of the data file is refused;
 //! - whatever is read was what was written, or is named.
 //!
-//! A ZooKeeper server keeps ZooKeeper's own files instead, over the same seam and in the same manner: [`zookeeper`].
+//! A ZooKeeper server keeps ZooKeeper's own files instead, over the same disk interface and in the same manner: [`zookeeper`].
 
 mod births;
 mod copy;

@@ -54,7 +54,7 @@ const MARK_ROOM: u64 = 2 * SECTOR as u64;
 /// A buffer that grew above this for one batch is not kept.
 const BUFFER_KEPT: usize = 4 << 20;
 
-/// How the log is laid out. Each start may choose anew.
+/// The layout settings of the log. They may differ at each start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogOptions {
     /// A record that would make a segment larger than this goes into the next one. 64 MiB.
@@ -71,7 +71,7 @@ impl Default for LogOptions {
     }
 }
 
-/// What was found in the log: everything in it is synced.
+/// The state recovered from the log. All of it is synced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// Whose log it is.
@@ -116,7 +116,7 @@ pub struct Log {
     _lock: Option<Lock>,
 }
 
-/// Records on their way to the last segment.
+/// Records that are not written to the last segment yet.
 struct PendingRecords {
     /// Where the bytes go.
     offset: u64,

@@ -65,7 +65,7 @@ pub struct LogFolder {
     pub draw: fn() -> u64,
 }
 
-/// Where a member's log is to be: beside the data, if not in a folder of its own.
+/// The location of a member's log: in the data folder, or in its own folder.
 pub(crate) struct LogLocation {
     /// Which data folder this process has locked.
     data: String,
@@ -103,7 +103,8 @@ impl LogLocation {
         look()?;
         disk.create_dir("").map_err(fault(&disk, DiskOperation::Create, ""))?;
         let lock = lock(&disk)?;
-        // Somebody else may have been quicker. And what was not synced when its process died may be another number after a power failure.
+        // Check again: another process may have been quicker. Sync first: a number that a dead process left unsynced may change after a power
+        // failure.
         disk.sync_dir("").map_err(fault(&disk, DiskOperation::Sync, ""))?;
         let number = look()?;
         let stage = there.map_or(LogMoveStage::Moving, |(_, at)| at.stage);
@@ -129,7 +130,7 @@ impl LogLocation {
         let identity = log.identity();
         refuse_covered(&apart.disk, &apart.inode)?;
         if apart.stage == LogMoveStage::Moving {
-            // Somebody may have put something there since.
+            // Another process may have put files there since.
             let taken = |error: OpenError| fault(&apart.disk, DiskOperation::Write, "")(io::Error::other(error.to_string()));
             refuse_taken(data, &apart.disk, apart.number.as_slice()).map_err(taken)?;
             // First of all, for they may have filled the disk.
@@ -194,8 +195,8 @@ fn is_shared(data: &Disk, disk: &Disk, owner: &LogOwner) -> bool {
     goes_by_it && !is_one(&original, data)
 }
 
-/// Refuses a folder in which a log is, or anything else that somebody may miss. But for a part of this very log, which an earlier start left there
-/// under one of the numbers in `begun`: then that is returned.
+/// Refuses a folder that holds a log, or any other files that the operator may need. The exception is a part of this same log that an earlier start
+/// left under one of the numbers in `begun`: then that number is returned.
 fn refuse_taken(data: &Disk, disk: &Disk, begun: &[u64]) -> Result<Option<u64>, OpenError> {
     let owner = LogOwner::read(disk)?;
     if let Some(owner) = owner.as_ref().filter(|owner| !begun.contains(&owner.number)) {

@@ -1,4 +1,4 @@
-//! In which order a log's thread works.
+//! The order of work on a log's thread.
 //!
 //! All writes that wait are synced together. To remove a file takes a sync of the folder, so one file at most is removed between two batches:
 //!
@@ -8,7 +8,7 @@
 
 use consensus::Persist;
 
-/// What a log's thread does next.
+/// The next step of a log's thread.
 #[derive(Debug)]
 pub enum LogStep<Command> {
     /// Write these, and sync once.

@@ -1,4 +1,4 @@
-//! The file that says whose data a folder holds, and where the log is.
+//! The marker file: it names the owner of a data folder and the location of the log.
 //!
 //! ```text
 //!   quorate data folder, format 1
@@ -7,10 +7,10 @@
 //!   checksum 1f2e3d4c
 //! ```
 //!
-//! It is written twice when a member is created: *unborn* before anything else is in the folder, *member* after everything is
-//! durable. So what a crash in between has left is told from a member whose log is gone.
+//! It is written twice when a member is created: *unborn* before anything else is in the folder, *member* after everything is durable. So the remains
+//! of a crash in between can be distinguished from a member whose log is gone.
 //!
-//! A log that is in a folder of its own ([`crate::apart`]) is named in one more line, of which earlier versions know nothing:
+//! A log that is in a folder of its own ([`crate::log_folder`]) is named in one more line, of which earlier versions know nothing:
 //!
 //! ```text
 //!   quorate data folder, format 2
@@ -35,7 +35,7 @@ const TITLE: &str = "quorate data folder, format ";
 /// More than the longest path takes, or the births of a thousand members.
 const BYTES_MAX: usize = 64 << 10;
 
-/// What the file says.
+/// The content of the marker file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MarkerFile {
     /// Whose data it is.
@@ -57,7 +57,7 @@ pub(crate) struct SeparateLogFolder {
     pub(crate) folder: String,
 }
 
-/// Which log counts.
+/// The stage of a move of the log. It decides which copy is valid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LogMoveStage {
     /// The one beside the data. What is in the other folder is a copy that may not be whole.

@@ -1,4 +1,4 @@
-//! A member's folder as a whole.
+//! Opens and creates a member's folder.
 
 use crate::data::{self, DataError};
 use crate::disk::{Disk, Lock, fault};
@@ -181,7 +181,7 @@ pub(crate) enum LockedFolder {
     Member(LockedMemberFolders),
 }
 
-/// A member's folders, before what is in them is read.
+/// A member's locked folders, before their content is read.
 pub(crate) struct LockedMemberFolders {
     pub(crate) disk: Disk,
     pub(crate) lock: Lock,
@@ -270,7 +270,7 @@ impl BlankFolder {
         furnish: impl FnOnce(&Disk) -> Result<(), E>,
     ) -> Result<(Disk, Lock, Log), E> {
         let BlankFolder { disk, lock, options, home } = self;
-        // A founder may have waited long for the others, and somebody may have put a member there since, or a part of one.
+        // A bootstrapping member may have waited long for its peers. Meanwhile another process may have created a member here, or a part of one.
         home.look_again(&disk)?;
         let taken = |why: String| fault(&disk, DiskOperation::Create, "")(io::Error::other(why));
         refuse_foreign(&disk).map_err(|error| taken(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! ZooKeeper's own files, both ways: a folder can go from a Java server to Quorate and back.
+//! Reads and writes ZooKeeper's own files, so a folder can move from a Java server to Quorate and back.
 //!
 //! ```text
 //!   dataDir/
@@ -18,9 +18,9 @@
 //!       log.<hex zxid>              transactions from that one on
 //! ```
 //!
-//! [`open`] reads all of that and gives back a [`Store`], to be taken apart as that of the crate's root: its [`Log`] goes to the
-//! thread that writes, its [`LogReader`]s to whoever fetches old entries, its [`Snapshots`] to whoever takes, sends and receives
-//! snapshots. The bytes of a transaction are opaque here but for its zxid.
+//! [`open`] reads all of that and gives back a [`Store`], whose parts the caller distributes, as in the crate's root: its [`Log`] goes to the thread
+//! that writes, its [`LogReader`]s to the code that fetches old entries, its [`Snapshots`] to the code that takes, sends and receives snapshots. The
+//! bytes of a transaction are opaque here but for its zxid.
 //!
 //! The rules that hold it together:
 //!

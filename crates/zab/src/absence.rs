@@ -1,8 +1,8 @@
-//! A server that stood still: a machine that was moved, saved or starved.
+//! Handles a pause of this server, for example when its machine was migrated, suspended or starved.
 //!
-//! It wakes up with its own absence on the clock, and would take that for the others' silence. Java counts ticks, and a process that stands still
-//! counts none (`Leader.lead`'s loop). Here whoever finds that its timer ended long ago gives the others half of their time anew: by then what
-//! waits for it is heard, and the next pings are answered. Only once for each silence, so that a machine that is always late judges, too.
+//! After the pause its clock has jumped, and the peers seem silent. Java counts ticks, and a process that stands still counts none (`Leader.lead`'s
+//! loop). Here a server whose timer expired long ago gives its peers half of their timeout again. By then it has read its pending messages, and the
+//! next pings are answered. This happens only once per silence, so a machine that is always late still detects failures.
 
 use crate::learner::Stage;
 use crate::mutant::Mutant;

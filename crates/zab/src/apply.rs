@@ -1,4 +1,4 @@
-//! When entries reach the state machine, and when clients may be served.
+//! Passes entries to the state machine, and decides when clients may be served.
 //!
 //! Applied is what is known to be committed and is synced here, so that what the machine holds is never cut and a snapshot never
 //! holds more than the log. After a restart nothing beyond the snapshot is: the tail of the log is history, not state, until the
@@ -12,7 +12,7 @@ use consensus::{Entry, Fetch, Output, Position, Reader, Snapshot};
 /// An answer that brings nothing new with so much room has nothing to bring.
 pub(crate) const READ_BYTES_LIMIT: usize = 1 << 30;
 
-/// Old entries that are being read for the machine.
+/// A pending read of old entries for the state machine.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingFetch {
     /// The last of them at most.

@@ -81,8 +81,8 @@ impl Zab {
         self.advance_commit();
     }
 
-    /// Commits what a quorum has on disk, this server included once it has (Zab paper, step l.3.2). Each follower is told of each
-    /// transaction, in order; observers get them now.
+    /// Commits what a quorum has on disk, this server included once it has (Zab paper, step l.3.2). Each follower gets a COMMIT for each transaction,
+    /// in order; observers get them now.
     pub(crate) fn advance_commit(&mut self) {
         // What follows a change of the servers is counted by the new list alone, and committed by the leader that it brings.
         while let Some(reached) = self.reached() {
@@ -132,7 +132,7 @@ impl Zab {
         }
     }
 
-    /// Once this leader serves, so may whoever has acknowledged NEWLEADER.
+    /// Once this leader serves, lets every learner serve that has acknowledged NEWLEADER.
     pub(crate) fn let_serve(&mut self) {
         if !self.is_serving() {
             return;
@@ -192,7 +192,7 @@ impl Zab {
         serves
     }
 
-    /// Whoever leaves too much unconfirmed is let go, and comes back for what it lacks in pieces.
+    /// Drops learners with too much unacknowledged data. They reconnect and get the missing data in pieces.
     pub(crate) fn dismiss_who_lags(&mut self) {
         let RoleState::Leading(leading) = &self.is else { return };
         let bytes = self.history.bytes();

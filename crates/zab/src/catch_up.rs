@@ -1,5 +1,5 @@
-//! A learner whose leader brings it up to date, and then feeds it (`Learner.syncWithLeader`, `Follower.processPacket`,
-//! `Observer.processPacket`; Zab paper, steps f.2.1 to f.3.2).
+//! The learner's side of synchronization and broadcast (`Learner.syncWithLeader`, `Follower.processPacket`, `Observer.processPacket`; Zab paper,
+//! steps f.2.1 to f.3.2).
 //!
 //! ```text
 //!   DIFF   the log goes on where it ends

@@ -1,4 +1,4 @@
-//! How a ZooKeeper server is set up, and what it finds on its disk.
+//! The settings of a ZooKeeper server, and the state that it recovers from disk.
 
 use crate::Reconfiguration;
 use alloc::vec::Vec;
@@ -110,13 +110,13 @@ impl Config {
         self.tick * self.sync_limit
     }
 
-    /// How long somebody who came too early is kept waiting.
+    /// How long a learner that connected too early is kept waiting.
     pub(crate) fn patience(&self) -> Duration {
         self.connect_retry * self.connect_attempts
     }
 }
 
-/// What a server finds on its disk when it starts. All of it must be synced. The default is a new server.
+/// The state that a server recovers from its disk at startup. All of it must be synced. The default is a new server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// The promise that was persisted last: acceptedEpoch in `epoch`, currentEpoch in `current`. The other fields are not used.

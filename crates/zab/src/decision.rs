@@ -1,4 +1,4 @@
-//! Why this server did what it did: data first, plain sentences through `Display`.
+//! The decisions of a server, with their reasons. They are structured data; `Display` formats them as sentences.
 
 use crate::Vote;
 use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, Sync, Zxid};
@@ -6,7 +6,7 @@ use consensus::{NodeId, Position};
 use core::fmt;
 use core::time::Duration;
 
-/// What a server decided, and why. `Display` makes a sentence of it, for logs and for people.
+/// A decision of a server, with its reason. `Display` makes a sentence of it, for logs and for people.
 ///
 /// "This server" is the one whose `Zab` emitted the decision with `Output::Explain`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -237,7 +237,7 @@ fn better(f: &mut fmt::Formatter<'_>, vote: Vote, over: Vote) -> fmt::Result {
     }
 }
 
-/// A vote with all of its reasons.
+/// Displays a vote with all of its fields.
 struct ExplainedVote(Vote);
 
 impl fmt::Display for ExplainedVote {

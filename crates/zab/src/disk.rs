@@ -1,4 +1,4 @@
-//! What is on its way to the disk, and what waits for it.
+//! Tracks pending disk writes and the messages that wait for them.
 //!
 //! LEADERINFO, ACKEPOCH and every ACK leave only after the sync that they depend on: Java's servers write and sync in place
 //! (`QuorumPeer.setAcceptedEpoch`, ZOOKEEPER-3911, ZOOKEEPER-4646). So a driver may carry out every output at once: the waiting

@@ -1,4 +1,4 @@
-//! Fast Leader Election: everybody says whom it votes for, adopts what is better, and believes once a quorum agrees
+//! Fast Leader Election: each server announces its vote, adopts any better vote, and accepts the result once a quorum agrees
 //! (`FastLeaderElection.lookForLeader`).
 //!
 //! Nothing here is kept on disk, and safety does not rest on any of it: two servers may well both believe that they were elected.
@@ -14,7 +14,7 @@ use core::time::Duration;
 /// Rounds beyond this come from nobody sane.
 const ROUND_MAX: i64 = i64::MAX - (1 << 32);
 
-/// A server that looks for a leader.
+/// The state of a server that looks for a leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Looking {
     /// The first notification leaves then.
@@ -33,7 +33,7 @@ struct OpenElection {
     votes: SmallMap<NodeId, Notification>,
     /// What those say who are done with their election (`outofelection`).
     decided: SmallMap<NodeId, Notification>,
-    /// When somebody was last told that its vote is surpassed.
+    /// When this server last told each peer that the peer's vote is outdated.
     corrected: SmallMap<NodeId, Instant>,
     resend_at: Instant,
     /// When a leader is asked for once more that is not to be joined before.
@@ -149,7 +149,7 @@ impl Zab {
         if !self.votes {
             return Vote::NOBODY;
         }
-        // Whoever hands leadership over votes, for one election, for the one who is to take it.
+        // A server that hands leadership over votes for its successor, for one election.
         if let Some(vote) = self.hands_over_to.take() {
             return vote;
         }
@@ -169,7 +169,7 @@ impl Zab {
                 begun.votes.insert(me, notification);
             }
         }
-        // Whoever votes by somebody else's list only has to be asked, too, whether it leads.
+        // A candidate that is a voter only in another server's list must also be asked whether it leads.
         let candidate = u64::try_from(begun.proposal.leader).ok().map(NodeId).filter(|&it| it != me && !self.lists.is_voter(it));
         begun.agreed = None;
         if let Some(to) = candidate.filter(|&it| self.may_lead(it)) {
@@ -180,7 +180,7 @@ impl Zab {
     /// No news for a while: the votes may have been lost.
     fn repeat_vote(&mut self) {
         let (agree, of) = (self.agreeing(), self.voters());
-        // Nobody tells an observer of a new leader unasked, nor somebody who is not on their list: they ask once a tick at least.
+        // Servers do not announce a new leader to observers, or to servers that are not on their list. So those ask at least once per tick.
         let observes = !self.votes || self.lists.is_stranger_to_somebody();
         let max = self.config.notification_interval_max;
         let max = if observes { max.min(self.config.tick) } else { max };
@@ -216,7 +216,7 @@ impl Zab {
         self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
-    /// `totalOrderPredicate`: the later epoch, then the fresher data, then the larger id. Whoever has no weight is never better.
+    /// `totalOrderPredicate`: the later epoch, then the fresher data, then the larger id. A candidate without weight is never better.
     fn is_better(&self, new: Vote, current: Vote) -> bool {
         if !u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) {
             return false;
@@ -239,8 +239,8 @@ impl Zab {
         self.consider_followers_lists(from, &notification);
         let looks = notification.state == State::Looking;
         if !self.lists.is_voter(from) && !self.may_lead(from) {
-            // It wants to know, and is not counted (`WorkerReceiver`: not a valid voter). But two that look, it in a later round,
-            // would answer each other without end: it is told when there is something to tell.
+            // The sender gets an answer, but its vote is not counted (`WorkerReceiver`: not a valid voter). If both are looking and the sender is in
+            // a later round, they would answer each other forever. Then it gets an answer only when there is news.
             let in_later_round = matches!(self.is, RoleState::Looking(_)) && notification.round > self.round;
             // Nor do two who look and have no say.
             let has_a_say = self.votes || !matches!(self.is, RoleState::Looking(_));
@@ -251,7 +251,7 @@ impl Zab {
         }
         match &self.is {
             RoleState::Looking(Looking { begun: Some(_), .. }) => {
-                // Whoever is rounds behind is told, besides. Not by an observer, whose vote is of no use to anybody.
+                // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
                 if looks && notification.round < self.round && self.votes {
                     self.correct(from);
                 }
@@ -268,7 +268,7 @@ impl Zab {
         }
     }
 
-    /// A link to somebody's election port stands: what was said while it did not may be lost.
+    /// Handles a new link to a peer's election port. Notifications sent while the link was down may be lost.
     pub(crate) fn on_election_link(&mut self, peer: NodeId) {
         self.refused.remove(&peer);
         if self.lists.is_voter(peer) && matches!(self.is, RoleState::Looking(Looking { begun: Some(_), .. })) {
@@ -276,7 +276,7 @@ impl Zab {
         }
     }
 
-    /// No process listens at somebody's election port.
+    /// Handles a refused connection: no process listens at the peer's election port.
     pub(crate) fn on_election_refused(&mut self, peer: NodeId) {
         if self.lists.is_voter(peer) {
             self.refused.insert(peer);
@@ -294,7 +294,7 @@ impl Zab {
         self.outbox.push(Output::Send { to, message: Message::Notification(notification) });
     }
 
-    /// Somebody's vote, while this server looks for a leader itself.
+    /// Handles a peer's vote while this server is looking for a leader.
     fn on_vote(&mut self, from: NodeId, notification: Notification) {
         let Ok(leader) = u64::try_from(notification.vote.leader).map(NodeId) else {
             // An observer that has not heard of a candidate. If its vote counts by an earlier list, it is needed, and it ignores earlier rounds
@@ -342,12 +342,10 @@ impl Zab {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
         let earlier = begun.votes.insert(from, notification);
         let proposal = begun.proposal;
-        // Whoever says again, or once more from the beginning, what it should know to be surpassed has not heard: a link or its
-        // process was lost. Otherwise it would wait for the next repetition here, up to a minute. (Java's connections begin with
-        // the last message said over the one before.)
+        // A peer that repeats an outdated vote, or starts again with one, has missed our vote: a link or its process was lost. Without a reply it
+        // would wait for our next repetition, up to a minute. (Java begins each connection with the last message of the previous one.)
         let repeats = earlier.is_some_and(|earlier| earlier.vote >= notification.vote);
-        // And whoever still followed somebody when it was asked has thrown the question away: servers do not learn at the same
-        // moment that their leader is dead.
+        // A peer that was still following a leader when our vote arrived has discarded it: servers notice the leader's death at different times.
         let was_asked_too_early = earlier.is_none() && begun.decided.contains_key(&from);
         if (repeats || was_asked_too_early) && self.votes && self.is_better(proposal, notification.vote) {
             self.correct(from);
@@ -375,8 +373,8 @@ impl Zab {
         self.say_vote();
     }
 
-    /// Tells somebody that its vote is surpassed, or its round. But not at once again: whoever goes by a list without this server answers,
-    /// and sticks to what it said.
+    /// Tells a peer that its vote or its round is outdated. This is rate-limited: a peer whose list lacks this server answers with the same vote
+    /// again.
     fn correct(&mut self, whom: NodeId) {
         let (now, pause) = (self.now, self.config.notification_interval_min);
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
@@ -396,10 +394,10 @@ impl Zab {
         }
         // ZooKeeper waits before it believes a winner: a better vote may be on its way (`finalizeWait`).
         begun.agreed.get_or_insert(self.now);
-        // The wait is a courtesy to voters whose better vote has not arrived. Once every voter has voted in this round, or no
-        // process listens at its election port, nobody is left to be polite to. If that is a mistake (the port was refused while
-        // its server was starting), the leader may be one whose history somebody beats; discovery then finds out, as it does when
-        // the 200 ms were too short. Safety rests on quorums there, never on this wait (DESIGN 14).
+        // The wait is for voters whose better vote has not arrived. It can end once every voter has either voted in this round or has no process at
+        // its election port. If that is a mistake (the port was refused while its server was starting), another server may have a newer history than
+        // the leader; discovery then finds out, as it does when the 200 ms were too short. Safety rests on quorums there, never on this wait (DESIGN
+        // 14).
         //
         // A winner that is not on this server's list shows that others go by a newer one. Then there may be voters that it does not know.
         let knows_all = u64::try_from(begun.proposal.leader).is_ok_and(|leader| self.lists.is_voter(NodeId(leader)));
@@ -421,8 +419,8 @@ impl Zab {
         self.become_elected(vote, round);
     }
 
-    /// Somebody is done with its election and says whom it follows, or that it leads
-    /// (`receivedFollowingNotification`, `receivedLeadingNotification`).
+    /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
+    /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
         let (me, round, may_lead) = (self.id(), self.round, self.trusted && self.votes);
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };

@@ -1,5 +1,4 @@
-//! A learner on its way to its leader: connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper,
-//! steps f.1.1 and f.1.2).
+//! The learner's side of connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
 
 use crate::master::{ObserverMaster, SyncOrigin};
 use crate::mutant::Mutant;
@@ -8,7 +7,7 @@ use crate::{Decision, EPOCH_LEAP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Entry, Instant, Link, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
 
-/// A server that was told by an election whom to follow.
+/// The state of a server that follows an elected leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Following {
     /// Whom its link goes to: the leader, or the follower that this observer has in the leader's place.
@@ -45,7 +44,7 @@ pub(crate) struct Following {
     pub(crate) hosted: ObserverMaster,
 }
 
-/// How far a learner has come.
+/// The stage of this server as a learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
     /// It connects, or waits until it tries again.
@@ -164,7 +163,7 @@ impl Zab {
                 if lasted >= self.silence_limit(stage) {
                     self.leave(LeaveReason::Silence { lasted });
                 } else if stage == Stage::Serving && stuck >= self.config.sync_time() {
-                    // What it shows its clients grows old, and what it is told piles up. Of an observer nobody else would notice.
+                    // Its clients see stale data, and the leader's packets pile up. For an observer, no other server would notice this.
                     self.leave(LeaveReason::DiskStuck { lasted: stuck });
                 }
             }
@@ -241,13 +240,13 @@ impl Zab {
         }
         following.epoch = epoch;
         following.stage = Stage::Sync;
-        // A history that cannot be cut is not mentioned: the leader sends a snapshot to whoever has none.
+        // Do not report a history that cannot be truncated: the leader sends a snapshot to a learner without history.
         let last = last.filter(|_| !following.wants_snapshot);
         let leader = following.leader;
         // The leader may know this server by an earlier list: notifications come late, and copies send them, too, also later. Only whom the
         // leader has accepted gets here.
         self.tell_vote(leader);
-        // An epoch is promised once. Whoever promised it before may have done so to another leader.
+        // An epoch is promised only once. If this server promised it before, that may have been to another leader.
         let current = (epoch > accepted).then_some(current);
         if epoch > accepted {
             self.accepted = epoch;

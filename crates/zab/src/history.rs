@@ -16,7 +16,7 @@ use consensus::{Entry, Position};
 /// What an entry takes in memory beside its data, about: its place in the window, and its share of what an allocator needs.
 const OVERHEAD: usize = 128;
 
-/// A window on the log's end.
+/// The newest entries of the log.
 #[derive(Clone, Debug)]
 pub(crate) struct History {
     before: Position,

@@ -1,4 +1,4 @@
-//! What is always true of one server. Checked after every step wherever debug assertions are on.
+//! The invariants of one server. Checked after every step wherever debug assertions are on.
 
 use crate::role::RoleState;
 use crate::{EPOCH_MAX, Zab};

@@ -19,7 +19,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, Position, ReadId, SmallMap, SmallSet, Ticket};
 
-/// A server that was elected to lead.
+/// The state of a server that was elected leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
     /// When it was elected.
@@ -30,7 +30,7 @@ pub(crate) struct Leading {
     pub(crate) step_since: Instant,
     /// The new epoch, once a quorum has come.
     pub(crate) epoch: Option<u64>,
-    /// The highest epoch that anybody who came has accepted.
+    /// The highest epoch that any learner that connected has accepted.
     highest: u64,
     /// Voters who came.
     connecting: SmallSet<NodeId>,
@@ -116,19 +116,19 @@ impl Zab {
 
     /// A learner's first word (`LearnerHandler.run`, `Leader.getEpochToPropose`).
     pub(crate) fn on_learner_info(&mut self, from: NodeId, info: Packet) {
-        // Java turns away whoever has a later configuration. Here the lists see to it that a leader with an old one overrules nobody.
+        // Java rejects a learner with a later configuration. Here the lists ensure that a leader with an old one cannot overrule other servers.
         let Packet::LearnerInfo { accepted, observer, config_version } = info else { return };
         self.early.remove(&from);
         // A single lie must not use up the epochs.
         if accepted >= EPOCH_MAX || accepted > self.accepted + EPOCH_LEAP_MAX {
             return self.dismiss(from, DropLearnerReason::Nonsense { what: "its epoch is beyond all counting" });
         }
-        // Also somebody who is not on this server's list: it may have been started with the next one (`LearnerHandler.run`: "not in the
-        // current config"). Whose word counts for what is for the lists to say.
+        // This includes a peer that is not on this server's list: it may have been started with the next one (`LearnerHandler.run`: "not in the
+        // current config"). The lists decide which quorums it counts for.
         let counts = !observer;
         let RoleState::Leading(leading) = &mut self.is else { return };
-        // Whoever has accepted a later epoch refuses this one, however often it comes. Java's server stays out until the next
-        // election; this one begins an epoch beyond.
+        // A learner that has accepted a later epoch refuses this one every time it connects. In Java it stays out until the next election. Here the
+        // leader begins a higher epoch.
         if leading.epoch.is_some_and(|epoch| accepted > epoch) {
             self.epoch_floor = self.epoch_floor.max(accepted);
             return self.stop_leading(StepDownReason::PromisedElsewhere { peer: from, accepted });
@@ -171,7 +171,7 @@ impl Zab {
         leading.epoch = Some(epoch);
         leading.step = Some(EpochPhase::AckEpoch);
         leading.step_since = self.now;
-        // It must not be forgotten before anybody else hears of it (`QuorumPeer.setAcceptedEpoch`).
+        // The epoch must be durable before any peer learns of it (`QuorumPeer.setAcceptedEpoch`).
         self.accepted = epoch;
         leading.own_accepted = Some(self.disk.on_promise());
         self.number_first_membership(epoch);
@@ -210,8 +210,8 @@ impl Zab {
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
             if is_ahead(theirs, mine) && !self.config.is_bent(Mutant::VoteComparesIdBeforeZxid) {
-                // Whoever has fresher data should lead. Java only closes its link and waits for others; if that one is needed for the
-                // quorum, it waits in vain.
+                // A follower with newer data should lead. Java only closes that follower's link and waits for others. If the quorum needs that
+                // follower, it waits in vain.
                 if voter {
                     return self.stop_leading(StepDownReason::FollowerAhead { follower: from, theirs, mine });
                 }

@@ -1,4 +1,4 @@
-//! What a leader knows of each of its learners, and a follower of each of its observers.
+//! The state that a leader keeps for each learner, and a follower for each of its observers.
 
 use crate::lead::Leading;
 use crate::role::RoleState;
@@ -6,7 +6,7 @@ use crate::{DropLearnerReason, Notification, State, Zab};
 use alloc::collections::VecDeque;
 use consensus::{Instant, NodeId, Position, SmallMap};
 
-/// A learner whose quorum link stands and who has introduced itself.
+/// A learner that is connected on the quorum link and has introduced itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Learner {
     /// It follows and does not only observe, as it says itself: it is sent proposals, and its word counts wherever a list has it.
@@ -27,7 +27,7 @@ pub(crate) struct Learner {
     pub(crate) syncs: VecDeque<Position>,
 }
 
-/// How far a learner has come.
+/// The stage of a connected learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
     /// It has introduced itself and waits for the epoch.
@@ -153,8 +153,8 @@ impl Zab {
         self.turn_away(learner, because);
     }
 
-    /// A notification of somebody who follows this server: the lists that came with it are the follower's own (see `lists`). Who only takes
-    /// this server for its leader has no link.
+    /// Records the lists in a follower's notification as that follower's own (see `lists`). A peer that only believes that this server leads has no
+    /// link, and is ignored.
     pub(crate) fn consider_followers_lists(&mut self, from: NodeId, notification: &Notification) {
         let follows = matches!(notification.state, State::Following | State::Observing);
         if follows && notification.vote.leader == self.id().0 as i64 && has_link(&self.is, from) {

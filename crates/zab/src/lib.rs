@@ -176,7 +176,7 @@ type Outputs = Output<Message, Decision>;
 
 /// Epochs are the high halves of zxids, which Java's servers compare as signed numbers.
 const EPOCH_MAX: u64 = i32::MAX as u64;
-/// Each election moves the epoch on by little. Whoever is so far ahead is not believed.
+/// Each election raises the epoch only a little. A peer that is further ahead than this is not trusted.
 const EPOCH_LEAP_MAX: u64 = 1 << 24;
 
 /// One thing leads to another within a step, but limits of no time at all would lead on without end.
@@ -224,9 +224,9 @@ pub struct Zab {
     rebuff: Option<LeaderRejection>,
     /// Which followers this observer has tried.
     search: Option<MasterSearch>,
-    /// For whom it votes next, having handed leadership over.
+    /// The vote for the next election, after this server has handed leadership over.
     hands_over_to: Option<Vote>,
-    /// An epoch that somebody has accepted who could not follow: the next one that this server begins lies beyond.
+    /// An epoch accepted by a peer that therefore could not follow. The next epoch that this server begins is higher.
     epoch_floor: u64,
     /// Learners that came before it was known who leads.
     early: SmallMap<NodeId, EarlyLearner>,
@@ -472,7 +472,7 @@ impl Zab {
         }
     }
 
-    /// A packet from somebody who takes this server for its leader.
+    /// Handles a packet from a peer that believes that this server is its leader.
     fn on_first_packet(&mut self, from: NodeId, packet: Packet) {
         let Packet::LearnerInfo { accepted, observer, config_version } = packet else {
             // Late words over a link that was closed.
@@ -493,7 +493,7 @@ impl Zab {
         }
     }
 
-    /// Whether somebody may take this server for its leader who knows more.
+    /// Whether this server may soon lead: a peer that treats it as leader may have newer information.
     fn may_lead_soon(&self) -> bool {
         self.votes && (self.memberships.is_some() || matches!(self.is, RoleState::Looking(_)))
     }
@@ -515,7 +515,7 @@ impl Zab {
 
     fn on_disconnected(&mut self, peer: NodeId, link: Link, how: consensus::LinkLoss) {
         if link == Link::Quorum {
-            // Nobody tells any more what became of a snapshot that was on its way: nothing of a connection is told after its end.
+            // The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
             self.sending.remove(&peer);
         }
         match (link, &self.is) {
@@ -564,7 +564,7 @@ impl Zab {
         self.release_lists_of_lost();
         self.let_go_of_lists();
         self.retire();
-        // What just began may have been due for long: whoever is elected while its disk hangs cannot lead.
+        // A deadline of the new role may have passed long ago: a server that is elected while its disk hangs cannot lead.
         self.consider_voters_who_look();
         for _ in 0..SETTLE_MAX {
             if self.deadline() > self.now {

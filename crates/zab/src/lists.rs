@@ -1,9 +1,9 @@
-//! Whose word counts while the list of servers is being changed.
+//! Quorums while the list of servers is being changed.
 //!
-//! ZooKeeper's people change `server.N` lines by restarting one server after the other, so for a while some go by the old list and some
-//! by the new one. A quorum of one need not meet a quorum of the other: two leaders could be established side by side, as they can
-//! among Java's servers (ZOOKEEPER-107 is why there is a dynamic reconfiguration at all). What makes any two quorums meet here is what
-//! joint consensus asks for (Raft §6), as far as each server can know it:
+//! ZooKeeper operators change `server.N` lines by restarting one server after the other, so for a while some go by the old list and some by the new
+//! one. A quorum of one need not meet a quorum of the other: two leaders could be established side by side, as they can among Java's servers
+//! (ZOOKEEPER-107 is why there is a dynamic reconfiguration at all). What makes any two quorums meet here is what joint consensus asks for (Raft §6),
+//! as far as each server can know it:
 //!
 //! ```text
 //!   the present list      what this server was started with
@@ -13,16 +13,16 @@
 //!   a follower's lists    what it said itself once this server led it, as long as its link stands
 //!
 //!   to elect, to lead, to commit: a quorum of all lists by which those go who make it up
-//!   to join whoever leads:        a quorum of any of these lists follows already
+//!   to join the leader:           a quorum of any of these lists follows already
 //! ```
 //!
-//! Who votes by an earlier list votes still, and may lead, even if the present one makes it an observer: it may hold what the new voters
-//! lack. A Java leader counts by its own list alone.
+//! A voter of an earlier list still votes, and may lead, even if the present one makes it an observer: it may hold what the new voters lack. A Java
+//! leader counts by its own list alone.
 
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, Position, SmallMap};
 
-/// The lists of servers that matter here.
+/// The server lists that count for this server's quorums.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerLists {
     me: NodeId,
@@ -111,8 +111,9 @@ impl ServerLists {
         }
     }
 
-    /// Whoever went by an earlier list and does so no more has seen it let go. Who missed that takes the word of a quorum of it, and then
-    /// goes by what counts for them: what was committed by that list may be nowhere but on a quorum of one that came between.
+    /// Drops an earlier list that a quorum of its voters has dropped already. A peer that no longer uses the list has seen that it was safe to drop.
+    /// This server missed that, so it trusts the quorum and adopts their lists: what the dropped list committed may exist only on a quorum of an
+    /// intermediate list.
     fn let_go_as_others_did(&mut self) {
         for index in (0..self.earlier.len()).rev() {
             let list = &self.earlier[index];
@@ -132,9 +133,9 @@ impl ServerLists {
         }
     }
 
-    /// This server serves under `leader`. If that goes by the present list, all that was committed by earlier ones is on a quorum of the
-    /// present one. And if a quorum of an earlier list goes by the present one, too, nothing more is committed without that: each quorum
-    /// of it holds somebody who asks for a quorum of the present one. Then the earlier list counts no more, for nobody.
+    /// This server serves under `leader`. If that goes by the present list, all that was committed by earlier ones is on a quorum of the present one.
+    /// And if a quorum of an earlier list goes by the present one, too, nothing more is committed without that: each quorum of it contains a server
+    /// that requires a quorum of the present one. Then the earlier list no longer counts for any server.
     pub(crate) fn let_go(&mut self, leader: NodeId) {
         if self.is_one || !self.agrees(leader) {
             return;
@@ -204,7 +205,7 @@ impl ServerLists {
         self.others.values().any(|lists| !lists.iter().any(|list| list.voters.contains(&self.me)))
     }
 
-    /// Whether those for whom `holds` is true may decide.
+    /// Whether the servers for which `holds` is true may decide.
     pub(crate) fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         if !self.own().all(|list| list.is_quorum(&holds)) {
             return false;
@@ -216,7 +217,7 @@ impl ServerLists {
             || self.own().all(|list| list.is_quorum(|id| holds(id) && self.strange(id).next().is_none()))
     }
 
-    /// Whether those for whom `holds` is true are enough to join the leader whom they follow: who joins adds to a quorum, and takes
+    /// Whether the servers for which `holds` is true are enough for this server to join their leader. A joining server adds to a quorum and takes
     /// nothing from any.
     pub(crate) fn may_join(&self, leader: NodeId, holds: impl Fn(NodeId) -> bool) -> bool {
         let leaders = self.others.get(&leader).into_iter().flatten();
@@ -265,7 +266,7 @@ mod tests {
         assert!(!quorum(&one, &[1, 4, 5]), "2 and 3 may have a leader of their own");
         assert!(quorum(&one, &[1, 2, 4]));
         assert!(!quorum(&one, &[1, 2]));
-        // Whoever leads the old ones is joined all the same.
+        // The server still joins the leader of the old list.
         assert!(one.may_join(NodeId(3), |id| [2, 3].contains(&id.0)));
     }
 

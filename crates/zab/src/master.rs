@@ -5,7 +5,7 @@
 //!      │ ── OBSERVERINFO … ACK ─────────▶ │                                │  as with a leader, of what is committed
 //!      │ ◀──────────────────────── INFORM │ ◀───────────────────── COMMIT ─│
 //!      │ ── REQUEST, REVALIDATE ────────▶ │ ─────────────────────────────▶ │  as the follower's own
-//!      │ ◀────────────── SYNC, REVALIDATE │ ◀──────────────────────────────│  to whoever asked
+//!      │ ◀────────────── SYNC, REVALIDATE │ ◀──────────────────────────────│  to the observer that asked
 //!      │ ◀────────────────────────── PING │ ◀─────────────────────── PING ─│
 //!      │ ── PING(sessions) ─────────────▶ │ ── PING(sessions) ───────────▶ │
 //! ```
@@ -26,18 +26,18 @@ use consensus::{NodeId, Position, SessionNote, SmallMap};
 #[derive(Clone, Default, Debug)]
 pub(crate) struct ObserverMaster {
     pub(crate) observers: SmallMap<NodeId, Learner>,
-    /// The sessions that the leader was asked about, in order, and for whom. `None`: for a client of this server.
+    /// The sessions that the leader was asked about, in order, each with the observer that asked. `None`: for a client of this server.
     revalidations: VecDeque<(i64, Option<ObserverConnection>)>,
 }
 
-/// An observer, over one of its connections. What it asked over an earlier one it waits for no more.
+/// One connection of an observer. The observer no longer waits for answers to requests of an earlier connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ObserverConnection {
     id: NodeId,
     connection: u64,
 }
 
-/// Who waits for a SYNC.
+/// The origin of a pending SYNC: a client or an observer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SyncOrigin {
     Client(consensus::ReadId),
@@ -163,7 +163,7 @@ impl Zab {
         self.dismiss_observers();
     }
 
-    /// Passes the leader's answer on, if whoever asked is still there.
+    /// Forwards the leader's answer, if the observer that asked still has the same connection.
     pub(crate) fn answer_observer(&mut self, guest: ObserverConnection, packet: Packet) {
         if self.is.learner(guest.id).is_some_and(|observer| observer.connection == guest.connection) {
             self.send(guest.id, packet);

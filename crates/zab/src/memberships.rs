@@ -7,9 +7,9 @@
 //!                             (COMMITANDACTIVATE), and everybody goes there without an election
 //! ```
 //!
-//! Whoever leads next finds a pending change in its log, or heard of it with an earlier NEWLEADER. It needs both quorums to begin its epoch,
-//! which puts the change into force (`Leader.startZkServer`). Whoever lacks the change in its log goes by the old list alone, and leads
-//! nobody: any quorum of the old list has a server with the change, whose log is fresher.
+//! The next leader finds a pending change in its log, or heard of it with an earlier NEWLEADER. It needs both quorums to begin its epoch, which puts
+//! the change into force (`Leader.startZkServer`). A server whose log lacks the change goes by the old list alone, and leads nobody: any quorum of
+//! the old list has a server with the change, whose log is fresher.
 
 use crate::role::RoleState;
 use crate::{Decision, LeaveReason, Message, Packet, Vote, Zab};
@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, NodeId, Position, SmallMap};
 
-/// Who is in the ensemble from some transaction on.
+/// The members of the ensemble from a given transaction on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
     /// The transaction that made it so. (epoch, 0): the first leader of a list from zoo.cfg numbered it. [`Position::ZERO`]: a list from zoo.cfg
@@ -41,18 +41,18 @@ pub struct Reconfiguration {
     pub pending: Vec<Membership>,
 }
 
-/// What goes with a message if the log may change the list of servers. ([`Message`] has no room for it.)
+/// Extra data that goes with a message if dynamic reconfiguration is on. ([`Message`] has no room for it.)
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct ReconfigInfo {
     /// With a notification: the sender's membership. With NEWLEADER: the latest that the leader wants in force.
     pub membership: Option<Membership>,
-    /// With a notification: the lists that are pending for the sender. Whoever does not know them yet can vote for their servers, too.
+    /// With a notification: the lists that are pending for the sender. A receiver that does not know them yet can then vote for their servers, too.
     pub pending: Vec<Configuration>,
     /// With the COMMIT or INFORM of a change: who leads from now on.
     pub successor: Option<NodeId>,
 }
 
-/// The memberships that count here.
+/// The current and pending memberships of this server.
 #[derive(Clone, Debug)]
 pub(crate) struct Memberships {
     read: fn(&Entry) -> Option<Membership>,
@@ -286,15 +286,15 @@ impl Zab {
     pub(crate) fn learn_membership(&mut self, from: NodeId) -> bool {
         let begins_anew = self.take_over_membership();
         let Some(memberships) = &mut self.memberships else { return false };
-        // A candidate that only a pending list knows can be elected if somebody needs it who votes here (see `may_lead`). Nobody else's lists
-        // matter, and of a voter only those that it named last.
+        // A candidate that is only on a pending list can be elected if one of our voters needs it (see `may_lead`). So keep only the lists of voters,
+        // and only the latest that each one sent.
         memberships.others.insert(from, core::mem::take(&mut memberships.heard.pending));
         memberships.others.retain(|&other, pending| !pending.is_empty() && self.lists.is_voter(other));
         begins_anew
     }
 
-    /// A server that looks for a leader takes over a later membership from whoever has it in force (`FastLeaderElection`, `WorkerReceiver`). True
-    /// if it has to begin anew.
+    /// A server that looks for a leader takes over a later membership from any peer where it is in force (`FastLeaderElection`, `WorkerReceiver`).
+    /// True if it has to begin anew.
     fn take_over_membership(&mut self) -> bool {
         let Some(memberships) = &mut self.memberships else { return false };
         let Some(membership) = memberships.heard.membership.take() else { return false };
@@ -310,8 +310,8 @@ impl Zab {
         differs
     }
 
-    /// Whether a server may be voted for: also one that is a voter only by a list that is pending for somebody else who votes. It may have what
-    /// nobody else has, and then all have to vote for it.
+    /// Whether a server may be voted for. This includes a server that is a voter only in a list that is pending at another voter. It may have data
+    /// that no other server has, and then all must vote for it.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
         let others = self.memberships.iter().flat_map(|memberships| &memberships.others);
         // Lists may have changed since they said it.
@@ -403,7 +403,7 @@ impl Zab {
         self.go_to(successor);
     }
 
-    /// Follows whoever was named, or leads, without an election.
+    /// Follows the designated leader without an election, or leads if that is this server.
     fn go_to(&mut self, leader: NodeId) {
         self.settle_part();
         if leader == self.id() && !self.votes {

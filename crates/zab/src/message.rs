@@ -35,7 +35,7 @@ pub struct Notification {
     pub round: i64,
 }
 
-/// What a server does.
+/// The state of a server, as its notifications report it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum State {
     /// It looks for a leader.

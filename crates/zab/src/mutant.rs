@@ -1,12 +1,12 @@
-//! Known mistakes, to be put back one at a time: the proof that the prover would notice.
+//! Known bugs that can be switched on one at a time, to prove that the checks find them.
 
 use crate::Config;
 
-/// A mistake. Each bends one line, at the place where its rule acts.
+/// A known bug. Each changes one line, where its rule is implemented.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(not(feature = "mutants"), expect(unreachable_pub, reason = "only the prover makes mistakes"))]
 pub enum Mutant {
-    /// The larger id wins, whoever has the fresher data, in the election and in discovery (against `totalOrderPredicate` and
+    /// The larger id wins, even if the other server has newer data, in the election and in discovery (against `totalOrderPredicate` and
     /// `Leader.waitForEpochAck`).
     VoteComparesIdBeforeZxid,
     /// currentEpoch is written when the leader announces it, before its history is (ZOOKEEPER-4643, ZOOKEEPER-4785).

@@ -1,4 +1,4 @@
-//! Where an observer goes once it knows who leads: to the leader, or to a follower, its master (`Observer.findLearnerMaster`,
+//! Chooses the server that an observer connects to after an election: the leader, or a follower as its master (`Observer.findLearnerMaster`,
 //! `QuorumPeer.findLearnerMaster`).
 //!
 //! It tries the followers in a random order, one after each election, until one serves it. Java's observer never goes to the leader then. This one
@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use consensus::{Instant, NodeId, SmallSet};
 use core::time::Duration;
 
-/// How observers get what is committed: see [`Zab::with_observing`]. By default they go to the leader, at once.
+/// The settings for how observers receive commits: see [`Zab::with_observing`]. By default they go to the leader, at once.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub struct ObserverConfig {

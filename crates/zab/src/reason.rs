@@ -1,4 +1,4 @@
-//! The reasons that decisions carry.
+//! The reasons for decisions.
 
 use consensus::{NodeId, Position};
 use core::fmt;
@@ -147,7 +147,7 @@ pub enum StepDownReason {
         /// The next leader.
         by: NodeId,
     },
-    /// A server goes by a later list of servers than the leader, and only whoever knows that list may lead.
+    /// A peer uses a later list of servers than the leader. Only a server that knows that list may lead.
     OldList {
         /// The server.
         peer: NodeId,
@@ -325,7 +325,7 @@ impl fmt::Display for DropLearnerReason {
     }
 }
 
-/// A position as ZooKeeper's people read it.
+/// Displays a position as a zxid.
 pub(crate) struct Zxid(pub(crate) Position);
 
 impl fmt::Display for Zxid {
@@ -334,7 +334,7 @@ impl fmt::Display for Zxid {
     }
 }
 
-/// A span as people say it: milliseconds below a second, then seconds with one decimal.
+/// Displays a duration: milliseconds below a second, then seconds with one decimal.
 pub(crate) struct ShownDuration(pub(crate) Duration);
 
 impl fmt::Display for ShownDuration {

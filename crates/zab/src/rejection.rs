@@ -1,15 +1,15 @@
-//! A leader that does not keep this server is asked again, but not all the time.
+//! Backs off from a leader that keeps rejecting this server.
 //!
-//! Whoever left a leader looks for one at once: most of the time there is another. But a server may be turned away for good (it is a copy of another one, or
-//! what it says makes no sense to the leader), and everybody goes on naming the same leader. So from the second time on it waits before it joins that one
-//! again. It votes meanwhile, and follows anybody else: no election waits for it.
+//! A server that has left its leader looks for one at once: most of the time there is another. But a server may be turned away for good (it is a copy
+//! of another one, or what it says makes no sense to the leader), and everybody goes on naming the same leader. So from the second time on it waits
+//! before it joins that one again. It votes meanwhile, and follows any other leader: no election waits for it.
 
 use crate::follow::{Following, Stage};
 use crate::{Decision, Zab};
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 
-/// Who did not keep this server.
+/// The leader that rejected this server, and the backoff for it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderRejection {
     leader: NodeId,
@@ -20,7 +20,7 @@ pub(crate) struct LeaderRejection {
 }
 
 impl Zab {
-    /// The longest pause; whoever was kept for longer was not turned away. A second at ZooKeeper's tickTime.
+    /// The longest backoff. If the leader kept this server for longer, that was not a rejection. A second at ZooKeeper's tickTime.
     fn pause_max(&self) -> Duration {
         self.config.tick / 2
     }

@@ -1,4 +1,4 @@
-//! What a server is, with the state of it, and how it becomes something else.
+//! The roles of a server, their state, and the transitions between them.
 //!
 //! ```text
 //!                 ┌───────────── Looking ◀──────────────┐
@@ -16,7 +16,7 @@ use crate::lead::Leading;
 use crate::{Decision, DropLearnerReason, LeaveReason, Packet, State, StepDownReason, Vote, Zab};
 use consensus::{DropReason, Dropped, Instant, Link, LinkLoss, NodeId, Output, Role};
 
-/// What a server is.
+/// The role of a server, with its state.
 #[derive(Clone, Debug)]
 pub(crate) enum RoleState {
     Looking(Looking),
@@ -24,7 +24,7 @@ pub(crate) enum RoleState {
     Leading(Leading),
 }
 
-/// A learner that came before it was known who leads.
+/// A learner that connected before the leader was known.
 #[derive(Clone, Debug)]
 pub(crate) struct EarlyLearner {
     pub(crate) since: Instant,
@@ -63,7 +63,7 @@ impl Zab {
         match u64::try_from(vote.leader).map(NodeId) {
             Ok(leader) if leader == self.id() => self.become_leader(),
             Ok(leader) => {
-                // Whoever took this server for its leader was mistaken.
+                // Peers that connected to this server as their leader were wrong.
                 for peer in self.early.keys().copied().collect::<alloc::vec::Vec<_>>() {
                     self.turn_away(peer, DropLearnerReason::DoesNotLead);
                 }
@@ -148,7 +148,7 @@ impl Zab {
         }
     }
 
-    /// Closes the link of somebody who takes this server for its leader.
+    /// Closes the link of a peer that believes that this server is its leader.
     pub(crate) fn turn_away(&mut self, peer: NodeId, because: DropLearnerReason) {
         self.early.remove(&peer);
         self.explain(Decision::Dismissed { learner: peer, because });

@@ -1,11 +1,11 @@
-//! What can be read of a server, for status pages and tests.
+//! Read-only accessors of a server, for status pages and tests.
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Config, State, Vote, Zab};
 use consensus::{Configuration, Instant, NodeId, Position, Role};
 
-/// What a leader knows of one of its learners.
+/// The status of one learner, as its leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LearnerStatus {
     /// Whether it is an observer.

@@ -12,9 +12,8 @@
 //!   P before everything in the log      SNAP, then everything of H after the snapshot
 //! ```
 //!
-//! What is committed goes as PROPOSAL and COMMIT. Before the epoch is established that is all of H: its leader has not committed
-//! everything in it, but whoever acknowledges NEWLEADER makes it so. A follower does the same for its observers: see
-//! `master`.
+//! What is committed goes as PROPOSAL and COMMIT. Before the epoch is established that is all of H: its leader has not committed everything in it,
+//! but the learners' acknowledgements of NEWLEADER commit it. A follower does the same for its observers: see `master`.
 
 use crate::apply::READ_BYTES_LIMIT;
 use crate::learner::Stage;
@@ -24,7 +23,7 @@ use crate::{Decision, DropLearnerReason, Message, Packet, Sync, Zab};
 use alloc::vec::Vec;
 use consensus::{Entry, Fetch, NodeId, Output, Position, Reader};
 
-/// What is asked of the log on disk for a learner.
+/// A pending read of the log on disk for a learner.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingLogRead {
     /// Of which connection.
@@ -148,7 +147,7 @@ impl Zab {
     fn finish_feeding(&mut self, to: NodeId, sent: Position) {
         let committed = self.committed_end();
         let Some(learner) = self.is.learner(to) else { return };
-        // Whoever brings others up to date has accepted the epoch itself.
+        // A server that synchronizes learners has accepted the epoch itself.
         let epoch = self.accepted;
         let pairs: Vec<Entry> = self.history.between(sent, committed).cloned().collect();
         // Only voters vote on what is not committed.

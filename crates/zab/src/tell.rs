@@ -1,4 +1,4 @@
-//! What a server asks of its leader beside the log: writes, sessions, and reads that must not be stale.
+//! Requests from a server to its leader outside the log: writes, sessions, and reads that must not be stale.
 
 use crate::broadcast::packet_to;
 use crate::follow::Stage;
@@ -123,7 +123,7 @@ impl Zab {
             }
             _ => {}
         }
-        // Its data should be as fresh as ours: whoever was named, else the one that has acknowledged most.
+        // The successor's data should be as new as ours. Choose the named server, or else the one that has acknowledged most.
         let furthest = others.copied().filter(|&id| fit(id)).max_by_key(|&id| (leading.acked(id), id));
         let heir = to.filter(|&to| fit(to)).or(furthest);
         let epoch = self.current as i64;

@@ -1,4 +1,4 @@
-//! Votes, and which of two is better.
+//! Votes and their order.
 
 /// A vote for a leader.
 ///

@@ -1,4 +1,4 @@
-//! What time brings to a leader: pings, limits, and the end of its patience (`Leader.lead`'s loop, `LearnerHandler.SyncLimitCheck`).
+//! A leader's timers: pings, limits and timeouts (`Leader.lead`'s loop, `LearnerHandler.SyncLimitCheck`).
 
 use crate::broadcast::packet_to;
 use crate::lead::Leading;

@@ -1,4 +1,4 @@
-//! The set.
+//! A set stored as a sorted vector.
 
 use alloc::vec::{self, Vec};
 use core::borrow::Borrow;

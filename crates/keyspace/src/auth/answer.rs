@@ -1,10 +1,10 @@
-//! What is said about users and roles.
+//! Responses to auth requests.
 
 use super::{PasswordHash, Permission};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// An answer that is no error.
+/// A successful auth response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AuthAnswer {
     /// To what only had to be done.
@@ -29,7 +29,7 @@ pub enum AuthAnswer {
     Permissions(Vec<Permission>),
 }
 
-/// What a password is compared with.
+/// The stored credentials that a password is checked against.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Credentials {
     /// The hash.

@@ -1,4 +1,4 @@
-//! Who may do what: etcd's authApplierV3 (server/etcdserver/apply_auth.go), of 3.5.33.
+//! Permission checks: etcd's authApplierV3 (server/etcdserver/apply_auth.go), of 3.5.33.
 //!
 //! | request | needs |
 //! |---|---|
@@ -11,7 +11,7 @@
 //!
 //! Not all members judge all of that. Those before 3.5.28 and 3.5.30 do not look at nested transactions, at leases and at what was there before
 //! within transactions. Before 3.7, only the one whose client asks looks at what a writing transaction reads. And while an alarm is raised that came
-//! since its start, a Go member judges nothing (server/etcdserver/apply.go, Alarm). Whoever takes such a command from a client asks for
+//! since its start, a Go member judges nothing (server/etcdserver/apply.go, Alarm). The server that receives such a command from a client checks
 //! [`Privilege::Write`] first, so that it does not come to the log where members would differ.
 
 use super::reversed_range::PermissionTree;
@@ -21,14 +21,14 @@ use crate::leases::Leases;
 use crate::{Command, DeleteRangeRequest, Keyspace, KeyspaceError, Op, PutRequest, Query, TxnRequest, Values};
 use bytes::Bytes;
 
-/// What somebody wants to do with a key or a range.
+/// The kind of access to a key or a range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Access {
     Read,
     Write,
 }
 
-/// Judges what one caller wants.
+/// Checks the permissions of one caller.
 #[derive(Clone, Copy)]
 struct Authorizer<'a> {
     store: &'a AuthStore,
@@ -37,7 +37,7 @@ struct Authorizer<'a> {
 }
 
 impl<V: Values> Keyspace<V> {
-    /// Why a command is not carried out for who asked for it.
+    /// Checks that the caller may run the command.
     pub(crate) fn judge(&self, caller: Option<&Caller>, command: &Command) -> Result<(), KeyspaceError> {
         if !self.auth.store.is_enabled() {
             return Ok(());
@@ -51,7 +51,7 @@ impl<V: Values> Keyspace<V> {
         self.auth.store.judge_query(&self.leases, user, revision, query)
     }
 
-    /// Why somebody is not told what happens to these keys.
+    /// Checks that the user may watch these keys.
     pub fn judge_watch(&self, user: &Bytes, revision: Option<u64>, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
         // All of them: no key is smaller.
         let key = if key.is_empty() { &Bytes::from_static(b"\0") } else { key };
@@ -149,7 +149,7 @@ impl Authorizer<'_> {
 
     fn put(&self, put: &PutRequest) -> Result<(), AuthError> {
         self.range(Access::Write, &put.key, &Bytes::new())?;
-        // Whoever could not end the lease may not let more hang on it.
+        // A user who may not revoke the lease may not attach more keys to it.
         self.write_lease(put.lease)?;
         if put.prev_kv { self.range(Access::Read, &put.key, &Bytes::new()) } else { Ok(()) }
     }
@@ -226,7 +226,7 @@ impl Authorizer<'_> {
 }
 
 impl Command {
-    /// Whether some members may permit it to somebody whom others forbid it, once it is in the log, though no alarm is raised.
+    /// Whether members may disagree on a user's permission for this command once it is in the log, even without an alarm.
     pub fn is_judged_differently(&self) -> bool {
         let Command::Txn(txn) = self else { return false };
         txn.success.iter().chain(&txn.failure).any(|op| match op {

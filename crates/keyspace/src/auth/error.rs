@@ -1,8 +1,8 @@
-//! What clients are told when users, roles or rights forbid it.
+//! Auth errors that are returned to clients.
 
 use core::fmt;
 
-/// An outcome, in etcd's own words.
+/// An auth error, with etcd's own message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AuthError {
     /// Rights are to be judged, and there is nobody who could change them.

@@ -1,21 +1,21 @@
-//! Who has logged in, for whoever keeps the tokens.
+//! Login events for the server's token store.
 
 use super::Auth;
 use crate::{Keyspace, Values};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Something that happened to log-ins. It is the same on every member, so that a token is good at all of them.
+/// A change of the logins. It is the same on every member, so that a token is good at all of them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LoginEvent {
-    /// Somebody has logged in.
+    /// A user has logged in.
     In {
         /// Who.
         user: Bytes,
         /// What his token begins with.
         token: Bytes,
     },
-    /// Somebody is gone, or has another password: his tokens are no good any more.
+    /// A user was deleted or has a new password. The user's tokens are now invalid.
     Out {
         /// Who.
         user: Bytes,
@@ -24,10 +24,10 @@ pub enum LoginEvent {
     AllOut,
 }
 
-/// What happened since it was last asked for.
+/// The login events since the caller last took them.
 #[derive(Debug, Default)]
 pub(crate) struct LoginAccount {
-    /// Nobody asks before somebody has asked for the first time.
+    /// Whether events are recorded. False until the caller asks for them for the first time.
     is_kept: bool,
     news: Vec<LoginEvent>,
 }

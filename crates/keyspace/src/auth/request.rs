@@ -1,4 +1,4 @@
-//! What is asked about users and roles, and who asks.
+//! Auth requests, and the identity of the caller.
 
 use super::Permission;
 use alloc::boxed::Box;
@@ -16,7 +16,7 @@ pub enum AuthRequest {
     Disable,
     /// Are rights judged?
     Status,
-    /// Somebody whose password was right logs in.
+    /// Logs in a user whose password was correct.
     Authenticate {
         /// Who.
         user: Bytes,
@@ -100,7 +100,7 @@ pub enum AuthRequest {
     },
 }
 
-/// Who asks for something, as a member found out before it went into the log.
+/// The identity of the caller, as a member determined it before the request went into the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Caller {
     /// His name; empty: he did not say.
@@ -109,10 +109,10 @@ pub struct Caller {
     pub revision: u64,
 }
 
-/// What somebody may or may not do, beside what a request that is judged as a whole says.
+/// A privilege that is checked separately from the permission check of a whole request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Privilege {
-    /// Whatever anybody may who has logged in.
+    /// Anything that every logged-in user may do.
     LoggedIn,
     /// Whatever only `root` may.
     Root,
@@ -126,7 +126,7 @@ pub enum Privilege {
     Write(Box<crate::Command>),
 }
 
-/// What a password is compared with: bcrypt's text. It is not shown when something that holds it is printed.
+/// A bcrypt password hash, as text. It is hidden when a value that holds it is printed.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct PasswordHash(pub Bytes);
 

@@ -1,4 +1,4 @@
-//! Who may ask for a range that ends before it begins.
+//! The permission check for a range whose end is before its start.
 //!
 //! It holds no key, but whether it is permitted decides whether the rest of its transaction is carried out, and all members have to decide alike. etcd looks for
 //! a permission that covers the first key, in a tree that is made for ranges which end behind it (pkg/adt/interval_tree.go): of such a range it passes
@@ -13,7 +13,7 @@ use bytes::Bytes;
 /// The place of a node that is not there. It is black.
 const NONE: usize = 0;
 
-/// Permissions by their first keys.
+/// A tree of permissions, ordered by first key.
 pub(super) struct PermissionTree {
     nodes: Vec<Node>,
     root: usize,

@@ -1,10 +1,10 @@
-//! A role: a list of permissions, and the keys that they come to.
+//! A role: a list of permissions, and the keys that they cover.
 
 use super::spans::KeySpans;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// What a permission permits.
+/// The kind of a permission.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum PermissionKind {
     /// To read.
@@ -28,7 +28,7 @@ impl PermissionKind {
     }
 }
 
-/// To read or write a key or a range.
+/// A permission to read or write a key or a range.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Permission {
     /// What.
@@ -76,7 +76,7 @@ impl Role {
         self.permissions.iter().filter(move |permission| permits(permission.kind))
     }
 
-    /// The keys that whoever has it may read, or write.
+    /// The keys that a user with this role may read, or write.
     pub(super) fn spans(&self, to_write: bool) -> &KeySpans {
         if to_write { &self.writes } else { &self.reads }
     }

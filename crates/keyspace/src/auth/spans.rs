@@ -4,7 +4,7 @@ use super::Permission;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Where a span of keys ends: before a key, or nowhere.
+/// The end of a span of keys: before a key, or unbounded.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum SpanEnd {
     Before(Bytes),

@@ -1,4 +1,4 @@
-//! A change as etcd has it in its file: the bytes that its hashes are taken over, too.
+//! Encodes a change as in etcd's database file. etcd's hashes cover these bytes.
 
 use crate::varint::put_varint;
 use crate::{Change, KeyValue, Revision};

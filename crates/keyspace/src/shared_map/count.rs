@@ -1,4 +1,4 @@
-//! How many entries of a range count, without a look at each of them.
+//! Counts the entries of a range without visiting each of them.
 //!
 //! Of each subtree is known how many of its entries count, and since which revision it is so many. A count as of an earlier revision looks
 //! into that subtree; so does one whose range ends in it.
@@ -6,7 +6,7 @@
 use super::{Node, SharedMap, child_for};
 use core::ops::AddAssign;
 
-/// What some entries add to a count.
+/// The count for a group of entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Count {
     /// How many count now.

@@ -1,4 +1,4 @@
-//! Changing the map, one leaf at a time. Afterwards nodes that are full are split, and small ones are joined.
+//! Edits the map, one leaf at a time. Afterwards nodes that are full are split, and small ones are joined.
 
 use super::{Child, Count, Counted, FULL, Node, SharedMap, child_for};
 use alloc::sync::Arc;

@@ -2,7 +2,7 @@ use super::*;
 use alloc::collections::BTreeMap;
 use consensus::Chance;
 
-/// It counts from this revision on.
+/// A test value that counts from this revision on.
 #[derive(Clone, Copy, PartialEq, Debug)]
 struct CountedSince(i64);
 

@@ -1,4 +1,4 @@
-//! Keeping up with the head.
+//! Delivers new changes to synced watchers.
 
 use super::Watches;
 use super::page::PageRequest;

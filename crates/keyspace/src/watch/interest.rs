@@ -1,11 +1,11 @@
-//! Which keys a watcher watches, and who watches a key.
+//! The keys that a watcher watches, and the index from keys to watchers.
 
 use super::interval::{IntervalTree, RangeEnd};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// What a watcher watches.
+/// The key or range that a watcher watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum WatchTarget {
     One(Bytes),
@@ -36,7 +36,7 @@ impl WatchTarget {
     }
 }
 
-/// Who watches what.
+/// An index from keys and ranges to their watchers.
 #[derive(Debug, Default)]
 pub(super) struct WatchIndex {
     keys: BTreeMap<Bytes, BTreeSet<u32>>,

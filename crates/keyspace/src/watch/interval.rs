@@ -1,5 +1,5 @@
-//! Ranges of keys by the keys that they hold: a balanced search tree (AVL) that knows, for each subtree, where its furthest range
-//! ends, so that whole subtrees are passed over (Cormen et al., Introduction to Algorithms, §14.3).
+//! An interval tree that finds the ranges that contain a key. It is a balanced search tree (AVL) that knows, for each subtree, where its furthest
+//! range ends, so that whole subtrees are passed over (Cormen et al., Introduction to Algorithms, §14.3).
 //!
 //! ```text
 //!              [d,m) …z              ordered by start, then end
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use core::cmp::Ordering;
 use core::mem;
 
-/// Where a range ends. Ordered: what never ends comes last.
+/// The end of a range. An unbounded end sorts last.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum RangeEnd {
     /// Before this key.
@@ -49,7 +49,7 @@ struct Node {
     height: u8,
 }
 
-/// Ranges, each with those who watch it.
+/// An interval tree of ranges, each with its watchers.
 #[derive(Debug)]
 pub(super) struct IntervalTree {
     nodes: Vec<Node>,

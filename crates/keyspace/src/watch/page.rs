@@ -6,16 +6,15 @@
 //!                            from       through       whole revisions only
 //! ```
 //!
-//! A page that lies in memory is had at once ([`Values::page`]). One that does not is read beside the machine, by a thread that
-//! holds a reader of its own, and handed in when it is there. History does not change, so a page cannot be out of date; but a compaction
-//! may have taken parts of it away before it was read. Whoever uses a page therefore looks at the compaction *after* it came: what
-//! begins at or after the compaction is whole.
+//! A page that lies in memory is had at once ([`Values::page`]). One that does not is read beside the machine, by a thread that holds a reader of its
+//! own, and handed in when it is there. History does not change, so a page cannot be out of date; but a compaction may have taken parts of it away
+//! before it was read. So the caller checks the compaction revision *after* the page has arrived: a page that begins at or after it is complete.
 
 use crate::{Change, Revision, Values};
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
-/// A page that is wanted.
+/// A request for a page.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PageRequest {
     /// The first revision that is wanted.
@@ -41,7 +40,8 @@ impl Page {
     /// Fills a page from changes that come in order, the first of them at or after `want.from`. Ends before the first revision that
     /// would go over the budget, and with `want.upto` in any case; `changes` is not read further than that.
     ///
-    /// Where `changes` end, history is taken to end: whoever holds only a part of what is wanted lowers `want.upto` to its end first.
+    /// Where `changes` end, history is taken to end: a caller that has only a part of the requested range must first lower `want.upto` to the end of
+    /// that part.
     pub fn gather<E>(want: PageRequest, changes: impl Iterator<Item = Result<(Revision, Change), E>>) -> Result<Page, E> {
         assert!(want.from <= want.upto, "a page holds at least one revision: {want:?}");
         let mut page = Page { from: want.from, through: want.upto, changes: Vec::new() };

@@ -1,4 +1,4 @@
-//! Progress notifications: how far a watcher has come to whom nothing happens.
+//! Progress notifications: they report the current revision to a watcher without events.
 //!
 //! ```text
 //!   stream opened ──── interval ────▶ tick ──── interval ────▶ tick …

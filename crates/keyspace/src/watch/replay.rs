@@ -46,7 +46,7 @@ impl Watches {
         self.asked = None;
     }
 
-    /// What to read next, and for whom.
+    /// Chooses the next page to read, and the watchers that it is for.
     fn next_want<V: Values>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
         if self.asked.is_some() {
             return None;

@@ -1,4 +1,4 @@
-//! What watchers ask for and are told.
+//! Watch requests and responses.
 
 use crate::{AuthError, Change, KeyValue, Revision};
 use alloc::sync::Arc;
@@ -42,7 +42,7 @@ pub struct WatchResponse {
 /// The id of no watcher (clientv3's InvalidWatchID).
 pub(super) const NOBODY: i64 = -1;
 
-/// What a response says.
+/// The content of a watch response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WatchPayload {
     /// The watcher is there.
@@ -106,14 +106,14 @@ impl WatchRefusal {
     }
 }
 
-/// Something that happened to a key. Shared among all who are told.
+/// An event on a key. All watchers that receive it share it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchEvent {
     /// When.
     pub revision: Revision,
     /// What.
     pub change: Change,
-    /// What was there before, if that can still be read. Looked up only if somebody wants it.
+    /// The previous key-value, if it can still be read. It is looked up only if a watcher wants it.
     pub prev_kv: Option<KeyValue>,
 }
 

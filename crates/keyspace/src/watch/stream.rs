@@ -4,11 +4,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use consensus::Instant;
 use core::time::Duration;
 
-/// Names a stream. Chosen by the driver, never used twice in a process.
+/// The id of a stream. Chosen by the driver, never used twice in a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct StreamId(pub u64);
 
-/// A stream.
+/// The state of a watch stream.
 #[derive(Debug)]
 pub(super) struct Stream {
     /// By id.
@@ -17,7 +17,7 @@ pub(super) struct Stream {
     pub(super) next_id: i64,
     /// Bytes that the client has not taken yet.
     pub(super) held: usize,
-    /// Watchers that are behind, by cursor: those for whom nothing is read at the moment, and those for whom something is.
+    /// Watchers that are behind, by cursor: those that wait for a read, and those that a read is running for.
     pub(super) waiting: BTreeSet<(i64, u32)>,
     pub(super) replaying: BTreeSet<(i64, u32)>,
     /// Whether it waits for its turn.

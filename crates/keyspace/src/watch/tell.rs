@@ -1,4 +1,4 @@
-//! From changes to responses: who is told of what.
+//! Turns changes into responses for the watchers that they match.
 //!
 //! A stretch of the history is gone through once. Each change is looked up in an index and lies, shared, with everyone whom it
 //! concerns; between two revisions what lies there is made into responses, for streams that have room.

@@ -1,4 +1,4 @@
-//! One watcher, and the shelf on which they all lie.
+//! A watcher, and the table of all watchers.
 
 use super::interest::WatchTarget;
 use super::response::{WatchEvent, WatchRequest};
@@ -8,7 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops;
 
-/// A watcher: a cursor, and what it looks at.
+/// A watcher: a cursor, and the keys that it watches.
 #[derive(Debug)]
 pub(super) struct Watcher {
     pub(super) stream: StreamId,
@@ -30,10 +30,10 @@ pub(super) struct Watcher {
     pub(super) gathered: Vec<Arc<WatchEvent>>,
 }
 
-/// How a watcher keeps up.
+/// Whether a watcher is synced or behind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum SyncState {
-    /// With the head: it is told what is new.
+    /// Up to date: it receives new events directly.
     Synced,
     /// Behind, and nothing is read for it at the moment.
     Waiting,

@@ -85,9 +85,9 @@ pub enum Invariant {
     WatchesAreReliable,
     /// The events of one revision come together (etcd: Atomic).
     WatchesAreAtomic,
-    /// A watcher that is told of a revision has received all events up to it (etcd: Bookmarkable).
+    /// A watcher that is notified of a revision has received all events up to it (etcd: Bookmarkable).
     WatchesAreBookmarked,
-    /// A watcher is told of a compaction if and only if the compaction removed the next revision that it wants.
+    /// A watcher is notified of a compaction if and only if the compaction removed the next revision that it wants.
     WatchesHearOfCompaction,
     /// A stream that requires a leader ends, or is refused, only after three election timeouts without a leader.
     WatchesOutliveLeaders,

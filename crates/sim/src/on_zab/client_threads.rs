@@ -29,7 +29,7 @@ pub(super) struct ClientThreads {
     is_stalled: bool,
 }
 
-/// What the server's thread does to it.
+/// An action of the server's thread on the clients' threads.
 pub(super) enum Step {
     Update(Update),
     Deliver(ConnectionId, BytesMut, Option<ReadPermit>),

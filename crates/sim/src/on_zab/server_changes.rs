@@ -8,7 +8,7 @@ use consensus::{Chance, Configuration, NodeId};
 use znodes::{ErrorCode, Reconfig};
 use zookeeper::config::{Address, Ensemble, HostPort, Server, servers};
 
-/// What a client wants.
+/// A change of the server list that a client requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct ServerChange {
     leaves: Option<NodeId>,

@@ -1,4 +1,4 @@
-//! Checks what the session clients are told.
+//! Checks the answers and events that the session clients receive.
 //!
 //! - Answers come in the order of the requests. Requests after the end of a session get none.
 //! - The zxid in answers never goes back, whichever server the client uses.

@@ -1,7 +1,7 @@
 //! Clients that speak ZooKeeper's protocol. Each has a session, creates nodes that no other client changes, and watches a
 //! register. Clients disappear, move to other servers, and close their sessions or do not.
 //!
-//! [`super::session_checks`] checks what they are told.
+//! [`super::session_checks`] checks what they receive.
 
 use super::checked_tree::{ZooKeeper, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, PortEvent};

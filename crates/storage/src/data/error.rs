@@ -1,4 +1,4 @@
-//! Why a data file cannot be used.
+//! Errors of the data file.
 
 use super::pages::Failure;
 use crate::fault::Fault;

@@ -61,7 +61,7 @@ pub struct DurablePosition {
 }
 
 impl DurablePosition {
-    /// For who keeps a machine of another kind, and knows that it is durable up to a position.
+    /// For a caller with another kind of state machine that knows it to be durable up to `position`.
     pub fn elsewhere(position: Position) -> DurablePosition {
         DurablePosition { position }
     }
@@ -72,7 +72,7 @@ impl DurablePosition {
     }
 }
 
-/// How much there is.
+/// The number of changes and bytes in a data file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct DataTotals {
     /// How many changes.
@@ -288,7 +288,7 @@ fn trouble(pages: &CheckedPages, file: String, error: &redb::Error) -> DataError
     }
 }
 
-/// The tables, to write to.
+/// The tables, open for writing.
 struct Tables<'t> {
     changes: Table<'t, u128, &'static [u8]>,
     marks: Table<'t, u128, &'static [u8]>,
@@ -364,7 +364,7 @@ impl<'t> Tables<'t> {
     }
 }
 
-/// A file at one moment. As long as it is held, redb keeps that moment's pages.
+/// A point-in-time view of a data file. As long as it is held, redb keeps that moment's pages.
 pub(super) struct FileView {
     file: DataFile,
     transaction: ReadTransaction,
@@ -372,7 +372,7 @@ pub(super) struct FileView {
     _counted: Arc<()>,
 }
 
-/// Rows in order.
+/// An iterator over rows, in order.
 pub(super) type Rows = redb::Range<'static, u128, &'static [u8]>;
 
 impl FileView {

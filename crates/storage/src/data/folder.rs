@@ -1,4 +1,4 @@
-//! The folder of the data file, and what becomes of a data file in it.
+//! The folder of the data file, and the life cycle of data files in it.
 //!
 //! ```text
 //!                 pieces of a snapshot                publish
@@ -51,7 +51,7 @@ impl From<Fault> for ReceiveError {
     }
 }
 
-/// A data file that is whole and synced, but not yet in force: after a crash it is gone.
+/// A data file that is complete and synced, but not installed yet. A crash discards it.
 pub struct SealedData {
     machine: Machine,
 }

@@ -7,7 +7,7 @@ use keyspace::{Change, KeyValue, ReadValues, Revision};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The changes of a machine at one moment, for any thread. Some that a sweep has removed may still be among them.
+/// A point-in-time view of a machine's changes, for any thread. Some that a sweep has removed may still be among them.
 ///
 /// If a read fails, the answer is any. The machine and all its readers know that from then on.
 #[derive(Clone)]

@@ -1,4 +1,4 @@
-//! Marks, many to a row: a start reads all of them, and a flush writes as many as changes.
+//! Stores many marks in each row, because a start reads all marks, and a flush writes one for each change.
 //!
 //! ```text
 //!   row of the first revision in it:   mark │ mark │ …          about 3 KiB, or what one flush had
@@ -13,7 +13,7 @@ use keyspace::{Change, Revision, row};
 /// A row of so many bytes takes no more marks. So a page of redb's holds one, and little is left over.
 const FULL: usize = 3_000;
 
-/// A row in the making.
+/// A row that is being built.
 #[derive(Default)]
 pub(super) struct Row {
     first: Option<Revision>,

@@ -1,11 +1,11 @@
-//! What a data file holds at one moment, row by row, for whoever writes it in another format.
+//! Reads a point-in-time view of a data file row by row, for export to another format.
 
 use super::error::DataError;
 use super::file::{DataFile, FileView, Rows};
 use super::stream::LAST;
 use keyspace::{Change, LeaseTerms, Revision, SnapshotHead, row};
 
-/// A data file at one moment, while the member goes on. As long as this is held, the file keeps what it refers to.
+/// A point-in-time view of a data file, while the member continues. As long as this is held, the file keeps what it refers to.
 pub struct DataMoment {
     view: FileView,
     head: SnapshotHead,

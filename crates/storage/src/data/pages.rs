@@ -1,4 +1,4 @@
-//! Checked pages: what lies between redb and the disk, so that redb never sees a damaged byte.
+//! Checked pages: a layer between redb and the disk, so that redb never sees a damaged byte.
 //!
 //! redb trusts what it reads: a page that rotted may send it anywhere, or make it give a wrong answer. So each of its pages carries a
 //! checksum of ours, and its header goes into one sector of ours, which a power failure leaves as it was or as it should be.
@@ -68,7 +68,7 @@ struct State {
     filler: Option<Filler>,
 }
 
-/// The first thing that went wrong. Nothing is done after it.
+/// The first failure. Nothing is done after it.
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
     /// The disk failed.

@@ -11,7 +11,7 @@ use crate::store::{BlankFolder, LockedFolder, LockedMemberFolders, OpenError, cl
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise, StateMachine};
 
-/// What a folder was found to hold.
+/// The result of opening a folder: blank, or a member's store.
 pub enum OpenedKeyspace {
     /// No member yet.
     Blank(BlankFolder),
@@ -19,7 +19,7 @@ pub enum OpenedKeyspace {
     Member(Box<KeyspaceStore>),
 }
 
-/// The parts of a member's folder, to be taken apart.
+/// The parts of an opened member's folder, for the caller to distribute.
 pub struct KeyspaceStore {
     /// Whose data it is.
     pub identity: Identity,
@@ -124,7 +124,7 @@ impl BlankFolder {
     }
 
     /// Makes a member here that takes over from another program: it begins with what a snapshot holds, and its log after `base`. That is durable when
-    /// it returns. Whoever calls it writes the entries after `base`, at least up to the snapshot's last, before anybody opens the folder.
+    /// it returns. The caller must write the entries after `base`, at least up to the snapshot's last, before the folder is opened.
     pub fn take_over_keyspace(
         self,
         identity: Identity,

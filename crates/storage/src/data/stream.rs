@@ -1,4 +1,4 @@
-//! A data file as a snapshot for a peer, piece by piece.
+//! Streams a data file to a peer as a snapshot, in pieces.
 //!
 //! It is read from one moment of the file, while the member goes on. What it looks like is the keyspace's business ([`keyspace::row`]).
 
@@ -10,7 +10,7 @@ use keyspace::{Revision, SnapshotHead, row};
 /// The newest that a revision can be.
 pub(super) const LAST: Revision = Revision::new(i64::MAX, i64::MAX);
 
-/// A snapshot on its way.
+/// A snapshot that is being streamed.
 pub struct DataStream {
     view: FileView,
     head: SnapshotHead,
@@ -19,7 +19,7 @@ pub struct DataStream {
     stage: Stage,
 }
 
-/// What comes next.
+/// The stage of the stream.
 enum Stage {
     /// The head and the leases, which were gathered when it began.
     Small(Vec<u8>),

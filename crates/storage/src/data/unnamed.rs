@@ -1,4 +1,4 @@
-//! Files that nobody finds: they are gone when they are closed, and after a crash.
+//! Temporary files without a name. They disappear when they are closed, and after a crash.
 
 use super::folder::DataFolder;
 use crate::disk::{File, fault};
@@ -12,7 +12,7 @@ pub struct UnnamedFile {
 }
 
 impl DataFolder {
-    /// Makes a file that has no name any more. `name` is for whoever looks just after a crash.
+    /// Creates a file and unlinks it. `name` is visible only to an operator who looks just after a crash.
     pub fn unnamed(&self, name: &str) -> Result<UnnamedFile, Fault> {
         let path = self.unfinished(name);
         let disk = self.disk();

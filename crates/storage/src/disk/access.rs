@@ -1,4 +1,4 @@
-//! Who may read what a member writes.
+//! Permissions of the files that a member writes.
 //!
 //! An etcd member's folder holds every key and value, so it belongs to one user alone, as etcd's does: folders have mode 700 and files 600,
 //! whatever the umask. ZooKeeper's files are made as Java makes them, by the umask.
@@ -16,10 +16,10 @@ const PRIVATE_FILE: u32 = 0o600;
 /// Everybody but the owner.
 const OTHERS: u32 = 0o077;
 
-/// Who may read what is created.
+/// The permissions of new files and folders.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FileAccess {
-    /// Whoever the umask lets.
+    /// As the umask allows.
     Umask,
     /// The user that the process runs as.
     Owner,
@@ -57,7 +57,7 @@ impl FileAccess {
     }
 }
 
-/// A member's folder that others than its owner may look into.
+/// A member's folder that is accessible to users other than its owner.
 #[derive(Debug)]
 pub struct LoosePermissions {
     folder: PathBuf,

@@ -1,4 +1,4 @@
-//! Writing over what a file holds already: how a recovery makes a tail durable, or void.
+//! Overwrites existing bytes of a file. Recovery uses this to make a tail durable, or to erase it.
 
 use super::File;
 use std::io;

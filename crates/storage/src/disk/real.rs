@@ -114,7 +114,7 @@ impl FileSystem for RealFiles {
         let missing: Vec<&Path> =
             path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists()).collect();
         self.access.create_folder(&path, &missing)?;
-        // Whoever syncs what is in the folder expects that it is still there after a power failure.
+        // A caller that syncs files in the folder expects the folder itself to survive a power failure.
         for created in missing {
             let parent = created.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
             sync_folder(parent)?;

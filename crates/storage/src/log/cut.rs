@@ -1,4 +1,4 @@
-//! Cutting the log behind what is durable elsewhere.
+//! Removes the start of the log once its entries are durable elsewhere.
 //!
 //! ```text
 //!   cut            0005 │ 0006 │ 0007 │ 0008 …    the log begins with 0008; the files before it stay
@@ -6,10 +6,9 @@
 //!   remove_next                  0007 │ 0008 …
 //! ```
 //!
-//! Each removal is synced before the next one, since a crash must not leave an earlier segment where a later one is gone. With many
-//! segments in a slow folder that takes seconds, and a leader that writes nothing for so long is one no more. So a cut removes
-//! nothing itself: whoever writes the log removes one segment at a time, between writes. A start after a crash in between finds a log
-//! that begins earlier, which the next cut makes up for.
+//! Each removal is synced before the next one, since a crash must not leave an earlier segment where a later one is gone. With many segments in a
+//! slow folder that takes seconds, and a leader that writes nothing for so long is one no more. So a cut removes nothing itself: the log's thread
+//! removes one segment at a time, between writes. A start after a crash in between finds a log that begins earlier, which the next cut makes up for.
 
 use super::Log;
 use super::segment::{self, FOLDER, Segment};

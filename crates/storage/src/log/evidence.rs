@@ -1,4 +1,4 @@
-//! Tells a torn tail from damage.
+//! Distinguishes a torn tail from damage.
 //!
 //! Where the records end, or seem to, one question decides: was the record that should stand here ever durable? Nothing at this place
 //! can tell, but whatever was written later says up to which record the log was durable *then*:
@@ -27,7 +27,7 @@ const STRIDE: usize = 64 << 10;
 /// More than all segments behind any place hold.
 const MOST_BYTES: u64 = 1 << 40;
 
-/// What was found behind a place.
+/// The result of scanning a segment after a given offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct TailScan {
     /// The highest record that something whole says was durable; 0 if nothing says anything.

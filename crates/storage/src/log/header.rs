@@ -20,7 +20,7 @@
 //!  512 └───────────────────────────────────────┘   numbers are little-endian
 //! ```
 //!
-//! Magic, format and checksum stand where they stand in every format, so that a later one is told from damage.
+//! Magic, format and checksum have the same offsets in every format, so that a later format can be distinguished from damage.
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut};
@@ -39,7 +39,7 @@ const MAGIC: [u8; 8] = *b"QUORLOG\n";
 const VOTED: u64 = 1;
 const FRESH: u64 = 2;
 
-/// What a segment says of itself.
+/// The header of a segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Header {
     /// Whose log it is.
@@ -58,7 +58,7 @@ pub(super) struct Header {
     pub(super) fresh: bool,
 }
 
-/// What the first sector of a file was found to be.
+/// The result of parsing a file's first sector.
 #[derive(Debug)]
 pub(super) enum FirstSector {
     /// A header.

@@ -1,4 +1,4 @@
-//! Which epochs the entries of a log are of, without the entries.
+//! The epoch of each log entry, stored without the entries.
 
 use consensus::Position;
 

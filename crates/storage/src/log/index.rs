@@ -1,4 +1,4 @@
-//! Where in the segments an entry stands: a sparse index, kept in memory.
+//! A sparse in-memory index from entries to their offsets in the segments.
 
 use crate::disk::File;
 use consensus::SmallMap;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// At most about so many bytes of records lie between two points.
 pub(super) const POINT_BYTES: u64 = 16 << 10;
 
-/// From here on, records hold the entries from `first` until the next point's.
+/// An index point: the records from here on hold the entries from `first` up to the next point's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct IndexPoint {
     pub(super) first: u64,
@@ -18,8 +18,8 @@ pub(super) struct IndexPoint {
 
 /// The points of a log, and the files that they point into.
 ///
-/// A truncation always begins a new point. So whoever reads from one point and stops at the next one's first entry meets each entry
-/// that counts before any that was written over it.
+/// A truncation always begins a new point. So a reader that starts at one point and stops at the next point's first entry sees each valid entry
+/// before any entry that was written over it.
 #[derive(Debug)]
 pub(super) struct Index<F = File> {
     base: u64,

@@ -27,7 +27,7 @@ impl Log {
         Ok(copy)
     }
 
-    /// Keeps `lock` for as long as anybody may write to this log.
+    /// Keeps `lock` as long as this log can be written to.
     pub(crate) fn locked_by(self, lock: Lock) -> Log {
         Log { _lock: Some(lock), ..self }
     }

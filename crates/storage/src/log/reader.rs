@@ -1,4 +1,4 @@
-//! Entries, read back from the log.
+//! Reads entries from the log.
 
 use super::header::HEADER;
 use super::index::{Index, POINT_BYTES};
@@ -61,7 +61,7 @@ impl LogReader {
     }
 }
 
-/// What was read so far.
+/// The entries read so far.
 struct ReadEntries {
     entries: Vec<Entry>,
     next: u64,

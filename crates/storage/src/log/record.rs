@@ -18,8 +18,8 @@
 //!   flags:    1 a promise follows   2 the promise has a vote   4 an append follows
 //! ```
 //!
-//! The seed makes a record valid in one place of one member's log only: a record that the disk put elsewhere, or that was copied
-//! along in somebody's value, is not taken for one.
+//! The seed makes a record valid in one place of one member's log only: a record that the disk put elsewhere, or that was copied along in a client's
+//! value, is not taken for one.
 //!
 //! A *mark* is a record without a payload, whose number is the next record's. It says nothing but `synced`.
 
@@ -40,7 +40,7 @@ const APPEND: u8 = 4;
 /// Bytes of an entry beside its data.
 const ENTRY_HEADER: usize = 13;
 
-/// What the checksums of a segment's records begin with.
+/// The seed of the checksums of a segment's records.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ChecksumSeed(u32);
 
@@ -55,7 +55,7 @@ impl ChecksumSeed {
     }
 }
 
-/// The head of what may be a record.
+/// The header of a possible record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RecordHead {
     checksum: u32,
@@ -88,7 +88,7 @@ impl RecordHead {
     }
 }
 
-/// Where a record stands and what it knows, for encoding.
+/// The location and sequence numbers of a record, for encoding.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordPlace {
     /// The segment's seed.
@@ -153,7 +153,7 @@ pub(super) fn entry_bytes(entry: &Entry) -> usize {
     ENTRY_HEADER + entry.data.len()
 }
 
-/// What a record says.
+/// The payload of a record.
 #[derive(Debug)]
 pub(super) struct Payload<'a> {
     /// A promise.

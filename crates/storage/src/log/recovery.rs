@@ -54,7 +54,7 @@ pub enum RecoveryError {
         /// Where the record is.
         offset: u64,
     },
-    /// The log of somebody else.
+    /// The log belongs to another member.
     #[error("{segment} belongs to {found}, not to {wanted}")]
     Stranger {
         /// The file.
@@ -76,7 +76,7 @@ pub enum RecoveryError {
     },
 }
 
-/// A log as it was read: durable, and ready to be written to.
+/// A recovered log: durable, and ready for writing.
 pub(super) struct RecoveredLog {
     /// Never empty; the last one is written to.
     pub(super) segments: Vec<Segment>,
@@ -128,7 +128,7 @@ fn refuse_others(disk: &Disk, listed: &FoundSegment, wanted: Identity) -> Result
     }
 }
 
-/// Where a record stands.
+/// The location of a record.
 #[derive(Clone, Copy)]
 struct RecordLocation {
     /// Which of the live segments.
@@ -136,7 +136,7 @@ struct RecordLocation {
     offset: u64,
 }
 
-/// A walk through the log, record by record.
+/// Scans the log record by record.
 struct LogScanner<'a> {
     disk: &'a Disk,
     identity: Identity,

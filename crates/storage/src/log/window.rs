@@ -14,7 +14,7 @@ pub(crate) struct ReadBuffer<'a> {
 }
 
 impl<'a> ReadBuffer<'a> {
-    /// A window for who reads all of a file of `length` bytes.
+    /// A buffer for reading a whole file of `length` bytes.
     pub(crate) fn new(file: &'a File, length: u64) -> ReadBuffer<'a> {
         ReadBuffer::of(file, length.min(BYTES) as usize)
     }

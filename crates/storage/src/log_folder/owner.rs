@@ -1,4 +1,4 @@
-//! The file that says whose log a folder holds.
+//! The file that names the owner of a log folder.
 //!
 //! ```text
 //!   quorate log folder, format 1
@@ -22,7 +22,7 @@ pub(super) const UNFINISHED: &str = "quorate-log.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate log folder, format ";
 
-/// Whose log a folder holds.
+/// The owner of a log folder.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LogOwner {
     /// The member.

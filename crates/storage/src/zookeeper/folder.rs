@@ -1,4 +1,4 @@
-//! What is called what in a server's folders.
+//! The file names in a server's folders.
 
 use crate::disk::{Disk, File, fault};
 use crate::fault::{DiskOperation, Fault};
@@ -55,7 +55,7 @@ pub(super) fn log_zxid(name: &str) -> Option<u64> {
     hex(name.strip_prefix("log.")?)
 }
 
-/// How a snapshot's bytes were packed.
+/// The compression of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum SnapshotCompression {
     /// Not at all.

@@ -1,11 +1,11 @@
-//! A leader's snapshot and the transactions that followed it become one snapshot.
+//! Merges a leader's snapshot and the transactions after it into one snapshot.
 
 use super::snapshot::{SealedSnapshot, SnapshotError, Snapshots};
 use crate::fault::Fault;
 use bytes::Bytes;
 use consensus::{Entry, RestoreError, StateMachine};
 
-/// Why a leader's snapshot cannot be put into force.
+/// Why a leader's snapshot cannot be installed.
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError<E> {
     /// The disk failed.

@@ -93,7 +93,7 @@ struct LogFile {
     last: Position,
 }
 
-/// What the log was found to hold.
+/// The recovered contents of the log.
 pub(super) struct Contents {
     pub(super) base: Position,
     pub(super) last: Position,

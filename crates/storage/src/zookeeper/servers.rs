@@ -1,7 +1,7 @@
-//! `version-2/quorate.servers`: by which lists of servers this one goes, and went before.
+//! `version-2/quorate.servers`: the present and earlier server lists of this server.
 //!
-//! It belongs to the data, for whose sake an earlier list still counts: whoever begins with an empty folder has promised nobody anything.
-//! Java passes over it.
+//! It is stored with the data, because an earlier list counts only for the sake of that data: a server that starts with an empty folder has made no
+//! promises. Java ignores the file.
 
 use super::folder::{create_anew, path, read_small, sync_folder, unfinished};
 use crate::disk::{Disk, fault};

@@ -52,7 +52,7 @@ pub enum SnapshotError {
     },
 }
 
-/// How far a leader's snapshot has come.
+/// The progress of receiving a leader's snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Progress {
     /// How many of the bytes belonged to it.

@@ -1,4 +1,4 @@
-//! Whether a server that stands alone may go on in its epoch.
+//! Decides whether a standalone server may continue in its epoch.
 //!
 //! Java's does, always: its zxids count on over every restart, so that a client that was there before knows where it stands, even if the
 //! folder is an older copy or a new one. But who was one of several may lack what the others committed in that epoch, and would give the

@@ -1,4 +1,4 @@
-//! A server's folders as a whole.
+//! Opens a server's folders.
 
 use super::epochs::number;
 use super::folder::{self, FOLDER, JOURNAL, LOCK};
@@ -16,7 +16,7 @@ use std::{fmt, io};
 const MY_ID: &str = "myid";
 const INITIALIZE: &str = "initialize";
 
-/// How the files are laid out and what may be trusted. Each start may choose anew.
+/// Settings for the file layout and for what may be trusted. They may differ at each start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
     /// A log file grows by so many bytes at a time (`preAllocSize`). They read as zeros. 64 MiB.
@@ -54,7 +54,7 @@ impl Default for Options {
     }
 }
 
-/// What a server was found to hold: everything of it is synced.
+/// The recovered state of a server. All of it is synced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// acceptedEpoch (`epoch`) and currentEpoch (`current`).
@@ -76,7 +76,7 @@ pub struct Recovered {
     pub goes_on: bool,
 }
 
-/// The parts of a server's folders, to be taken apart.
+/// The parts of a server's opened folders, for the caller to distribute.
 pub struct Store {
     /// What was found.
     pub recovered: Recovered,
@@ -101,7 +101,7 @@ pub struct Lock {
     _log: Option<disk::Lock>,
 }
 
-/// Something that is not as it should be, but harms nothing.
+/// An unexpected but harmless finding.
 #[derive(Debug)]
 pub enum Warning {
     /// A snapshot that cannot be read was passed over: older ones and the log hold everything that it held.
@@ -338,7 +338,7 @@ fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// ZOOKEEPER-2967: whoever exchanges the two folders would begin with an empty tree.
+/// ZOOKEEPER-2967: if the operator swaps the two folders, the server would start with an empty tree.
 fn refuse_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     let find = |disk: &Disk, wrong: fn(&str) -> bool| -> Result<(), OpenError> {
         match folder::list(disk, FOLDER)?.unwrap_or_default().into_iter().find(|name| wrong(name)) {
@@ -350,8 +350,8 @@ fn refuse_misplaced(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     find(log, |name| folder::snapshot_zxid(name).is_some())
 }
 
-/// A disk that was not mounted leaves an empty folder. Whoever began with it would forget what it acknowledged since its last snapshot,
-/// and vote without it. Java does begin.
+/// A disk that was not mounted leaves an empty folder. A server that started with it would forget what it acknowledged since its last snapshot, and
+/// vote without it. Java does start.
 fn refuse_gone(data: &Disk, log: &Disk) -> Result<(), OpenError> {
     let is_new = folder::list(log, FOLDER)?.is_none();
     let names = folder::list(data, FOLDER)?.unwrap_or_default();

@@ -46,7 +46,7 @@ impl<S: Stack> Checker<Raft<S>> {
         }
     }
 
-    /// The position by which a member compares candidates' logs with its protocol.
+    /// The position by which a member compares candidates' logs with its own.
     fn voting_position(&self, member: usize) -> Position {
         let record = &self.members[member];
         record.protocol.before_snapshot.unwrap_or(record.last())

@@ -1,4 +1,4 @@
-//! 13 and 14: whoever decides at the same time shares a member in all quorums, and learners only answer.
+//! 13 and 14: the quorums of all members that decide at the same time overlap, and learners only answer.
 //!
 //! The checker follows the committed changes by itself. A member counts by the configuration at the last entry that it has applied.
 

@@ -1,4 +1,4 @@
-//! 11: each request for the commit index, and each heartbeat round, has a context of its protocol.
+//! 11: each request for the commit index, and each heartbeat round, has a context of its own.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;

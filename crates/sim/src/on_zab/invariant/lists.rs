@@ -24,8 +24,8 @@ impl<S: Stack> Checker<Zab<S>> {
         }
     }
 
-    /// Whoever tries to lead first numbers the list from zoo.cfg by its epoch, which a later one may be the first to establish. All other lists have
-    /// the number of their transaction.
+    /// The first server that tries to lead numbers the list from zoo.cfg with its epoch. A later leader may be the first to establish that list. All
+    /// other lists have the number of their transaction.
     fn is_in_force(&self, version: Position) -> bool {
         if version.index == 0 {
             return self.last_led_epoch >= version.epoch;

@@ -1,4 +1,4 @@
-//! The file that is being written.
+//! Appends to the current log file.
 //!
 //! It is made longer ahead by the rule of Java's (FilePadding), which costs nothing but a length, and real zeros are written a step
 //! ahead of the records, so that most syncs have no metadata to write. Its head is durable before the first record is written.
@@ -18,7 +18,7 @@ const CLOSE: u64 = 4096;
 /// A buffer that grew above this for one batch is not kept.
 const BUFFER_KEPT: usize = 4 << 20;
 
-/// The file that is being written.
+/// The writer of the current log file.
 pub(super) struct Appender {
     disk: Disk,
     options: Options,

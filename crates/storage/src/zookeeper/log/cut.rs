@@ -14,7 +14,7 @@ use consensus::Position;
 use std::io;
 use std::sync::Arc;
 
-/// Where a file is to end, and its last record then.
+/// The new end of a truncated file, and its last record.
 pub(super) struct TruncationPoint {
     pub(super) end: u64,
     pub(super) last: Position,

@@ -1,4 +1,4 @@
-//! What stands behind the place where records end, or seem to.
+//! Scans the bytes after the apparent end of the records.
 
 use super::mark::{self, SECTOR};
 use super::record;
@@ -14,7 +14,7 @@ const WINDOW: usize = 4 * STRIDE;
 /// One stride that is empty.
 static ZEROS: [u8; STRIDE] = [0; STRIDE];
 
-/// What was found behind a place.
+/// The result of scanning a file after a given offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct TailScan {
     /// The highest offset up to which a mark says that the file was durable; 0 if there is none.

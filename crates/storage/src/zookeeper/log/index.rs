@@ -1,4 +1,4 @@
-//! Where in the files a transaction stands: a sparse index, kept in memory.
+//! A sparse in-memory index from transactions to their offsets in the files.
 
 use super::record::HEAD;
 use crate::disk::File;
@@ -104,8 +104,8 @@ impl<F> Index<F> {
         self.points.get(after.saturating_sub(1)).copied()
     }
 
-    /// What to read to find the transactions from the last one at or before `first` on. Nothing, if the log begins later: whoever asks
-    /// takes what comes for what follows.
+    /// The spans to read for the transactions from the last one at or before `first` on. Empty if the log begins later, because the caller assumes
+    /// that the result has no gap.
     pub(super) fn plan(&self, first: Position) -> Vec<RecordSpan<F>> {
         let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
         let stretch = |(&number, held): (&u64, &IndexedFile<F>)| {

@@ -1,4 +1,4 @@
-//! A witness of what was durable, in the zeros behind the last record.
+//! A mark that records how much of the file was durable. It is written in the zeros after the last record.
 //!
 //! ```text
 //!   │ record │ record │ zeros  │ mark: magic, file u64, upto u64, CRC-32C u32 │ zeros …

@@ -1,4 +1,4 @@
-//! What nobody needs any more goes: snapshots older than the newest few, and the log files that only those needed (`PurgeTxnLog`).
+//! Purges unneeded files: snapshots older than the newest few, and the log files that only those needed (`PurgeTxnLog`).
 //!
 //! A disk may forget removals in any order when power fails, and zxids do not tell whether anything is missing between two epochs. So files go one by one,
 //! the oldest first, and each is gone for good before the next one goes: whatever is left is the end of the history, without a gap. Snapshots go before the

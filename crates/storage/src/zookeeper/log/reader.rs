@@ -1,4 +1,4 @@
-//! Transactions, read back from the log.
+//! Reads transactions from the log.
 
 use super::index::{Index, POINT_BYTES, RecordSpan};
 use super::record;
@@ -66,7 +66,7 @@ impl LogReader {
     }
 }
 
-/// What was read so far.
+/// The entries read so far.
 struct ReadEntries {
     first: Position,
     last: Position,

@@ -1,4 +1,4 @@
-//! What a log file is made of.
+//! The format of a log file.
 //!
 //! ```text
 //!   head      "ZKLG", version i32 = 2, dbid i64                            16 bytes
@@ -44,12 +44,12 @@ const UPTO_ZXID: usize = RECORD_HEAD + 20;
 const MAGIC: [u8; 8] = *b"ZKLG\0\0\0\x02";
 const OURS: [u8; 8] = *b"Quorate\0";
 
-/// Who wrote a file.
+/// The program that wrote a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum WrittenBy {
     /// Quorate, which never leaves more than a batch unsynced.
     Quorate,
-    /// Java, or somebody else.
+    /// Java, or another program.
     Other,
 }
 
@@ -98,7 +98,7 @@ pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
     long.strip_prefix(short).is_some_and(|digest| matches!(digest.len(), 0 | DIGEST))
 }
 
-/// A record that is whole.
+/// A complete record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Record<'a> {
     pub(super) position: Position,

@@ -53,7 +53,7 @@ use std::sync::{Arc, Mutex};
 /// Bytes read at a time: most files of a server that is often restarted are shorter.
 const WINDOW: usize = 256 << 10;
 
-/// A log as it was read: durable.
+/// A recovered log. All of it is durable.
 pub(super) struct RecoveredLog {
     /// Those that hold what follows `base`.
     pub(super) files: Vec<LogFile>,
@@ -68,7 +68,7 @@ pub(super) struct RecoveredLog {
     pub(super) warnings: Vec<Warning>,
 }
 
-/// A file as it was found.
+/// A log file as it was found on disk.
 struct FoundSegment {
     number: u64,
     file: Arc<File>,
@@ -78,7 +78,7 @@ struct FoundSegment {
     version: Option<i32>,
 }
 
-/// Where the records of a file end, and what stands behind that.
+/// The end of a file's records, and what was found after it.
 struct EndOfRecords {
     offset: u64,
     evidence: TailScan,
@@ -231,7 +231,7 @@ fn was_durable(
         _ if evidence.marked > end => true,
         // What was there came again, in the next file.
         (Some(last), Some(next)) if next.zxid() <= last.zxid() + 1 => false,
-        // Whoever began the next file had marked the end of this one. Between the two there is room for what was torn.
+        // The process that began the next file had marked the end of this one. A torn write may lie between the end and the mark.
         (_, Some(_)) if evidence.marked == end && evidence.record < mark::place(end) => false,
         (_, Some(_)) => evidence.record > 0,
         // In a file of ours the head is durable before the first record is written. Java refuses such a file of its own, too.
@@ -240,7 +240,7 @@ fn was_durable(
     }
 }
 
-/// A walk through the log, record by record.
+/// Scans the log record by record.
 struct LogScanner<'a> {
     disk: &'a Disk,
     /// Those that there are, whole or not, ascending.

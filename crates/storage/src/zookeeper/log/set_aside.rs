@@ -1,4 +1,4 @@
-//! What a leader's history takes the place of is set aside, not removed: nobody can tell from here that it is anywhere else.
+//! Sets aside the data that a leader's history replaces. It is not removed, because this server cannot know that another copy exists.
 //!
 //! ```text
 //!   dataDir/quorate.set-aside.<last zxid>/        and dataLogDir/…, if that is another folder
@@ -34,7 +34,7 @@ const REST: &str = "Here are transactions that this server had logged and its le
 const UNREAD: &str = "Here is the last file of this server's log as it was found at a start. No transaction in it is whole: a crash came while the \
     first one was written, or the file was damaged.\nIf nobody misses anything, remove this folder.\n";
 
-/// Something that was set aside.
+/// Data that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SetAside {
     /// Where it is.

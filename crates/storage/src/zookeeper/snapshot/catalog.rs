@@ -1,4 +1,4 @@
-//! The folder of snapshots, and what becomes of a snapshot in it.
+//! The snapshot folder, and the life cycle of snapshots in it.
 //!
 //! ```text
 //!   take     ─▶ SnapshotWriter ┐ finish                     publish
@@ -179,7 +179,7 @@ impl CatalogEntry {
     }
 }
 
-/// A snapshot that is whole and synced, but not yet in force: after a crash it is gone.
+/// A snapshot that is complete and synced, but not installed yet. A crash discards it.
 pub struct SealedSnapshot {
     named: CatalogEntry,
 }
@@ -215,7 +215,7 @@ impl SealedSnapshot {
     }
 }
 
-/// A snapshot that a start finds.
+/// A durable snapshot: the next start will find it.
 #[derive(Clone)]
 pub struct DurableSnapshot {
     named: CatalogEntry,

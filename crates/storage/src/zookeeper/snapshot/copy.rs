@@ -1,4 +1,4 @@
-//! A snapshot's file, byte by byte: as an operator takes it away and brings it back.
+//! Copies a snapshot's file byte for byte, for an operator's backup and restore.
 
 use super::catalog::{CatalogEntry, DurableSnapshot};
 use super::reader::ReadPurpose;
@@ -47,7 +47,7 @@ impl SnapshotFile {
     }
 }
 
-/// A snapshot's file that an operator brings, under a name that nobody looks at. Dropping it leaves the file there until the next start.
+/// A snapshot file that an operator uploads, under a temporary name. Dropping it leaves the file there until the next start.
 pub struct UploadedSnapshot {
     named: CatalogEntry,
     file: File,

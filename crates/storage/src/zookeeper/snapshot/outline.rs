@@ -1,4 +1,4 @@
-//! Where a snapshot's body ends: it does not say how long it is.
+//! Finds the end of a snapshot's body, which has no length field.
 //!
 //! ```text
 //!   sessions   count i32, { id i64, timeout i32 }*
@@ -10,7 +10,7 @@
 //! Strings and buffers begin with their length (i32), which is −1 for none; numbers are big-endian. Nothing is understood here but
 //! lengths, and no more is kept than a number that arrived in pieces.
 
-/// What stands at some place is not what a snapshot may hold there.
+/// The error for invalid content at some offset of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct FormatError {
     /// Bytes from the body's beginning.
@@ -19,7 +19,7 @@ pub(super) struct FormatError {
     pub(super) expected: &'static str,
 }
 
-/// What comes next.
+/// The next field to parse.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum NextField {
     SessionCount,

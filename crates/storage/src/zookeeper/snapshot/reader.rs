@@ -13,7 +13,7 @@ use std::io;
 /// Bytes read at a time.
 const CHUNK: usize = 256 << 10;
 
-/// For whom a snapshot is read.
+/// The purpose for which a snapshot is read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ReadPurpose {
     /// The state machine: the zxid, the body, the digest if there is one.

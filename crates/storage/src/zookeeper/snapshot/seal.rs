@@ -1,4 +1,4 @@
-//! What a snapshot's file holds around the body.
+//! The header and the checksums around a snapshot's body.
 //!
 //! ```text
 //!   head    "ZKSN", version i32 = 2, dbid i64 = −1

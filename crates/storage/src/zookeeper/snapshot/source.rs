@@ -1,4 +1,4 @@
-//! The bytes of a snapshot, whether Java packed them or not.
+//! Reads the bytes of a snapshot, whether Java compressed them or not.
 
 use super::super::folder::SnapshotCompression;
 use crate::disk::File;
@@ -57,7 +57,7 @@ pub(super) fn nonsense(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof)
 }
 
-/// A file, from front to back.
+/// Reads a file sequentially.
 pub(super) struct FileReader {
     file: File,
     offset: u64,

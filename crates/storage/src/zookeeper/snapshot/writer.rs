@@ -13,7 +13,7 @@ pub(super) const SYNC_BYTES: u64 = 8 << 20;
 /// Bytes gathered before they are written.
 const BUFFER: usize = 256 << 10;
 
-/// The file.
+/// The snapshot file that is being written.
 struct Sink {
     named: CatalogEntry,
     file: File,
@@ -79,8 +79,7 @@ impl Sink {
     }
 }
 
-/// Writes a snapshot of this server's own, piece by piece, under a name that nobody looks at. Dropping it leaves the file there until
-/// the next start.
+/// Writes a snapshot of this server's own, piece by piece, under a temporary name. Dropping it leaves the file there until the next start.
 pub struct SnapshotWriter {
     sink: Sink,
     /// The zxid, as far as it has come.
@@ -124,7 +123,7 @@ impl SnapshotWriter {
     }
 }
 
-/// Receives a leader's snapshot, under a name that nobody looks at. Dropping it leaves the file there until the next start.
+/// Receives a leader's snapshot, under a temporary name. Dropping it leaves the file there until the next start.
 pub struct SnapshotReceiver {
     sink: Sink,
 }
