@@ -12,7 +12,8 @@ const LEADERLESS: u32 = 3;
 pub struct Options {
     /// So long the first change waits for the data file, at most.
     pub patience: Duration,
-    /// As soon as so many bytes wait, they are written.
+    /// As soon as so many bytes wait, they are written. Their pages should fit into half of the data file's cache: redb writes what does
+    /// not fit, reads it back and writes it again.
     pub flush_bytes: usize,
     /// The log may be cut after so many entries …
     pub cut_entries: u64,
@@ -32,13 +33,12 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        let flush_bytes = 8 << 20;
         Options {
             patience: Duration::from_secs(2),
-            flush_bytes,
+            flush_bytes: 2 << 20,
             cut_entries: 100_000,
             cut_bytes: 64 << 20,
-            full_bytes: 4 * flush_bytes,
+            full_bytes: 32 << 20,
             refusing_bytes: 256 << 20,
             step: 64,
             #[cfg(feature = "mutants")]

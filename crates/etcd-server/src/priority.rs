@@ -1,7 +1,7 @@
 //! Lowers the priority of background threads.
 
 /// How far they stand back.
-const NICENESS: i32 = 10;
+const NICENESS: i32 = 4;
 
 /// Lets all other threads go first, for as long as this one lives. On Linux that is for this thread alone; where it would be for the process,
 /// nothing changes.

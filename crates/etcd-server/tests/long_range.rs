@@ -1,4 +1,4 @@
-//! A plain range whose answer is too long to be held at once, and reads on other threads than the replica's.
+//! A range whose answer is too long to be held at once, and reads on other threads than the replica's.
 
 use crate::support::Cluster;
 use etcd::grpc::outgoing;
@@ -71,6 +71,12 @@ async fn a_long_range_is_what_a_transaction_reads_at_once() {
         RangeRequest { serializable: true, sort_order: 1, ..all() },
         RangeRequest { revision: 12, ..all() },
         RangeRequest { range_end: "\0".into(), ..all() },
+        RangeRequest { sort_order: 2, limit: 1_199, ..all() },
+        RangeRequest { sort_order: 2, sort_target: 3, ..all() },
+        RangeRequest { sort_target: 2, limit: 1_150, ..all() },
+        RangeRequest { sort_order: 1, sort_target: 4, ..all() },
+        RangeRequest { min_mod_revision: 3, ..all() },
+        RangeRequest { max_create_revision: 12, sort_order: 2, keys_only: true, ..all() },
     ];
     requests.extend([0, 100, 1_199, 1_200].map(|limit| RangeRequest { limit, ..all() }));
     for request in requests {

@@ -4,6 +4,7 @@
 //! memory and pages of the data file from being used again, and should not be held for long.
 
 use crate::auth::AuthStore;
+use crate::history::KeyHistory;
 use crate::index::Index;
 use crate::leases::Leases;
 use crate::long_query::FETCHED_AT_ONCE;
@@ -42,18 +43,34 @@ pub struct ReadView<V> {
 /// The position in a range that is read in pieces. Any view that has its revision can go on with it.
 #[derive(Clone, Debug)]
 pub struct RangeCursor {
-    next: Bytes,
-    end: Option<Bytes>,
+    keys: RemainingKeys,
     at: i64,
     /// How many keys.
     left: usize,
     keys_only: bool,
 }
 
+/// Where the unread keys of a range are found.
+#[derive(Clone, Debug)]
+enum RemainingKeys {
+    /// In the index, in key order.
+    Span { next: Bytes, end: Option<Bytes> },
+    /// At the end of a list: the range has another order, or filters.
+    Listed(Arc<Vec<Bytes>>),
+}
+
 impl RangeCursor {
     /// Whether all keys were read.
     pub fn is_done(&self) -> bool {
         self.left == 0
+    }
+
+    /// The memory that its list of keys takes, if it has one.
+    pub fn bytes(&self) -> usize {
+        match &self.keys {
+            RemainingKeys::Span { .. } => 0,
+            RemainingKeys::Listed(keys) => size_of_val(&keys[..]),
+        }
     }
 }
 
@@ -134,19 +151,30 @@ impl<V: ReadValues> ReadView<V> {
         request.count_only || (count.min(enough) <= QUICK_VALUES && finds_them())
     }
 
-    /// Begins a range that is in key order ([`RangeRequest::is_in_key_order`]). The answer lacks the keys, which come in pieces.
+    /// Begins a range ([`RangeRequest::can_be_read_in_pieces`]). The answer lacks the keys, which come in pieces.
     pub fn begin_range(&self, query: &Query) -> Result<(RangeAnswer, RangeCursor), KeyspaceError> {
         let request = match self.judge(query)? {
-            Query::Range(request) if request.is_in_key_order() => request,
-            _ => return Err(KeyspaceError::Unsupported("pieces of what is no range in key order".into())),
+            Query::Range(request) if request.can_be_read_in_pieces() => request,
+            _ => {
+                return Err(KeyspaceError::Unsupported(
+                    "pieces of a count, a transaction or a range that is sorted by value".into(),
+                ));
+            }
         };
         let at = self.view().revision_to_read(request.revision)?;
-        let range = KeyRange::new(&request.key, &request.range_end);
-        let count = self.index.count(range, at);
-        let left = request.most().unwrap_or(usize::MAX).min(count as usize);
-        let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
-        let answer = RangeAnswer { revision: self.revision, kvs: Vec::new(), more: left < count as usize, count };
-        Ok((answer, RangeCursor { next: request.key.clone(), end, at, left, keys_only: request.keys_only }))
+        let (keys, left, count, more) = if request.is_in_key_order() {
+            let range = KeyRange::new(&request.key, &request.range_end);
+            let count = self.index.count(range, at);
+            let left = request.most().unwrap_or(usize::MAX).min(count as usize);
+            let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
+            (RemainingKeys::Span { next: request.key.clone(), end }, left, count, left < count as usize)
+        } else {
+            let view = self.view();
+            let (found, count, more) = view.find_keys(request, at);
+            (RemainingKeys::Listed(Arc::new(found.iter().map(|found| found.key.clone()).collect())), found.len(), count, more)
+        };
+        let answer = RangeAnswer { revision: self.revision, kvs: Vec::new(), more, count };
+        Ok((answer, RangeCursor { keys, at, left, keys_only: request.keys_only }))
     }
 
     /// Whether this view can go on with a range.
@@ -184,8 +212,16 @@ impl<V: ReadValues> ReadView<V> {
         take: &mut dyn FnMut(KeyValue),
     ) -> Result<(), KeyspaceError> {
         let at = self.view().revision_to_read(cursor.at)?;
-        let range = KeyRange::Span(&cursor.next, cursor.end.as_ref());
-        let found = self.index.range(range).filter_map(|(key, history)| Some((key, history, history.get(at)?)));
+        let remaining = cursor.keys.clone();
+        let histories: &mut dyn Iterator<Item = (&Bytes, &KeyHistory)> = match &remaining {
+            RemainingKeys::Span { next, end } => {
+                &mut self.index.range(KeyRange::Span(next, end.as_ref())).map(|(key, history)| (key, history))
+            }
+            RemainingKeys::Listed(keys) => {
+                &mut keys[keys.len() - cursor.left..].iter().filter_map(|key| Some((key, self.index.history(key)?)))
+            }
+        };
+        let found = histories.filter_map(|(key, history)| Some((key, history, history.get(at)?)));
         let (keys, mut wanted, mut last) = (keys.min(cursor.left), Vec::new(), None);
         let fetch = |wanted: &mut Vec<Revision>, take: &mut dyn FnMut(KeyValue)| {
             if any_order {
@@ -210,8 +246,10 @@ impl<V: ReadValues> ReadView<V> {
             }
         }
         fetch(&mut wanted, take);
-        if let Some(last) = last {
-            cursor.next = [&last[..], &[0]].concat().into();
+        if let Some(last) = last
+            && let RemainingKeys::Span { next, .. } = &mut cursor.keys
+        {
+            *next = [&last[..], &[0]].concat().into();
         }
         cursor.left -= keys;
         Ok(())

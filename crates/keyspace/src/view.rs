@@ -22,8 +22,8 @@ pub(crate) struct View<'a, V> {
 }
 
 /// A key that a range found.
-struct FoundKey<'a> {
-    key: &'a Bytes,
+pub(crate) struct FoundKey<'a> {
+    pub(crate) key: &'a Bytes,
     mark: KeyRevision,
     /// Its lease, where the index knows it.
     lease: Option<i64>,
@@ -58,6 +58,31 @@ impl<V: ReadValues> View<'_, V> {
             return Ok(RangeFetch { answer: RangeAnswer { count, ..answer }, ..RangeFetch::default() });
         }
 
+        let (hits, count, more) = self.find_keys(request, at);
+        let by_value = request.sort_target == SortTarget::Value;
+        let needs_values = !request.keys_only || by_value;
+        let known = |hit: &FoundKey<'_>| {
+            if needs_values { KeyValue::default() } else { hit.mark.without_value(hit.key, hit.lease.unwrap_or_default()) }
+        };
+        let mut missing: Vec<MissingValue> = (hits.iter().enumerate())
+            .filter(|(_, hit)| needs_values || hit.lease.is_none())
+            .map(|(number, hit)| MissingValue { at: hit.mark.at, number })
+            .collect();
+        // In the order in which they were written, so that a file's pages are read once.
+        missing.sort_unstable_by_key(|missing| missing.at);
+        Ok(RangeFetch {
+            answer: RangeAnswer { kvs: hits.iter().map(known).collect(), count, more, ..answer },
+            missing,
+            fetched: 0,
+            needs_values,
+            keys_only: request.keys_only,
+            by_value: by_value.then_some(Order { descends: request.sort_order == SortOrder::Descend, limit: request.most() }),
+        })
+    }
+
+    /// The keys of a range at revision `at`, the count, and whether the limit left any out. An order by value and its limit are not applied.
+    pub(crate) fn find_keys<'r>(&'r self, request: &'r RangeRequest, at: i64) -> (Vec<FoundKey<'r>>, i64, bool) {
+        let range = KeyRange::new(&request.key, &request.range_end);
         let (limit, enough) = (request.most(), request.keys_to_find());
         let found = self.index.range(range).filter_map(|(key, history)| {
             let mark = history.get(at)?;
@@ -77,24 +102,7 @@ impl<V: ReadValues> View<'_, V> {
         {
             hits.truncate(limit);
         }
-        let needs_values = !request.keys_only || by_value;
-        let known = |hit: &FoundKey<'_>| {
-            if needs_values { KeyValue::default() } else { hit.mark.without_value(hit.key, hit.lease.unwrap_or_default()) }
-        };
-        let mut missing: Vec<MissingValue> = (hits.iter().enumerate())
-            .filter(|(_, hit)| needs_values || hit.lease.is_none())
-            .map(|(number, hit)| MissingValue { at: hit.mark.at, number })
-            .collect();
-        // In the order in which they were written, so that a file's pages are read once.
-        missing.sort_unstable_by_key(|missing| missing.at);
-        Ok(RangeFetch {
-            answer: RangeAnswer { kvs: hits.iter().map(known).collect(), count, more, ..answer },
-            missing,
-            fetched: 0,
-            needs_values,
-            keys_only: request.keys_only,
-            by_value: by_value.then_some(Order { descends, limit }),
-        })
+        (hits, count, more)
     }
 
     /// All keys in `range`, as they are now.
@@ -208,8 +216,13 @@ pub(crate) fn fetched(at: Revision, change: Option<Change>) -> KeyValue {
 }
 
 impl RangeRequest {
+    /// Whether its answer can be read a piece at a time: the index alone must know its keys and their order.
+    pub fn can_be_read_in_pieces(&self) -> bool {
+        !self.count_only && self.sort_target != SortTarget::Value
+    }
+
     /// Whether its answer is just the keys of its range, in order and up to the limit.
-    pub fn is_in_key_order(&self) -> bool {
+    pub(crate) fn is_in_key_order(&self) -> bool {
         !self.count_only && self.sort_target == SortTarget::Key && self.sort_order != SortOrder::Descend && !has_filters(self)
     }
 

@@ -235,7 +235,9 @@ fn read_in_pieces(view: &ReadView<MemoryValues>, request: RangeRequest) -> Resul
         answer.kvs.extend(view.next_piece(&mut cursor, 1)?);
     }
     measured.sort_by(|one, other| one.key.cmp(&other.key));
-    assert_eq!(measured, answer.kvs);
+    let mut read = answer.kvs.clone();
+    read.sort_by(|one, other| one.key.cmp(&other.key));
+    assert_eq!(measured, read);
     Ok(answer)
 }
 
@@ -314,7 +316,7 @@ fn run(steps: Vec<Step>, keys_per_part: usize) -> Result<(), TestCaseError> {
     while machine.keyspace.sweep(3) {}
     compare_all(&machine, &model)?;
     for (view, expected, request) in views {
-        if request.is_in_key_order() {
+        if request.can_be_read_in_pieces() {
             prop_assert_eq!(&read_in_pieces(&view, request.clone()), &expected);
         }
         prop_assert_eq!(view.read(&Query::Range(request)), expected.map(Answer::Range));

@@ -193,8 +193,7 @@ pub(crate) fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
 
 /// Turns an error of the disk into a fault that names its file.
 pub(crate) fn fault(disk: &Disk, action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
-    let path = disk.describe(path);
-    move |source| Fault { action, path, source }
+    move |source| Fault { action, path: disk.describe(path), source }
 }
 
 /// Puts a file with these bytes in place of the one named `name`, if there is one: durably, and as a whole or not at all. On the way there it is

@@ -52,7 +52,7 @@ pub(super) async fn range(
     }
     let is_quick = request.range_end.is_empty() || port.view().await?.is_quick_range(&request);
     let turn = port.meter.turn(!is_quick && is_large(&request)).await?;
-    let (answer, held) = if in_pieces && !is_quick && request.is_in_key_order() {
+    let (answer, held) = if in_pieces && !is_quick && request.can_be_read_in_pieces() {
         match Box::pin(first_piece(port, request)).await? {
             FirstPiece { answer, held, rest: None } => (answer, held),
             FirstPiece { answer, held, rest: Some(rest) } => {

@@ -47,6 +47,8 @@ pub(super) struct FirstPiece {
 pub(super) struct LongRange {
     view: Option<Arc<ReadView>>,
     cursor: RangeCursor,
+    /// Counts the cursor's memory.
+    _cursor_size: AnswerSize,
     /// What is to be sent next, and what counts it.
     piece: (Bytes, AnswerSize),
     /// What follows the keys.
@@ -55,7 +57,7 @@ pub(super) struct LongRange {
     pub(super) bytes: usize,
 }
 
-/// Reads the beginning of a range that is in key order, in the state here.
+/// Reads the beginning of a range, in the state here.
 pub(super) async fn first_piece(port: &CallerPort, request: RangeRequest) -> Result<FirstPiece, Status> {
     let bytes = request.bytes();
     let query = port.signed_query(Query::Range(request)).await?;
@@ -81,6 +83,7 @@ impl LongRange {
         held: AnswerSize,
         (view, cursor): (Arc<ReadView>, RangeCursor),
     ) -> Result<LongRange, Status> {
+        let _cursor_size = AnswerSize::of(&port.meter.unsent, cursor.bytes());
         let (mut unmeasured, mut rest) = (cursor.clone(), 0);
         while !unmeasured.is_done() {
             let view = view.clone();
@@ -103,7 +106,7 @@ impl LongRange {
             Ok::<_, Status>((Bytes::from(piece), held))
         });
         let piece = encoded.await?;
-        Ok(LongRange { view: Some(view), cursor, bytes: piece.0.len() + behind, piece, end: end.into() })
+        Ok(LongRange { view: Some(view), cursor, _cursor_size, bytes: piece.0.len() + behind, piece, end: end.into() })
     }
 
     /// Sends the message. After an error it is incomplete.

@@ -73,6 +73,7 @@ impl File {
         }
         let (start, end) = (offset as usize, offset as usize + data.len());
         if end > self.visible.len() {
+            make_room(&mut self.visible, end);
             self.visible.resize(start, 0);
             self.visible.extend_from_slice(data);
             self.length_grew = true;
@@ -144,6 +145,7 @@ impl File {
         let upto = (from + SECTOR).min(self.visible.len());
         let sector = self.cached.get(at * SECTOR..at * SECTOR + upto - from).unwrap_or(&self.visible[from..upto]);
         if self.durable.len() < upto {
+            make_room(&mut self.durable, upto);
             self.durable.resize(from, 0);
             self.durable.extend_from_slice(sector);
         } else {
@@ -188,6 +190,13 @@ impl File {
     /// Whether a power failure could lose a write.
     pub(super) fn is_dirty(&self) -> bool {
         !self.unsynced.is_empty() || self.length_grew
+    }
+}
+
+/// Grows in large steps. Memory that is never touched costs nothing, and each move touches new pages.
+fn make_room(bytes: &mut Vec<u8>, length: usize) {
+    if length > bytes.capacity() {
+        bytes.reserve(8 * length - bytes.len());
     }
 }
 

@@ -50,7 +50,7 @@ pub(super) fn search(file: &File, seed: ChecksumSeed, from: u64, length: u64, ne
             break;
         }
         let mut skip = stride.len() as u64;
-        if stride.iter().any(|&byte| byte != 0) {
+        if *stride != [0; STRIDE][..stride.len()] {
             for offset in (0..stride.len()).step_by(ALIGN as usize) {
                 let word = &stride[offset..stride.len().min(offset + ALIGN as usize)];
                 if word.iter().all(|&byte| byte == 0) {

@@ -79,7 +79,8 @@ impl EtcdWorld {
     pub(super) fn on_view_read(&mut self, member: usize, mut read: ViewRead) {
         self.clients.keyspace_checker.borrow_mut().count("reads from views");
         let applied = read.pieces.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
-        let in_pieces = matches!(&read.query, Query::Range(range) if range.is_in_key_order()) && read.token.is_multiple_of(2);
+        let in_pieces =
+            matches!(&read.query, Query::Range(range) if range.can_be_read_in_pieces()) && read.token.is_multiple_of(2);
         let response = if in_pieces { self.next_piece(member, &mut read).transpose() } else { Some(read.view.read(&read.query)) };
         if !read.view.is_whole() {
             self.check_machine(member);

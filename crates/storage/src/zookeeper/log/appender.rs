@@ -110,11 +110,7 @@ impl Appender {
             zeros = self.marked;
         }
         self.buffer.resize((zeros - self.written) as usize, 0);
-        self.file.write_at(self.written, &self.buffer).map_err(fault(
-            &self.disk,
-            DiskOperation::Write,
-            &log_path(self.number),
-        ))?;
+        self.file.write_at(self.written, &self.buffer).map_err(self.fault(DiskOperation::Write))?;
         self.zeroed = self.zeroed.max(zeros);
         self.length = self.length.max(zeros);
         self.written = end;
@@ -134,7 +130,7 @@ impl Appender {
         let place = mark::place(self.written);
         let mark = mark::encode(self.number, self.written);
         self.marked = place + MARK as u64;
-        self.file.write_at(place, &mark).map_err(fault(&self.disk, DiskOperation::Write, &log_path(self.number)))
+        self.file.write_at(place, &mark).map_err(self.fault(DiskOperation::Write))
     }
 
     /// No more records follow. What was written is durable by now; this makes the mark so, too.
@@ -143,7 +139,12 @@ impl Appender {
     }
 
     fn sync_file(&self) -> Result<(), Fault> {
-        self.file.sync().map_err(fault(&self.disk, DiskOperation::Sync, &log_path(self.number)))
+        self.file.sync().map_err(self.fault(DiskOperation::Sync))
+    }
+
+    /// Names the file only if something goes wrong: every write comes here.
+    fn fault(&self, action: DiskOperation) -> impl FnOnce(std::io::Error) -> Fault {
+        move |error| fault(&self.disk, action, &log_path(self.number))(error)
     }
 
     fn end(&self) -> u64 {
@@ -154,7 +155,7 @@ impl Appender {
     fn lengthen(&mut self, end: u64) -> Result<(), Fault> {
         let length = padded(end, self.length, self.options.preallocate_bytes);
         if length > self.length {
-            self.file.write_at(length - 1, &[0]).map_err(fault(&self.disk, DiskOperation::Write, &log_path(self.number)))?;
+            self.file.write_at(length - 1, &[0]).map_err(self.fault(DiskOperation::Write))?;
             self.length = length;
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Scans the bytes after the apparent end of the records.
 
 use super::mark::{self, SECTOR};
-use super::record;
+use super::record::{self, RECORD_HEAD};
 use crate::disk::File;
 use crate::log::window::ReadBuffer;
 use consensus::Position;
@@ -77,6 +77,10 @@ pub(super) fn search(file: &File, number: u64, from: u64, length: u64, floor: Po
                     offset = end as usize;
                 } else {
                     offset += 1;
+                    if offset > last {
+                        // Only zeros follow. A record among them begins so late that its length is in the next stride.
+                        offset = offset.max(stride.len().saturating_sub(RECORD_HEAD));
+                    }
                 }
             }
         }
