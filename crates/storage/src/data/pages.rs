@@ -17,6 +17,7 @@
 //!
 //! The length that redb sets is kept in the superblock. The file itself only grows, but free pages may become holes ([`super::release`]).
 
+mod batch;
 mod filler;
 
 use crate::disk::File;
@@ -24,7 +25,7 @@ use crate::fault::DiskOperation;
 use crate::identity::Identity;
 use filler::Filler;
 use redb::StorageBackend;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,6 +53,8 @@ struct SharedPages {
     file: File,
     /// CRC-32C of the identity, with which every checksum begins.
     seed: u32,
+    /// The contents of the pages in `State::batched`. It is locked before the state, and stays locked while they are written.
+    batch: Mutex<Vec<u8>>,
     state: Mutex<State>,
     abandoned: AtomicBool,
 }
@@ -63,6 +66,8 @@ struct State {
     groups: Vec<Option<Box<[u32; GROUP as usize]>>>,
     /// Sectors of checksums that are to be written: the group, and which of its sectors.
     dirty: BTreeSet<(usize, usize)>,
+    /// Pages that are not in the file yet, and where each is in the batch.
+    batched: BTreeMap<u64, usize>,
     failure: Option<Failure>,
     /// While free pages are looked for.
     filler: Option<Filler>,
@@ -123,9 +128,23 @@ impl CheckedPages {
     }
 
     fn new(file: File, identity: Identity, length: u64, header: [u8; HEADER]) -> CheckedPages {
-        let state = State { length, header, groups: Vec::new(), dirty: BTreeSet::new(), failure: None, filler: None };
+        let state = State {
+            length,
+            header,
+            groups: Vec::new(),
+            dirty: BTreeSet::new(),
+            batched: BTreeMap::new(),
+            failure: None,
+            filler: None,
+        };
         let seed = crc32c::crc32c(&identity.0);
-        CheckedPages(Arc::new(SharedPages { file, seed, state: Mutex::new(state), abandoned: AtomicBool::new(false) }))
+        CheckedPages(Arc::new(SharedPages {
+            file,
+            seed,
+            batch: Mutex::default(),
+            state: Mutex::new(state),
+            abandoned: AtomicBool::new(false),
+        }))
     }
 
     /// From now on nothing reaches the disk any more.
@@ -164,6 +183,7 @@ impl CheckedPages {
     }
 
     fn read_pages(&self, mut page: u64, mut out: &mut [u8]) -> Result<(), Failure> {
+        self.write_batch_if_it_has(page..page + (out.len() / PAGE) as u64)?;
         while !out.is_empty() {
             let (group, slot) = place(page);
             let count = (out.len() / PAGE).min(GROUP as usize - slot);
@@ -188,7 +208,7 @@ impl CheckedPages {
             let (group, slot) = place(page);
             let count = (data.len() / PAGE).min(GROUP as usize - slot);
             let (run, rest) = data.split_at(count * PAGE);
-            self.0.file.write_at(offset_of(page), run).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
+            self.add_to_batch(page, run)?;
             let sums: Vec<u32> = (page..).zip(run.chunks(PAGE)).map(|(number, bytes)| self.sum(number, bytes)).collect();
             let mut state = self.state();
             self.group(&mut state, group)?[slot..slot + count].copy_from_slice(&sums);
@@ -324,6 +344,7 @@ impl StorageBackend for CheckedPages {
 
     fn sync_data(&self) -> io::Result<()> {
         self.unless_failed(|pages| {
+            pages.write_batch()?;
             pages.write_sums(&mut pages.state())?;
             pages.0.file.sync().map_err(|error| Failure::of(DiskOperation::Sync, &error))
         })

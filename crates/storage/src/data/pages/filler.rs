@@ -79,7 +79,7 @@ impl CheckedPages {
             }
         }
         let file = &self.0.file;
-        let length = self.unless_failed(|_| Ok(())).and_then(|()| file.len())?;
+        let length = self.unless_failed(CheckedPages::write_batch).and_then(|()| file.len())?;
         let within = holes.into_iter().map(|hole| hole.start..hole.end.min(length)).filter(|hole| !hole.is_empty());
         within.map(|hole| file.punch(hole.clone()).map(|()| hole.end - hole.start)).sum()
     }
