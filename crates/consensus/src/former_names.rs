@@ -8,5 +8,7 @@ pub use crate::BirthMismatch as Difference;
 pub use crate::LinkLoss as How;
 #[deprecated = "renamed to `SideMessage`"]
 pub use crate::SideMessage as Note;
+#[deprecated = "renamed to `VoteResult`"]
+pub use crate::VoteResult as Tally;
 #[deprecated = "renamed to `WallTime`"]
 pub use crate::WallTime as Wall;

@@ -37,12 +37,12 @@ mod time;
 pub use address_probe::AddressProbe;
 pub use births::{Birth, BirthMismatch, Births};
 pub use chance::Chance;
-pub use former_names::{Difference, Home, How, Note, Wall};
+pub use former_names::{Difference, Home, How, Note, Tally, Wall};
 pub use input::{Input, Link, LinkLoss, ReadId, SessionNote, SideMessage};
 pub use log::{Entry, EntryKind, Position, Promise, Snapshot};
 pub use machine::{LongQuery, Restore, RestoreError, StateMachine, WallTime};
 pub use output::{Append, DropReason, Dropped, Fetch, Output, Persist, Reader, Role, Ticket};
-pub use quorum::{Configuration, Hierarchy, Tally};
+pub use quorum::{Configuration, Hierarchy, VoteResult};
 pub use small::{SmallMap, SmallSet};
 pub use time::Instant;
 

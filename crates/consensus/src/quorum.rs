@@ -31,7 +31,7 @@ pub struct Hierarchy {
 
 /// The current result of a vote count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Tally {
+pub enum VoteResult {
     /// A quorum said yes.
     Won,
     /// So many said no that no quorum can say yes any more.
@@ -84,13 +84,13 @@ impl Configuration {
     }
 
     /// How a ballot stands. Answers of non-voters are not counted.
-    pub fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> Tally {
+    pub fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
         if self.is_quorum(|id| answers.get(&id) == Some(&true)) {
-            Tally::Won
+            VoteResult::Won
         } else if !self.is_quorum(|id| answers.get(&id) != Some(&false)) {
-            Tally::Lost
+            VoteResult::Lost
         } else {
-            Tally::Open
+            VoteResult::Open
         }
     }
 
@@ -157,15 +157,15 @@ mod tests {
     fn a_ballot_is_lost_once_no_quorum_can_say_yes() {
         let four = of(4);
         let mut answers = BTreeMap::from([(NodeId(1), true), (NodeId(2), false)]);
-        assert_eq!(four.tally(&answers), Tally::Open);
+        assert_eq!(four.tally(&answers), VoteResult::Open);
         answers.insert(NodeId(3), false);
-        assert_eq!(four.tally(&answers), Tally::Lost);
+        assert_eq!(four.tally(&answers), VoteResult::Lost);
         answers.insert(NodeId(3), true);
         answers.insert(NodeId(4), true);
-        assert_eq!(four.tally(&answers), Tally::Won);
+        assert_eq!(four.tally(&answers), VoteResult::Won);
         // A stranger's yes is not counted.
         let answers = BTreeMap::from([(NodeId(1), true), (NodeId(2), true), (NodeId(9), true)]);
-        assert_eq!(four.tally(&answers), Tally::Open);
+        assert_eq!(four.tally(&answers), VoteResult::Open);
     }
 
     /// Three groups of three, as in ZooKeeper's own documentation.

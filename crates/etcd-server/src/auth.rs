@@ -14,4 +14,4 @@ mod tokens;
 pub use jwt::JwtKeys;
 pub use options::{TokenError, TokenKind};
 pub(crate) use passwords::{PasswordError, PasswordWorkers};
-pub(crate) use tokens::{Logins, TokenLookup};
+pub(crate) use tokens::{AuthState, TokenLookup};

@@ -71,15 +71,15 @@ impl Drop for BudgetShare {
 
 /// Wraps `bytes` so that the share is held until the last clone of them is dropped.
 pub(crate) fn shared(bytes: Bytes, share: Arc<BudgetShare>) -> Bytes {
-    Bytes::from_owner(BudgetState { bytes, _share: share })
+    Bytes::from_owner(BudgetedBytes { bytes, _share: share })
 }
 
-struct BudgetState {
+struct BudgetedBytes {
     bytes: Bytes,
     _share: Arc<BudgetShare>,
 }
 
-impl AsRef<[u8]> for BudgetState {
+impl AsRef<[u8]> for BudgetedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }

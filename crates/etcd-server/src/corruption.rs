@@ -15,7 +15,7 @@
 use super::error::StartError;
 use super::handle::{Operation, ReplicaHandle};
 use super::peer::TransportState;
-use super::peer::hash::{self, NoHash};
+use super::peer::hash::{self, PeerHashError};
 use super::status::StatusBoard;
 use consensus::{NodeId, Role, StateMachine};
 use etcd::url::Url;
@@ -69,7 +69,7 @@ impl CheckedCompactions {
 /// A peer's answer to a checksum request.
 struct PeerHash {
     member: NodeId,
-    hash: Result<HashKv, NoHash>,
+    hash: Result<HashKv, PeerHashError>,
 }
 
 /// Checks for as long as the member lives.

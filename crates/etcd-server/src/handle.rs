@@ -4,7 +4,7 @@
 //! client has left. From then on the replica's own bounds apply.
 
 use super::budget::{BudgetShare, ByteBudget};
-use super::unread::AnswerSize;
+use super::unread::AnswerReservation;
 use consensus::{NodeId, StateMachine};
 use etcd_member::ChecksumRequest;
 use futures_util::FutureExt;
@@ -31,7 +31,7 @@ pub(crate) struct ReplicaRequest {
     pub(crate) what: Operation,
     pub(crate) answer: oneshot::Sender<RequestOutcome>,
     /// Where it is counted what the answer takes.
-    pub(crate) held: AnswerSize,
+    pub(crate) held: AnswerReservation,
     /// Its place in the queue.
     pub(crate) place: BudgetShare,
 }
@@ -108,8 +108,8 @@ impl ReplicaHandle {
     }
 
     /// The same; the answer counts for as long as what comes with it is held.
-    pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(Response, AnswerSize), NoAnswer> {
-        let held = AnswerSize::default();
+    pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(Response, AnswerReservation), NoAnswer> {
+        let held = AnswerReservation::default();
         match self.held_outcome(what, held.clone()).await? {
             RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok((response, held)),
             RequestOutcome::Refused(refusal) => Err(NoAnswer::Refused(refusal)),
@@ -128,7 +128,7 @@ impl ReplicaHandle {
                 let ((answer, answered), is_taken) = (oneshot::channel(), Arc::<AtomicBool>::default());
                 let (what, place) = (Operation::Confirm(is_taken.clone()), self.queued.overdraw(0));
                 // If the replica is gone, so is the way back.
-                let _ = self.asks.send(ReplicaRequest { what, answer, held: AnswerSize::default(), place });
+                let _ = self.asks.send(ReplicaRequest { what, answer, held: AnswerReservation::default(), place });
                 SharedReadIndex { is_taken, outcome: answered.shared() }
             });
             open.outcome.clone()
@@ -199,10 +199,10 @@ impl ReplicaHandle {
 
     /// Asks, and waits for what comes of it.
     pub(crate) async fn outcome(&self, what: Operation) -> Result<RequestOutcome, NoAnswer> {
-        self.held_outcome(what, AnswerSize::default()).await
+        self.held_outcome(what, AnswerReservation::default()).await
     }
 
-    async fn held_outcome(&self, what: Operation, held: AnswerSize) -> Result<RequestOutcome, NoAnswer> {
+    async fn held_outcome(&self, what: Operation, held: AnswerReservation) -> Result<RequestOutcome, NoAnswer> {
         let place = match &what {
             Operation::Write(command) => self.place(command.bytes())?,
             Operation::Read(query) | Operation::ReadHere(query) => self.place(<Keyspace>::query_bytes(query))?,

@@ -7,7 +7,7 @@
 
 use super::announce::{keep_cluster_version, publish};
 use super::assemble::{self, StoredCluster};
-use super::auth::Logins;
+use super::auth::AuthState;
 use super::birth::found;
 use super::codec::EtcdCodec;
 use super::compactor;
@@ -87,7 +87,7 @@ enum MemberCommand {
 }
 
 /// The ids that the member's thread reports once it has started.
-struct StartedMember {
+struct MemberIds {
     id: u64,
     cluster: u64,
 }
@@ -102,7 +102,7 @@ impl Member {
         let life = MemberThread { config: Arc::new(config), started: started_tell, ready: ready_tell, orders: received };
         let thread = life.spawn(ended_tell).map_err(StartError::Thread)?;
         match started.await {
-            Ok(Ok(StartedMember { id, cluster })) => {
+            Ok(Ok(MemberIds { id, cluster })) => {
                 Ok(Member { orders, ready, ended: Some(ended), thread: Some(thread), id, cluster })
             }
             Ok(Err(error)) => {
@@ -172,7 +172,7 @@ impl Drop for Member {
 /// Runs a member from start to stop, on its own thread.
 struct MemberThread {
     config: Arc<Config>,
-    started: oneshot::Sender<Result<StartedMember, StartError>>,
+    started: oneshot::Sender<Result<MemberIds, StartError>>,
     ready: watch::Sender<bool>,
     orders: mpsc::UnboundedReceiver<MemberCommand>,
 }
@@ -208,7 +208,7 @@ impl MemberThread {
         };
         match begun {
             Ok(body) => {
-                let _ = started.send(Ok(StartedMember { id: body.me.0, cluster: body.cluster }));
+                let _ = started.send(Ok(MemberIds { id: body.me.0, cluster: body.cluster }));
                 body.live(config, ready, orders).await
             }
             Err(error) => {
@@ -320,7 +320,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
     }
     let codec = EtcdCodec::new(me, wall().0);
     let disk =
-        RecoveredMember { log, snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()), journal, lock };
+        RecoveredStorage { log, snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()), journal, lock };
     let replica = assemble::replica(config, &recovered, machine, &configuration, codec, unforeseen(), clock);
     let board = StatusBoard::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
@@ -329,7 +329,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
 
 /// The parts of a member, before they are connected to each other.
 struct MemberParts {
-    disk: RecoveredMember,
+    disk: RecoveredStorage,
     cluster_id: u64,
     replica: Replica,
     cluster: StoredCluster,
@@ -339,7 +339,7 @@ struct MemberParts {
 }
 
 /// The state recovered from disk, apart from the state machine.
-struct RecoveredMember {
+struct RecoveredStorage {
     log: Log,
     snapshotting: SnapshotTransfers,
     journal: Journal,
@@ -357,7 +357,7 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
     let handle = ReplicaHandle::new(asks_tell);
     let (watches, watch_asks) = WatchHandle::new();
 
-    let RecoveredMember { log, snapshotting, journal, lock } = on_disk;
+    let RecoveredStorage { log, snapshotting, journal, lock } = on_disk;
     let lock = Arc::new(lock);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())
@@ -381,7 +381,7 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
         metrics.quota(bytes);
     }
     let unsent = UnreadAnswers::new(config.unsent_bytes_max);
-    let logins = Arc::new(Logins::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
+    let logins = Arc::new(AuthState::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
     let views = Arc::<PublishedView>::default();
     let workers = Arc::new(Workers::new(&config.name).map_err(StartError::Thread)?);
     let inside = ClientBackend {

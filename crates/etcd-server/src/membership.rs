@@ -9,7 +9,7 @@ use super::peer::http::{empty, request, whole};
 use super::status::StatusBoard;
 use consensus::{NodeId, Role};
 use etcd::bootstrap::member_id;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::peer::http::promote_path;
 use etcd::url::Url;
 use hyper::{Method, StatusCode};
@@ -34,15 +34,15 @@ const ASKING: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) enum MembershipRefusal {
     /// For a reason that etcd's clients know.
-    Known(Known),
+    Known(KnownError),
     /// The log's order made it no change.
     Invalid(KeyspaceError),
     /// Nobody knows whether they do.
     NoAnswer(NoAnswer),
 }
 
-impl From<Known> for MembershipRefusal {
-    fn from(known: Known) -> MembershipRefusal {
+impl From<KnownError> for MembershipRefusal {
+    fn from(known: KnownError) -> MembershipRefusal {
         MembershipRefusal::Known(known)
     }
 }
@@ -91,7 +91,7 @@ impl Membership {
         let members = self.members().await?;
         // Two learners at a time are one too many for all members, Go's included.
         if members.iter().any(|member| member.becomes_voter) {
-            return Err(Known::TooManyLearners.into());
+            return Err(KnownError::TooManyLearners.into());
         }
         // Beside one that stays a learner, a new voter counts from the beginning, as in etcd.
         let crowded = members.iter().any(|member| member.is_learner);
@@ -140,7 +140,7 @@ impl Membership {
                 }
             }
             if Instant::now() >= until {
-                return Err(Known::Timeout.into());
+                return Err(KnownError::Timeout.into());
             }
         }
     }
@@ -148,35 +148,36 @@ impl Membership {
     async fn promote_here(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
         let members = self.agreed_members().await?.members;
         match members.iter().find(|member| member.id == id) {
-            None => return Err(Known::MemberNotFound.into()),
-            Some(member) if !member.is_learner => return Err(Known::MemberNotLearner.into()),
+            None => return Err(KnownError::MemberNotFound.into()),
+            Some(member) if !member.is_learner => return Err(KnownError::MemberNotLearner.into()),
             Some(_) => {}
         }
         let in_sync = |learner: &LearnerProgress| learner.id.0 == id && learner.matched * 100 >= learner.last * READY_PERCENT;
         if !self.board.learners().iter().any(in_sync) {
-            return Err(Known::LearnerNotReady.into());
+            return Err(KnownError::LearnerNotReady.into());
         }
         // The learner counts as started (etcd's IsReadyToPromoteMember).
         let started = started(&members) + 1;
         if self.strict && started < quorum(voters(&members).count() + 1) {
-            return Err(Known::MemberNotEnoughStarted.into());
+            return Err(KnownError::MemberNotEnoughStarted.into());
         }
         self.change(MemberChange::Promote { id }).await
     }
 
     /// Asks another member that leads, of either kind. `None`: it does not lead, or does not answer.
-    async fn promote_at(&self, leader: NodeId, id: u64) -> Result<(), Option<Known>> {
+    async fn promote_at(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
         let peer = self.transport.peer(leader).ok_or(None)?;
         for url in peer.urls.all() {
             let Ok(request) = request(Method::POST, &url, &promote_path(id), empty()) else { continue };
             let answer = async { whole(self.transport.shared.client.ask(request).await?).await };
             let Ok(Ok((head, body))) = timeout(self.patience, answer).await else { continue };
-            let says = |known: Known| String::from_utf8_lossy(&body).contains(known.text().trim_start_matches("etcdserver: "));
+            let says =
+                |known: KnownError| String::from_utf8_lossy(&body).contains(known.text().trim_start_matches("etcdserver: "));
             return match head.status() {
                 StatusCode::OK => Ok(()),
-                StatusCode::NOT_FOUND => Err(Some(Known::MemberNotFound)),
-                StatusCode::PRECONDITION_FAILED if says(Known::LearnerNotReady) => Err(Some(Known::LearnerNotReady)),
-                StatusCode::PRECONDITION_FAILED if says(Known::MemberNotLearner) => Err(Some(Known::MemberNotLearner)),
+                StatusCode::NOT_FOUND => Err(Some(KnownError::MemberNotFound)),
+                StatusCode::PRECONDITION_FAILED if says(KnownError::LearnerNotReady) => Err(Some(KnownError::LearnerNotReady)),
+                StatusCode::PRECONDITION_FAILED if says(KnownError::MemberNotLearner) => Err(Some(KnownError::MemberNotLearner)),
                 _ => Err(None),
             };
         }
@@ -184,35 +185,35 @@ impl Membership {
     }
 
     /// etcd's mayAddMember. Who is a learner first endangers no quorum, so that only one that is counted at once is judged by the links.
-    fn check_addition(&self, members: &[Member], counted_at_once: bool) -> Result<(), Known> {
+    fn check_addition(&self, members: &[Member], counted_at_once: bool) -> Result<(), KnownError> {
         let voting = voters(members).count();
         if counted_at_once && voting < 3 {
-            return Err(Known::TooManyLearners);
+            return Err(KnownError::TooManyLearners);
         }
         if !self.strict {
             return Ok(());
         }
         let started = started(members);
         if started < quorum(voting + 1) && !(started == 1 && voting == 1) {
-            return Err(Known::MemberNotEnoughStarted);
+            return Err(KnownError::MemberNotEnoughStarted);
         }
         if voting > 1 && self.healthy(members) < quorum(voting + usize::from(counted_at_once)) {
-            return Err(Known::Unhealthy);
+            return Err(KnownError::Unhealthy);
         }
         Ok(())
     }
 
     /// etcd's mayRemoveMember.
-    fn check_removal(&self, members: &[Member], id: u64) -> Result<(), Known> {
+    fn check_removal(&self, members: &[Member], id: u64) -> Result<(), KnownError> {
         let voting = voters(members).count();
         let left: Vec<Member> = members.iter().filter(|member| member.id != id).cloned().collect();
         if started(&left) < quorum(voters(&left).count()) {
-            return Err(Known::MemberNotEnoughStarted);
+            return Err(KnownError::MemberNotEnoughStarted);
         }
         // Who is down is no part of the quorum that works.
         let is_down = id != self.me().0 && !self.transport.connected().contains_key(&NodeId(id));
         if !is_down && self.healthy(members).saturating_sub(1) < quorum(voting.saturating_sub(1)) {
-            return Err(Known::Unhealthy);
+            return Err(KnownError::Unhealthy);
         }
         Ok(())
     }
@@ -229,7 +230,7 @@ impl Membership {
     async fn change(&self, change: MemberChange) -> Result<MembersAnswer, MembershipRefusal> {
         // In the log, member 0 stands for no change at all, which nobody answers.
         if change.member() == 0 {
-            return Err(Known::MemberNotFound.into());
+            return Err(KnownError::MemberNotFound.into());
         }
         info!(?change, "changing the members");
         match self.handle.ask(Operation::Write(Command::Member(change))).await {
@@ -245,7 +246,7 @@ impl Membership {
     }
 
     async fn agreed_members(&self) -> Result<MembersAnswer, MembershipRefusal> {
-        self.handle.agreed_members().await.ok_or(MembershipRefusal::Known(Known::Timeout))
+        self.handle.agreed_members().await.ok_or(MembershipRefusal::Known(KnownError::Timeout))
     }
 
     fn me(&self) -> NodeId {
@@ -298,11 +299,11 @@ fn is_gos(transport: &Transport, peer: NodeId) -> bool {
 }
 
 /// The URLs, as they are compared and hashed.
-fn urls(urls: &[String]) -> Result<Vec<String>, Known> {
+fn urls(urls: &[String]) -> Result<Vec<String>, KnownError> {
     let mut urls: Vec<Url> =
-        urls.iter().map(|url| Url::parse(url)).collect::<Result<_, _>>().map_err(|_| Known::MemberBadUrls)?;
+        urls.iter().map(|url| Url::parse(url)).collect::<Result<_, _>>().map_err(|_| KnownError::MemberBadUrls)?;
     urls.sort();
-    if urls.is_empty() { Err(Known::MemberBadUrls) } else { Ok(urls.iter().map(Url::to_string).collect()) }
+    if urls.is_empty() { Err(KnownError::MemberBadUrls) } else { Ok(urls.iter().map(Url::to_string).collect()) }
 }
 
 fn voters(members: &[Member]) -> impl Iterator<Item = &Member> {

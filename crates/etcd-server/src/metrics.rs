@@ -45,7 +45,7 @@ use std::hash::Hash;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-type Number = Gauge<u64, AtomicU64>;
+type IntegerGauge = Gauge<u64, AtomicU64>;
 type Histograms<L> = Family<L, Histogram, fn() -> Histogram>;
 
 /// What takes longer to apply is slow (etcd: warning-apply-duration).
@@ -54,18 +54,18 @@ const SLOW_APPLY: Duration = Duration::from_millis(100);
 /// All metrics of one member.
 pub(crate) struct Metrics {
     registry: Registry,
-    has_leader: Number,
-    is_leader: Number,
-    is_learner: Number,
+    has_leader: IntegerGauge,
+    is_leader: IntegerGauge,
+    is_learner: IntegerGauge,
     leader_changes: Counter,
-    committed: Number,
-    applied: Number,
-    pending: Number,
+    committed: IntegerGauge,
+    applied: IntegerGauge,
+    pending: IntegerGauge,
     proposals_failed: Counter,
     read_indexes_failed: Counter,
     slow_read_indexes: Counter,
     slow_applies: Counter,
-    cluster_version: Family<Label, Number>,
+    cluster_version: Family<Label, IntegerGauge>,
     quota: QuotaBytes,
     health: HealthMetrics,
     mvcc: MvccMetrics,
@@ -88,9 +88,9 @@ impl Metrics {
     pub(crate) fn new(me: NodeId) -> Metrics {
         let mut registry = Registry::default();
         let r = &mut registry;
-        let version: Family<Label, Number> = metric(r, "etcd_server_version", "Which version is running");
+        let version: Family<Label, IntegerGauge> = metric(r, "etcd_server_version", "Which version is running");
         version.get_or_create(&Label("server_version", SERVER.to_owned())).set(1);
-        let id: Family<Label, Number> = metric(r, "etcd_server_id", "Member ID in hexadecimal");
+        let id: Family<Label, IntegerGauge> = metric(r, "etcd_server_id", "Member ID in hexadecimal");
         id.get_or_create(&Label("server_id", me.to_string())).set(1);
         let quota = QuotaBytes::default();
         r.register_collector(Box::new(quota.clone()));
@@ -124,7 +124,7 @@ impl Metrics {
     /// What there is to say before the member takes part: that it runs, and has no leader.
     pub(crate) fn before_start() -> String {
         let mut registry = Registry::default();
-        let _: Number = metric(&mut registry, "etcd_server_has_leader", "Whether a leader exists");
+        let _: IntegerGauge = metric(&mut registry, "etcd_server_has_leader", "Whether a leader exists");
         registry.register_collector(Box::new(process::ProcessCollector));
         let mut text = String::new();
         encode(&mut text, &registry).expect("a string takes everything");

@@ -50,7 +50,7 @@ use http::HttpClient;
 use hyper::header::HeaderMap;
 use identity::{Identity, PeerUrls};
 use inbox::{Inbox, PeerEvent};
-use known_members::{KnownMembers, PeerRejected};
+use known_members::{KnownMembers, PeerRejection};
 use link::Link;
 use members::PeerTable;
 use outbox::{Outbox, PushResult};
@@ -97,16 +97,16 @@ impl TransportState {
 
     /// Whether anything may be taken from the member at the other end of `link`, which says this of itself: not if it belongs to another
     /// founding. Then what stands between the two ends, too: they may have learned only since what parts them.
-    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerRejected> {
+    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerRejection> {
         let met = self.answered(link.peer(), headers).await;
-        if matches!(met, Err(PeerRejected::OtherHistory(_))) {
+        if matches!(met, Err(PeerRejection::OtherHistory(_))) {
             link.part();
         }
         met
     }
 
     /// Whether what `peer` answered with these headers may be used.
-    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejected> {
+    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejection> {
         let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
         // Another cluster altogether is refused in other words.
         if cluster.is_some_and(|id| id != format!("{:x}", self.identity.cluster)) {

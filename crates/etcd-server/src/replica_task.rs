@@ -4,7 +4,7 @@
 //! goes together.
 
 use super::assemble::StoredCluster;
-use super::auth::Logins;
+use super::auth::AuthState;
 use super::decision_log::DecisionLog;
 use super::disk::{DataCommand, DiskEvent, LogCommand, ReadCommand, SnapshotTransfers};
 use super::engine::{Effect, Event, Machine, Replica};
@@ -73,7 +73,7 @@ pub(crate) struct Outputs {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
     pub(crate) unsent: UnreadAnswers,
-    pub(crate) logins: Arc<Logins>,
+    pub(crate) logins: Arc<AuthState>,
     pub(crate) diary: DecisionLog,
 }
 

@@ -38,24 +38,24 @@ impl UnreadAnswers {
 
 /// The memory that an answer uses between the replica and the client. The last holder releases it, even if the client has left.
 #[derive(Clone, Debug)]
-pub(crate) struct AnswerSize(Option<Arc<OnceLock<BudgetShare>>>);
+pub(crate) struct AnswerReservation(Option<Arc<OnceLock<BudgetShare>>>);
 
-impl Default for AnswerSize {
+impl Default for AnswerReservation {
     /// Of an answer that is still to come.
-    fn default() -> AnswerSize {
-        AnswerSize(Some(Arc::default()))
+    fn default() -> AnswerReservation {
+        AnswerReservation(Some(Arc::default()))
     }
 }
 
-impl AnswerSize {
+impl AnswerReservation {
     /// Of an answer that does not count.
-    pub(crate) fn none() -> AnswerSize {
-        AnswerSize(None)
+    pub(crate) fn none() -> AnswerReservation {
+        AnswerReservation(None)
     }
 
     /// Of an answer that is there.
-    pub(crate) fn of(unsent: &UnreadAnswers, bytes: usize) -> AnswerSize {
-        AnswerSize(Some(Arc::new(unsent.hold(bytes).into())))
+    pub(crate) fn of(unsent: &UnreadAnswers, bytes: usize) -> AnswerReservation {
+        AnswerReservation(Some(Arc::new(unsent.hold(bytes).into())))
     }
 
     /// The answer is there, and this is what it takes.
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn an_answer_counts_until_nobody_has_it() {
         let unsent = UnreadAnswers::new(100);
-        let (asked, asks) = (AnswerSize::default(), AnswerSize::default());
+        let (asked, asks) = (AnswerReservation::default(), AnswerReservation::default());
         let waiting = asked.clone();
         waiting.count(&unsent, 150);
         asks.count(&unsent, 60);

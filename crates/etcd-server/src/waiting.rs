@@ -2,7 +2,7 @@
 
 use super::handle::RequestOutcome;
 use super::metrics::Metrics;
-use super::unread::{AnswerSize, UnreadAnswers};
+use super::unread::{AnswerReservation, UnreadAnswers};
 use keyspace::Answer;
 use replica::{Refusal, Token};
 use std::collections::HashMap;
@@ -22,7 +22,7 @@ pub(crate) struct PendingRequests {
 
 struct PendingRequest {
     answer: oneshot::Sender<RequestOutcome>,
-    held: AnswerSize,
+    held: AnswerReservation,
     by: AnswerSource,
 }
 
@@ -45,7 +45,7 @@ impl PendingRequests {
     }
 
     /// Registers a pending request and returns a unique token for it.
-    pub(crate) fn add(&mut self, answer: oneshot::Sender<RequestOutcome>, held: AnswerSize, by: AnswerSource) -> Token {
+    pub(crate) fn add(&mut self, answer: oneshot::Sender<RequestOutcome>, held: AnswerReservation, by: AnswerSource) -> Token {
         self.last += 1;
         let token = Token(self.last);
         self.requests.insert(token, PendingRequest { answer, held, by });

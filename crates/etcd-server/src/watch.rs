@@ -1,7 +1,7 @@
 //! Connects clients' watch streams to the replica's task.
 //!
 //! ```text
-//!   listen/watch ── WatchAsk ──▶ Streams, beside the replica ── StreamMessage ──▶ listen/watch ──▶ HTTP/2
+//!   listen/watch ─ WatchCommand ▶ Streams, beside the replica ── StreamMessage ──▶ listen/watch ──▶ HTTP/2
 //!    one per client stream        keyspace::Watches                                a queue for each stream, as long as its room
 //!         ╰────────────────────── took ◀─────────────────────────────────────────────╯
 //! ```
@@ -16,7 +16,7 @@ pub(crate) use metrics::WatchMetrics;
 pub(crate) use streams::Streams;
 
 use super::budget::BudgetShare;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd_member::WatchStreamRequest;
 use keyspace::{StreamId, WatchResponse};
 use std::sync::Arc;
@@ -49,7 +49,7 @@ pub(crate) enum StreamMessage {
     /// Something that happened.
     News(WatchResponse),
     /// The stream ends.
-    End(Known),
+    End(KnownError),
 }
 
 /// A handle through which watch streams send commands.

@@ -33,25 +33,25 @@ macro_rules! known {
     ($($name:ident $code:ident $text:literal)*) => {
         /// An error that etcd's clients know.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub enum Known {
+        pub enum KnownError {
             $(#[doc = $text] $name,)*
         }
 
-        impl Known {
+        impl KnownError {
             /// All of them.
-            pub const ALL: &[Known] = &[$(Known::$name),*];
+            pub const ALL: &[KnownError] = &[$(KnownError::$name),*];
 
             /// The gRPC code.
             pub fn code(self) -> Code {
                 match self {
-                    $(Known::$name => Code::$code,)*
+                    $(KnownError::$name => Code::$code,)*
                 }
             }
 
             /// The text, word for word.
             pub fn text(self) -> &'static str {
                 match self {
-                    $(Known::$name => concat!("etcdserver: ", $text),)*
+                    $(KnownError::$name => concat!("etcdserver: ", $text),)*
                 }
             }
         }
@@ -131,34 +131,34 @@ known! {
     DeadlineExceeded DeadlineExceeded "context deadline exceeded"
 }
 
-impl Known {
+impl KnownError {
     /// The error that a text stands for.
-    pub fn of(text: &str) -> Option<Known> {
-        Known::ALL.iter().copied().find(|known| known.text() == text)
+    pub fn of(text: &str) -> Option<KnownError> {
+        KnownError::ALL.iter().copied().find(|known| known.text() == text)
     }
 
     /// The error that the keyspace means; `None` for what etcd has no error for.
-    fn of_keyspace(error: &KeyspaceError) -> Option<Known> {
+    fn of_keyspace(error: &KeyspaceError) -> Option<KnownError> {
         Some(match error {
-            KeyspaceError::EmptyKey => Known::EmptyKey,
-            KeyspaceError::KeyNotFound => Known::KeyNotFound,
-            KeyspaceError::ValueProvided => Known::ValueProvided,
-            KeyspaceError::LeaseProvided => Known::LeaseProvided,
-            KeyspaceError::TooManyOps => Known::TooManyOps,
-            KeyspaceError::DuplicateKey => Known::DuplicateKey,
-            KeyspaceError::Compacted => Known::Compacted,
-            KeyspaceError::FutureRevision => Known::FutureRevision,
-            KeyspaceError::NoSpace => Known::NoSpace,
-            KeyspaceError::Corrupt => Known::Corrupt,
-            KeyspaceError::LeaseNotFound => Known::LeaseNotFound,
-            KeyspaceError::LeaseExists => Known::LeaseExists,
-            KeyspaceError::LeaseTtlTooLarge => Known::LeaseTtlTooLarge,
-            KeyspaceError::MemberExists => Known::MemberExists,
-            KeyspaceError::PeerUrlExists => Known::PeerUrlExists,
-            KeyspaceError::MemberNotFound => Known::MemberNotFound,
-            KeyspaceError::MemberNotLearner => Known::MemberNotLearner,
-            KeyspaceError::TooManyLearners => Known::TooManyLearners,
-            KeyspaceError::Auth(error) => return Known::of(&error.to_string()),
+            KeyspaceError::EmptyKey => KnownError::EmptyKey,
+            KeyspaceError::KeyNotFound => KnownError::KeyNotFound,
+            KeyspaceError::ValueProvided => KnownError::ValueProvided,
+            KeyspaceError::LeaseProvided => KnownError::LeaseProvided,
+            KeyspaceError::TooManyOps => KnownError::TooManyOps,
+            KeyspaceError::DuplicateKey => KnownError::DuplicateKey,
+            KeyspaceError::Compacted => KnownError::Compacted,
+            KeyspaceError::FutureRevision => KnownError::FutureRevision,
+            KeyspaceError::NoSpace => KnownError::NoSpace,
+            KeyspaceError::Corrupt => KnownError::Corrupt,
+            KeyspaceError::LeaseNotFound => KnownError::LeaseNotFound,
+            KeyspaceError::LeaseExists => KnownError::LeaseExists,
+            KeyspaceError::LeaseTtlTooLarge => KnownError::LeaseTtlTooLarge,
+            KeyspaceError::MemberExists => KnownError::MemberExists,
+            KeyspaceError::PeerUrlExists => KnownError::PeerUrlExists,
+            KeyspaceError::MemberNotFound => KnownError::MemberNotFound,
+            KeyspaceError::MemberNotLearner => KnownError::MemberNotLearner,
+            KeyspaceError::TooManyLearners => KnownError::TooManyLearners,
+            KeyspaceError::Auth(error) => return KnownError::of(&error.to_string()),
             KeyspaceError::Unsupported(_) => return None,
         })
     }
@@ -173,15 +173,15 @@ pub struct ClientError {
     pub text: Cow<'static, str>,
 }
 
-impl From<Known> for ClientError {
-    fn from(known: Known) -> ClientError {
+impl From<KnownError> for ClientError {
+    fn from(known: KnownError) -> ClientError {
         ClientError { code: known.code(), text: Cow::Borrowed(known.text()) }
     }
 }
 
 impl From<KeyspaceError> for ClientError {
     fn from(error: KeyspaceError) -> ClientError {
-        match Known::of_keyspace(&error) {
+        match KnownError::of_keyspace(&error) {
             Some(known) => known.into(),
             None => {
                 let code = if matches!(error, KeyspaceError::Auth(_)) { Code::Unknown } else { Code::Unimplemented };
@@ -213,10 +213,10 @@ mod tests {
 
     #[test]
     fn texts_tell_errors_apart() {
-        for &known in Known::ALL {
-            assert_eq!(Known::of(known.text()), Some(known));
+        for &known in KnownError::ALL {
+            assert_eq!(KnownError::of(known.text()), Some(known));
         }
-        assert_eq!(Known::of("etcdserver: nonsense"), None);
+        assert_eq!(KnownError::of("etcdserver: nonsense"), None);
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub struct Membership {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct StoreJson {
+struct SnapFileRecord {
     #[prost(uint32, optional, tag = "1")]
     checksum: Option<u32>,
     #[prost(bytes = "bytes", optional, tag = "2")]
@@ -90,7 +90,7 @@ impl Node {
 pub fn membership(file: Bytes) -> Result<Membership, Malformed> {
     let protobuf = |what| move |source| Malformed::Protobuf { what, source };
     let senseless = |why: &str| Malformed::Json { what: "a snapshot of the v2 store", why: why.to_owned() };
-    let StoreJson { checksum, data } = StoreJson::decode(file).map_err(protobuf("snappb.snapshot"))?;
+    let SnapFileRecord { checksum, data } = SnapFileRecord::decode(file).map_err(protobuf("snappb.snapshot"))?;
     let data = data.unwrap_or_default();
     if checksum != Some(crc32c::crc32c(&data)) {
         return Err(senseless("its checksum is of other data"));
@@ -126,7 +126,7 @@ pub fn encode_file(cluster: &Membership) -> Vec<u8> {
     let Position { epoch, index } = cluster.position;
     let metadata = raftpb::SnapshotMetadata { conf_state: Some(conf_state), index: Some(index), term: Some(epoch) };
     let data = Bytes::from(raftpb::Snapshot { data: Some(store(cluster).into()), metadata: Some(metadata) }.encode_to_vec());
-    StoreJson { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
+    SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
 }
 
 /// The name of that file.
@@ -195,7 +195,7 @@ mod tests {
         let metadata = raftpb::SnapshotMetadata { index: Some(9), term: Some(3), ..raftpb::SnapshotMetadata::default() };
         let snapshot = raftpb::Snapshot { data: Some(json.to_owned().into()), metadata: Some(metadata) };
         let data = Bytes::from(snapshot.encode_to_vec());
-        StoreJson { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec().into()
+        SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec().into()
     }
 
     #[test]

@@ -38,9 +38,9 @@ pub enum Query {
     /// All leases.
     Leases,
     /// What happened to leases here.
-    LeaseTally,
+    LeaseCounts,
     /// What was done with keys here.
-    KeyTally,
+    OperationCounts,
     /// The checksum by which members compare themselves, up to a revision; 0: now.
     HashKv {
         /// The revision.
@@ -134,10 +134,10 @@ pub enum Answer {
     },
     /// To `Query::LeaseRenew`; a lease that does not exist is [`KeyspaceError::LeaseNotFound`].
     LeaseRenewal(Renewal),
-    /// To `Query::LeaseTally`.
-    LeaseTally(Box<LeaseCounts>),
-    /// To `Query::KeyTally`.
-    KeyTally(KeyCounts),
+    /// To `Query::LeaseCounts`.
+    LeaseCounts(Box<LeaseCounts>),
+    /// To `Query::OperationCounts`.
+    OperationCounts(OperationCounts),
     /// To `Query::Leases`: by what they have left if this member leads, else by id.
     Leases {
         /// The revision now.
@@ -255,7 +255,7 @@ pub struct LeaseAnswer {
 
 /// Operation counts since this machine was created. They are not part of its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct KeyCounts {
+pub struct OperationCounts {
     /// Ranges that transactions read.
     pub ranges: u64,
     /// Puts, also of transactions.

@@ -35,7 +35,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Position, SmallMap};
-use login_event::LoginAccount;
+use login_event::LoginEventQueue;
 
 /// The user and the role that may do everything.
 pub const ROOT: &[u8] = b"root";
@@ -99,7 +99,7 @@ impl AuthStore {
 pub(crate) struct Auth {
     /// Views share it.
     pub(crate) store: Arc<AuthStore>,
-    pub(crate) account: LoginAccount,
+    pub(crate) account: LoginEventQueue,
 }
 
 impl Auth {

@@ -12,7 +12,7 @@
 //! version. A deletion has version 0. The newest mark lies outside the list, so that a key that was written once, as most are,
 //! needs no list.
 
-use crate::shared_map::{Count, Counted, SharedMap};
+use crate::shared_map::{Counted, LiveCount, SharedMap};
 use crate::{KeyValue, Revision};
 use bytes::Bytes;
 
@@ -82,12 +82,15 @@ fn mark(&(at, OlderRevision { created, version }): &(Revision, OlderRevision)) -
 
 /// A key counts while it exists.
 impl Counted for KeyHistory {
-    fn count(&self) -> Count {
-        Count { alive: self.is_alive().into(), since: if self.is_alive() { self.latest.created } else { self.latest.at.main } }
+    fn count(&self) -> LiveCount {
+        LiveCount {
+            alive: self.is_alive().into(),
+            since: if self.is_alive() { self.latest.created } else { self.latest.at.main },
+        }
     }
 
     fn counts_at(&self, revision: i64) -> bool {
-        let Count { alive, since } = self.count();
+        let LiveCount { alive, since } = self.count();
         if since <= revision { alive == 1 } else { self.get(revision).is_some() }
     }
 }

@@ -1,7 +1,7 @@
 //! The index: every key, and at which revisions it was changed.
 
 use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
-use crate::shared_map::{Count, Counted, Leaf, SharedMap};
+use crate::shared_map::{Counted, Leaf, LiveCount, SharedMap};
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
 
@@ -94,7 +94,7 @@ impl Index {
             if history.is_alive() {
                 let written = history.latest().at;
                 history.push(KeyRevision::deletion(at));
-                *counted += Count { alive: -1, since: at.main };
+                *counted += LiveCount { alive: -1, since: at.main };
                 deleted(DeletedKey { key, at, written, lease: core::mem::take(&mut history.lease) });
                 at.sub += 1;
             }
@@ -145,7 +145,7 @@ impl Index {
     fn walk(
         &mut self,
         range: KeyRange<'_>,
-        visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut Count) -> ForgetOutcome,
+        visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut LiveCount) -> ForgetOutcome,
     ) -> Option<Bytes> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         let (mut next_leaf, mut later) = (None, None);
@@ -183,8 +183,8 @@ fn enter(leaf: Leaf<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, leas
         leaf.entries.insert(leaf.at, (Bytes::copy_from_slice(key), KeyHistory::new(mark)));
     }
     let (key, history) = &mut leaf.entries[leaf.at];
-    let Count { alive, since } = history.count();
-    *leaf.counted += Count { alive: alive - i64::from(was_alive), since };
+    let LiveCount { alive, since } = history.count();
+    *leaf.counted += LiveCount { alive: alive - i64::from(was_alive), since };
     PutOutcome { key: key.clone(), mark, old_lease: core::mem::replace(&mut history.lease, lease) }
 }
 

@@ -59,8 +59,8 @@ mod watch;
 mod write;
 
 pub use answer::{
-    Answer, DeleteRangeAnswer, HashKv, KeyCounts, KeyValue, LeaseAnswer, MembersAnswer, OpAnswer, PutAnswer, Query, RangeAnswer,
-    Response, Status, TxnAnswer,
+    Answer, DeleteRangeAnswer, HashKv, KeyValue, LeaseAnswer, MembersAnswer, OpAnswer, OperationCounts, PutAnswer, Query,
+    RangeAnswer, Response, Status, TxnAnswer,
 };
 pub use auth::{
     AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, Credentials, LoginEvent, PasswordHash, Permission, PermissionKind,
@@ -86,7 +86,7 @@ pub use request::{
 };
 pub use restore::SnapshotHead;
 pub use revision::Revision;
-pub use shared_map::{Count, Counted, Leaf, SharedMap};
+pub use shared_map::{Counted, Leaf, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
 pub use values::{Change, MemoryValues, ReadValues, SharedValues, UnwrittenChanges, Values};
 pub use watch::{
@@ -137,7 +137,7 @@ pub struct Keyspace<V = MemoryValues> {
     unfinished: Option<UnfinishedCommand>,
     /// Answers that are not complete, by what holds back the sweep for them.
     unanswered: SmallMap<u64, RangeFetch>,
-    tally: KeyCounts,
+    tally: OperationCounts,
     /// So many keys are deleted in one part.
     keys_per_part: usize,
     /// So many may still be deleted before the rest has to wait for the next part.
@@ -192,7 +192,7 @@ impl<V: Values> Keyspace<V> {
             auth: Auth::default(),
             unfinished: None,
             unanswered: SmallMap::new(),
-            tally: KeyCounts::default(),
+            tally: OperationCounts::default(),
             keys_per_part: apply::KEYS_PER_PART,
             room: apply::KEYS_PER_PART,
             sweep: None,
@@ -421,8 +421,8 @@ impl<V: Values> StateMachine for Keyspace<V> {
                 let lease = self.leases.answer(id, keys).map(|lease| LeaseAnswer { left: self.expiry.left(id), ..lease });
                 Ok(Answer::Lease { revision, lease })
             }
-            Query::LeaseTally => Ok(Answer::LeaseTally(Box::new(self.expiry.tally))),
-            Query::KeyTally => Ok(Answer::KeyTally(self.tally)),
+            Query::LeaseCounts => Ok(Answer::LeaseCounts(Box::new(self.expiry.tally))),
+            Query::OperationCounts => Ok(Answer::OperationCounts(self.tally)),
             // To look at a lease is no sign of life.
             Query::LeaseRenew { .. } => Ok(Answer::LeaseRenewal(Renewal::NotLeader)),
             Query::Leases => Ok(Answer::Leases { revision, ids: self.expiry.in_order(self.leases.ids()) }),

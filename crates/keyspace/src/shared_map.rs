@@ -17,7 +17,7 @@ mod edit;
 #[cfg(test)]
 mod tests;
 
-pub use count::{Count, Counted};
+pub use count::{Counted, LiveCount};
 pub use edit::Leaf;
 
 use alloc::sync::Arc;
@@ -42,7 +42,7 @@ enum Node<K, V> {
 struct Child<K, V> {
     /// No key below is smaller, and all keys below the child before it are. Of a first child it means nothing.
     from: K,
-    count: Count,
+    count: LiveCount,
     node: Arc<Node<K, V>>,
 }
 

@@ -88,8 +88,8 @@ pub(crate) fn takes_turns(query: &Query) -> bool {
         Query::May(right) => !matches!(right, Privilege::LoggedIn | Privilege::Root | Privilege::RenewLease(_)),
         Query::Lease { keys: false, .. }
         | Query::LeaseRenew { .. }
-        | Query::LeaseTally
-        | Query::KeyTally
+        | Query::LeaseCounts
+        | Query::OperationCounts
         | Query::Members
         | Query::Status
         | Query::CompactionHashes

@@ -423,6 +423,6 @@ fn an_end_that_an_alarm_forbids_is_tried_again() {
     assert_eq!(cluster.machines[0].status().alarms, Vec::<Alarm>::new());
     cluster.pass(Duration::from_secs(3), true);
     assert!(!cluster.exists(7));
-    let Ok(Answer::LeaseTally(tally)) = cluster.machines[0].read(Query::LeaseTally) else { panic!("no tally") };
+    let Ok(Answer::LeaseCounts(tally)) = cluster.machines[0].read(Query::LeaseCounts) else { panic!("no tally") };
     assert_eq!((tally.granted, tally.revoked, tally.expired), (1, 1, 1));
 }

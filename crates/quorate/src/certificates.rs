@@ -10,7 +10,7 @@
 use crate::client::DevFiles;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tls::{CertificateRequest, Connector, Issuer, KeyPair, Settings, TlsError};
+use tls::{CertificateParams, Connector, Issuer, KeyPair, Settings, TlsError};
 
 /// Ten years: a cluster to play with shall not end by itself.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
@@ -37,8 +37,8 @@ impl Certificates {
     fn make(&self) -> Result<(), TlsError> {
         let issuer = Issuer::new("quorate dev", GOOD_FOR)?;
         let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-        let member = issuer.issue(CertificateRequest { common_name: "member", hosts: &hosts, good_for: GOOD_FOR })?;
-        let client = issuer.issue(CertificateRequest { common_name: "root", hosts: &[], good_for: GOOD_FOR })?;
+        let member = issuer.issue(CertificateParams { common_name: "member", hosts: &hosts, good_for: GOOD_FOR })?;
+        let client = issuer.issue(CertificateParams { common_name: "root", hosts: &[], good_for: GOOD_FOR })?;
         issuer.issued.write(&self.0, "ca")?;
         member.write(&self.0, "member")?;
         client.write(&self.0, "client").map(drop)

@@ -9,7 +9,9 @@ mod snapshot;
 mod tls;
 
 pub(crate) use self::tls::TlsArgs;
-pub(crate) use bench::{BenchCommand, FailoverArgs, FailoverPeer, ZooKeeperBench, ZooKeeperServer, ZooKeeperWorkload, etcd};
+pub(crate) use bench::{
+    BenchCommand, FailoverArgs, FailoverServerKind, ZooKeeperBench, ZooKeeperServer, ZooKeeperWorkload, etcd,
+};
 pub(crate) use client::{
     ClientArgs, CompactArgs, DelArgs, GetArgs, KeyRangeArgs, LeaseCommand, LeaseId, MemberCommand, Order, OutputForm, PutArgs,
     SortBy, TxnArgs, WatchArgs, lease_id,
@@ -17,7 +19,7 @@ pub(crate) use client::{
 pub(crate) use login::{AuthCommand, LoginArgs, Permission, RoleCommand, Secret, UserCommand};
 pub(crate) use recover::{RecoverArgs, ToEtcdArgs};
 pub(crate) use restore::RestoreArgs;
-pub(crate) use snapshot::{SaveSnapshot, SnapshotCommand, SnapshotFile};
+pub(crate) use snapshot::{SnapshotCommand, SnapshotSaveArgs, SnapshotStatusArgs};
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use std::path::PathBuf;

@@ -22,7 +22,7 @@ mod password;
 mod print;
 mod streams;
 
-use arguments::{ParsedCommand, ParsedRequest};
+use arguments::{ParsedCommand, ParsedCommandLine};
 use commands::CommandKind;
 use fault::Fault;
 use print::Printer;
@@ -42,9 +42,9 @@ pub(crate) fn run_utl(arguments: &[String]) -> ExitCode {
 fn run_as(arguments: &[String], is_known: fn(CommandKind) -> bool) -> ExitCode {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let done = match arguments::read(arguments, variable) {
-        Ok(ParsedRequest::Help(text)) => print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS),
-        Ok(ParsedRequest::Command(given)) if is_known(given.verb) => perform(&given),
-        Ok(ParsedRequest::Command(_)) => {
+        Ok(ParsedCommandLine::Help(text)) => print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS),
+        Ok(ParsedCommandLine::Command(given)) if is_known(given.verb) => perform(&given),
+        Ok(ParsedCommandLine::Command(_)) => {
             Err(Fault::new("etcdutl does snapshot status, snapshot restore and version here; etcdctl does the rest"))
         }
         Err(fault) => Err(fault),

@@ -95,16 +95,16 @@ impl Output {
 struct Outputs(Mutex<Vec<Output>>);
 
 impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = LogLine<'a>;
+    type Writer = OutputsWriter<'a>;
 
-    fn make_writer(&'a self) -> LogLine<'a> {
-        LogLine(self)
+    fn make_writer(&'a self) -> OutputsWriter<'a> {
+        OutputsWriter(self)
     }
 }
 
-struct LogLine<'a>(&'a Outputs);
+struct OutputsWriter<'a>(&'a Outputs);
 
-impl Write for LogLine<'_> {
+impl Write for OutputsWriter<'_> {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let mut outputs = self.0.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         for output in outputs.iter_mut() {

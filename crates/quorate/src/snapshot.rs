@@ -1,12 +1,12 @@
 //! `quorate snapshot status`: what is in a snapshot file, in etcdutl's figures and forms.
 
-use crate::cli::{OutputForm, SnapshotFile};
+use crate::cli::{OutputForm, SnapshotStatusArgs};
 use crate::client::Table;
 use etcd_server::{SnapshotStatus, snapshot_status};
 use std::process::ExitCode;
 
 /// Prints what is in a snapshot file.
-pub(crate) fn status(options: &SnapshotFile) -> ExitCode {
+pub(crate) fn status(options: &SnapshotStatusArgs) -> ExitCode {
     match snapshot_status(&options.file) {
         Ok(status) => {
             print!("{}", show(&status, options.output));

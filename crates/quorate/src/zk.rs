@@ -17,7 +17,7 @@ mod tree;
 mod watch;
 mod writes;
 
-pub(crate) use encryption::Encryption;
+pub(crate) use encryption::ZkTlsArgs;
 
 pub(crate) use connection::{ClientError, Connection, Session};
 pub(crate) use options::{Action, ConnectionArgs};

@@ -13,7 +13,7 @@ pub enum Decision {
     /// This member stood for election: it asked the others for pre-votes, or for votes.
     Stood {
         /// Pre-votes or votes.
-        ballot: Ballot,
+        ballot: VoteKind,
         /// The term in which this member would lead.
         term: u64,
         /// Why it stood.
@@ -45,7 +45,7 @@ pub enum Decision {
     /// So many voters said no that this member can no longer win.
     Lost {
         /// Pre-votes or votes.
-        ballot: Ballot,
+        ballot: VoteKind,
         /// The term in which this member would have led.
         term: u64,
         /// How many voters said no.
@@ -58,7 +58,7 @@ pub enum Decision {
         /// The candidate.
         candidate: NodeId,
         /// Pre-vote or vote.
-        ballot: Ballot,
+        ballot: VoteKind,
         /// The term in which the candidate would lead.
         term: u64,
     },
@@ -67,7 +67,7 @@ pub enum Decision {
         /// The candidate.
         candidate: NodeId,
         /// Pre-vote or vote.
-        ballot: Ballot,
+        ballot: VoteKind,
         /// The term in which the candidate would lead.
         term: u64,
         /// Why.
@@ -221,7 +221,7 @@ pub enum Decision {
 
 /// The two rounds of an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Ballot {
+pub enum VoteKind {
     /// The pre-vote: "could I win?" It changes no term and no vote (thesis §9.6).
     Pre,
     /// The vote (§5.2).
@@ -363,8 +363,8 @@ pub enum StepDownReason {
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Decision::Stood { ballot: Ballot::Pre, term, why } => write!(f, "stood for pre-vote of term {term}: {why}"),
-            Decision::Stood { ballot: Ballot::Real, term, why } => write!(f, "stood for election in term {term}: {why}"),
+            Decision::Stood { ballot: VoteKind::Pre, term, why } => write!(f, "stood for pre-vote of term {term}: {why}"),
+            Decision::Stood { ballot: VoteKind::Real, term, why } => write!(f, "stood for election in term {term}: {why}"),
             Decision::DidNotStand(unfit) => write!(f, "did not stand: {unfit}"),
             Decision::StoodBack { before, asked_first: true, .. } => write!(f, "stood back for {before}, which asked first"),
             Decision::StoodBack { before, theirs, mine, asked_first: false } => {
@@ -375,8 +375,8 @@ impl fmt::Display for Decision {
             Decision::Lost { ballot, term, against, of } => {
                 write!(f, "lost the {ballot} of term {term}: {against} of {of} said no")
             }
-            Decision::Voted { candidate, ballot: Ballot::Pre, term } => write!(f, "would vote for {candidate} in term {term}"),
-            Decision::Voted { candidate, ballot: Ballot::Real, term } => write!(f, "voted for {candidate} in term {term}"),
+            Decision::Voted { candidate, ballot: VoteKind::Pre, term } => write!(f, "would vote for {candidate} in term {term}"),
+            Decision::Voted { candidate, ballot: VoteKind::Real, term } => write!(f, "voted for {candidate} in term {term}"),
             Decision::RefusedVote { candidate, ballot, term, because } => {
                 write!(f, "refused {candidate} the {ballot} of term {term}: {because}")
             }
@@ -434,11 +434,11 @@ impl fmt::Display for Decision {
     }
 }
 
-impl fmt::Display for Ballot {
+impl fmt::Display for VoteKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Ballot::Pre => "pre-vote",
-            Ballot::Real => "vote",
+            VoteKind::Pre => "pre-vote",
+            VoteKind::Real => "vote",
         })
     }
 }
@@ -534,14 +534,14 @@ mod tests {
     #[test]
     fn decisions_read_as_sentences() {
         let stood = Decision::Stood {
-            ballot: Ballot::Pre,
+            ballot: VoteKind::Pre,
             term: 5,
             why: CampaignReason::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
         };
         assert_eq!(stood.to_string(), "stood for pre-vote of term 5: no heartbeat from 3 for 1.2 s");
         let refused = Decision::RefusedVote {
             candidate: NodeId(2),
-            ballot: Ballot::Real,
+            ballot: VoteKind::Real,
             term: 6,
             because: Refusal::LogBehind { theirs: Position::new(4, 17), mine: Position::new(5, 3) },
         };

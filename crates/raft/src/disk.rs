@@ -21,7 +21,7 @@ use core::time::Duration;
 
 /// The member's view of its disk.
 #[derive(Clone, Debug)]
-pub(crate) struct Disk {
+pub(crate) struct PersistTracker {
     /// The ticket that the next Persist gets.
     next: Ticket,
     confirmed: Ticket,
@@ -80,9 +80,9 @@ impl MessageAwaitingSync {
     }
 }
 
-impl Disk {
-    pub(crate) fn new(synced: u64, committed: u64) -> Disk {
-        Disk {
+impl PersistTracker {
+    pub(crate) fn new(synced: u64, committed: u64) -> PersistTracker {
+        PersistTracker {
             next: Ticket(1),
             confirmed: Ticket(0),
             open: VecDeque::new(),
@@ -286,14 +286,14 @@ mod tests {
         Message { term: 2, body: Body::Appended { upto } }
     }
 
-    fn flush(disk: &mut Disk) -> Ticket {
+    fn flush(disk: &mut PersistTracker) -> Ticket {
         disk.flush(Instant::ZERO, Promise::default()).unwrap().ticket
     }
 
     #[test]
     fn a_rewritten_entry_is_synced_by_its_second_write_only() {
         // Entry 12 of term 1 is being written, then cut, then written anew with term 2. The first write's end says nothing about it.
-        let mut disk = Disk::new(11, 0);
+        let mut disk = PersistTracker::new(11, 0);
         disk.on_append(append(11, &[1]), false);
         let first = flush(&mut disk);
         disk.withhold(disk.synced_by(12), NodeId(2), appended(12));
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn one_confirmation_stands_for_all_before_it() {
-        let mut disk = Disk::new(0, 0);
+        let mut disk = PersistTracker::new(0, 0);
         let mut tickets = vec![];
         for index in 0..3 {
             disk.on_append(append(index, &[1]), false);
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_message_waits_only_for_what_it_depends_on() {
-        let mut disk = Disk::new(5, 0);
+        let mut disk = PersistTracker::new(5, 0);
         disk.on_append(append(5, &[1]), false);
         let log = flush(&mut disk);
         assert_eq!(disk.synced_by(5), Ticket(0));
@@ -339,7 +339,7 @@ mod tests {
 
     #[test]
     fn few_messages_wait_however_long_the_disk_hangs() {
-        let mut disk = Disk::new(0, 0);
+        let mut disk = PersistTracker::new(0, 0);
         disk.on_append(append(0, &[1, 1]), false);
         let log = flush(&mut disk);
         for _ in 0..100 {
@@ -356,7 +356,7 @@ mod tests {
 
     #[test]
     fn the_commit_index_rides_along() {
-        let mut disk = Disk::new(5, 3);
+        let mut disk = PersistTracker::new(5, 3);
         let promise = |committed| Promise { epoch: 1, committed, ..Promise::default() };
         assert_eq!(disk.flush(Instant::ZERO, promise(4)), None, "not worth a sync of its own");
         disk.on_append(append(5, &[1]), false);

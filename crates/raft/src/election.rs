@@ -11,9 +11,9 @@
 use crate::mutant::Mutant;
 use crate::role::{Candidacy, FollowerState, LeaderState, PreCandidacy, Role, UncommittedBytes};
 use crate::vote::VoteRequest;
-use crate::{Ballot, Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason};
+use crate::{Body, CampaignReason, Decision, Ineligibility, Progress, Raft, StepDownReason, VoteKind};
 use alloc::collections::BTreeMap;
-use consensus::{DropReason, EntryKind, Instant, LinkLoss, NodeId, SmallMap, Tally, Ticket};
+use consensus::{DropReason, EntryKind, Instant, LinkLoss, NodeId, SmallMap, Ticket, VoteResult};
 
 impl Raft {
     /// Looks at what time has brought about. Every step begins here, so that a process that was paused learns the truth first.
@@ -96,7 +96,7 @@ impl Raft {
         if let Some((candidate, kept)) = best {
             // Another noticed first and only needs our word.
             self.stand_back(candidate, kept.last, true, Some(CampaignReason::LinkRefused { leader: peer }));
-            self.on_request(VoteRequest { candidate, term: kept.term, last: kept.last, ballot: Ballot::Pre });
+            self.on_request(VoteRequest { candidate, term: kept.term, last: kept.last, ballot: VoteKind::Pre });
         } else if self.is_promotable() {
             self.stand(CampaignReason::LinkRefused { leader: peer });
         }
@@ -140,15 +140,15 @@ impl Raft {
     }
 
     /// An answer to a request of this candidacy.
-    pub(crate) fn on_answer(&mut self, from: NodeId, ballot: Ballot, granted: bool) {
+    pub(crate) fn on_answer(&mut self, from: NodeId, ballot: VoteKind, granted: bool) {
         if !granted {
             self.tell_committed(from);
         }
         let id = self.id();
         let answers = match (&mut self.role, ballot) {
-            (Role::PreCandidate(candidacy), Ballot::Pre) => &mut candidacy.answers,
+            (Role::PreCandidate(candidacy), VoteKind::Pre) => &mut candidacy.answers,
             // Nobody was asked before its own vote was on disk, so nobody can have answered.
-            (Role::Candidate(candidacy), Ballot::Real) if candidacy.answers.contains_key(&id) => &mut candidacy.answers,
+            (Role::Candidate(candidacy), VoteKind::Real) if candidacy.answers.contains_key(&id) => &mut candidacy.answers,
             // A late answer to a role that was left.
             _ => return,
         };
@@ -164,7 +164,7 @@ impl Raft {
         let Role::Candidate(candidacy) = &mut self.role else { return };
         if !candidacy.answers.contains_key(&id) && (self.disk.is_synced(candidacy.own_vote) || bent) {
             candidacy.answers.insert(id, true);
-            self.count(Ballot::Real);
+            self.count(VoteKind::Real);
         }
     }
 
@@ -331,11 +331,11 @@ impl Raft {
         let mut answers = BTreeMap::new();
         answers.insert(self.id(), true);
         self.role = Role::PreCandidate(PreCandidacy { since: self.now, answers, election_at });
-        self.explain(Decision::Stood { ballot: Ballot::Pre, term: self.term + 1, why });
+        self.explain(Decision::Stood { ballot: VoteKind::Pre, term: self.term + 1, why });
         for peer in self.other_voters() {
             self.ask_for_pre_vote(peer);
         }
-        self.count(Ballot::Pre);
+        self.count(VoteKind::Pre);
     }
 
     /// Enters a new term and asks for votes, its own first (§5.2).
@@ -346,7 +346,7 @@ impl Raft {
         self.enter_term(self.term + 1, Some(self.id()));
         let own_vote = self.disk.promised_by();
         self.role = Role::Candidate(Candidacy { answers: BTreeMap::new(), own_vote, transfer, election_at });
-        self.explain(Decision::Stood { ballot: Ballot::Real, term: self.term, why });
+        self.explain(Decision::Stood { ballot: VoteKind::Real, term: self.term, why });
         for peer in self.other_voters() {
             self.ask_for_vote(peer);
         }
@@ -366,7 +366,7 @@ impl Raft {
         self.send_at(self.term, peer, Body::RequestVote { last, transfer }, until);
     }
 
-    fn count(&mut self, ballot: Ballot) {
+    fn count(&mut self, ballot: VoteKind) {
         let answers = match &self.role {
             Role::PreCandidate(candidacy) => &candidacy.answers,
             Role::Candidate(candidacy) => &candidacy.answers,
@@ -376,16 +376,16 @@ impl Raft {
         let said = |what: bool| answers.iter().filter(|&(&id, &it)| it == what && self.members.is_voter(id)).count();
         let (votes, against) = (said(true), said(false));
         match (self.members.tally(answers), ballot) {
-            (Tally::Open, _) => {}
+            (VoteResult::Open, _) => {}
             // A snapshot may have said meanwhile that more is committed.
-            (Tally::Won, Ballot::Pre) if self.awaits_change() => self.put_off(CampaignReason::Undecided, false),
-            (Tally::Won, Ballot::Pre) => self.stand_for_real(CampaignReason::PreVoteWon { votes, of }, false),
-            (Tally::Won, Ballot::Real) => {
+            (VoteResult::Won, VoteKind::Pre) if self.awaits_change() => self.put_off(CampaignReason::Undecided, false),
+            (VoteResult::Won, VoteKind::Pre) => self.stand_for_real(CampaignReason::PreVoteWon { votes, of }, false),
+            (VoteResult::Won, VoteKind::Real) => {
                 self.explain(Decision::Won { term: self.term, votes, of });
                 self.lead();
             }
-            (Tally::Lost, _) => {
-                let term = if ballot == Ballot::Pre { self.term + 1 } else { self.term };
+            (VoteResult::Lost, _) => {
+                let term = if ballot == VoteKind::Pre { self.term + 1 } else { self.term };
                 self.explain(Decision::Lost { ballot, term, against, of });
                 self.become_follower(None);
             }

@@ -8,3 +8,5 @@ pub use crate::Ineligibility as Unfit;
 pub use crate::ReplicationMode as Pace;
 #[deprecated = "renamed to `StepDownReason`"]
 pub use crate::StepDownReason as Downfall;
+#[deprecated = "renamed to `VoteKind`"]
+pub use crate::VoteKind as Ballot;

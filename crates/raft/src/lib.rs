@@ -134,8 +134,8 @@ mod transfer;
 mod vote;
 
 pub use config::{Config, Recovered};
-pub use decision::{Ballot, CampaignReason, Decision, Ineligibility, Refusal, StepDownReason};
-pub use former_names::{Downfall, Pace, Unfit, Why};
+pub use decision::{CampaignReason, Decision, Ineligibility, Refusal, StepDownReason, VoteKind};
+pub use former_names::{Ballot, Downfall, Pace, Unfit, Why};
 pub use members::Joint;
 pub use message::{Body, Message};
 #[cfg(feature = "mutants")]
@@ -152,7 +152,7 @@ use consensus::{
     Reader, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
-use disk::Disk;
+use disk::PersistTracker;
 use history::TermHistory;
 use members::Members;
 use read::PendingReads;
@@ -184,7 +184,7 @@ pub struct Raft {
     vote: Option<NodeId>,
     history: TermHistory,
     cache: EntryCache,
-    disk: Disk,
+    disk: PersistTracker,
 
     role: Role,
     /// As of the last change that was applied.
@@ -263,7 +263,7 @@ impl Raft {
             history: TermHistory::new(base, terms, last),
             changes: ConfChangeIndexes::new(last),
             cache: EntryCache::new(last),
-            disk: Disk::new(last, promise.committed),
+            disk: PersistTracker::new(last, promise.committed),
             role: Role::Follower(waiting),
             snapshot: Snapshot { position: applied, configuration: configuration.clone() },
             members: Members::One(configuration),
@@ -408,7 +408,7 @@ impl Raft {
         if granted_pre_vote {
             // Echoes the term that we asked for, which nobody has entered yet.
             if term == self.term + 1 {
-                self.on_answer(from, Ballot::Pre, true);
+                self.on_answer(from, VoteKind::Pre, true);
             }
             return;
         }
@@ -437,8 +437,8 @@ impl Raft {
             Body::HeartbeatAck { context } if leads => self.on_heartbeat_ack(from, &context),
             // Late answers to a role that was left.
             Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => {}
-            Body::PreVote { granted } => self.on_answer(from, Ballot::Pre, granted),
-            Body::Vote { granted } => self.on_answer(from, Ballot::Real, granted),
+            Body::PreVote { granted } => self.on_answer(from, VoteKind::Pre, granted),
+            Body::Vote { granted } => self.on_answer(from, VoteKind::Real, granted),
             Body::ReadIndexReady { context, index } => {
                 self.on_commit_confirmed(&context, index);
                 self.on_read_index_ready(&context, index);
@@ -466,11 +466,11 @@ impl Raft {
             if let Some(because) = self.lease().filter(|_| !passes_leases) {
                 return self.on_request_in_lease(request, because);
             }
-            if request.ballot == Ballot::Real {
+            if request.ballot == VoteKind::Real {
                 self.adopt_term(request.term, request.candidate);
             }
         }
-        if request.ballot == Ballot::Pre {
+        if request.ballot == VoteKind::Pre {
             self.yield_to_better(request);
         }
         self.on_request(request);
@@ -607,8 +607,8 @@ impl Raft {
 /// The request for a vote or a pre-vote that a message is, if it is one.
 fn request(candidate: NodeId, term: u64, body: &Body) -> Option<VoteRequest> {
     let (last, ballot) = match *body {
-        Body::RequestPreVote { last } => (last, Ballot::Pre),
-        Body::RequestVote { last, .. } => (last, Ballot::Real),
+        Body::RequestPreVote { last } => (last, VoteKind::Pre),
+        Body::RequestVote { last, .. } => (last, VoteKind::Real),
         _ => return None,
     };
     Some(VoteRequest { candidate, term, last, ballot })

@@ -6,7 +6,7 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
-use consensus::{Configuration, NodeId, Tally};
+use consensus::{Configuration, NodeId, VoteResult};
 
 /// Two configurations at once: joint consensus (Raft §6; etcd's ConfChangeV2).
 ///
@@ -119,14 +119,14 @@ impl Members {
     }
 
     /// See [`Configuration::tally`].
-    pub(crate) fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> Tally {
+    pub(crate) fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
         let tallies = || self.deciding().iter().map(|configuration| configuration.tally(answers));
-        if tallies().any(|tally| tally == Tally::Lost) {
-            Tally::Lost
-        } else if tallies().all(|tally| tally == Tally::Won) {
-            Tally::Won
+        if tallies().any(|tally| tally == VoteResult::Lost) {
+            VoteResult::Lost
+        } else if tallies().all(|tally| tally == VoteResult::Won) {
+            VoteResult::Won
         } else {
-            Tally::Open
+            VoteResult::Open
         }
     }
 }
@@ -152,9 +152,9 @@ mod tests {
             let said = |ids: &[u64], what| ids.iter().map(|&id| (NodeId(id), what)).collect::<BTreeMap<_, _>>();
             members.tally(&said(yes, true).into_iter().chain(said(no, false)).collect())
         };
-        assert_eq!(tally(&[1, 2], &[]), Tally::Open);
-        assert_eq!(tally(&[1, 2, 3], &[4, 5]), Tally::Lost);
-        assert_eq!(tally(&[1, 3, 4], &[2, 5]), Tally::Won);
+        assert_eq!(tally(&[1, 2], &[]), VoteResult::Open);
+        assert_eq!(tally(&[1, 2, 3], &[4, 5]), VoteResult::Lost);
+        assert_eq!(tally(&[1, 3, 4], &[2, 5]), VoteResult::Won);
         assert!(members.is_voter(NodeId(1)) && members.voters().len() == 5);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::mutant::Mutant;
 use crate::role::DeferredPreVote;
-use crate::{Ballot, Body, Decision, Raft, Refusal};
+use crate::{Body, Decision, Raft, Refusal, VoteKind};
 use consensus::{NodeId, Position, SmallMap, Ticket};
 use core::mem;
 
@@ -14,7 +14,7 @@ pub(crate) struct VoteRequest {
     pub(crate) term: u64,
     /// The end of its log.
     pub(crate) last: Position,
-    pub(crate) ballot: Ballot,
+    pub(crate) ballot: VoteKind,
 }
 
 impl Raft {
@@ -26,7 +26,7 @@ impl Raft {
         let VoteRequest { candidate, term, last, ballot } = request;
         let since = self.now;
         match (self.role.following_mut(), because) {
-            (Some(following), Refusal::Lease { leader, left }) if ballot == Ballot::Pre && self.config.stands_early() => {
+            (Some(following), Refusal::Lease { leader, left }) if ballot == VoteKind::Pre && self.config.stands_early() => {
                 following.kept.insert(candidate, DeferredPreVote { term, last, since });
                 self.explain(Decision::KeptWaiting { candidate, leader, left });
             }
@@ -48,8 +48,8 @@ impl Raft {
         self.explain(Decision::Voted { candidate, ballot, term });
         match ballot {
             // Echoes the request's term: ours may be so low that the candidate would ignore it. Several may be told yes.
-            Ballot::Pre => self.send_at(term, candidate, answer(ballot, true), self.disk.promised_by()),
-            Ballot::Real => {
+            VoteKind::Pre => self.send_at(term, candidate, answer(ballot, true), self.disk.promised_by()),
+            VoteKind::Real => {
                 if self.vote != Some(candidate) {
                     self.vote = Some(candidate);
                     self.disk.on_promise(self.term);
@@ -64,7 +64,7 @@ impl Raft {
     /// Handles a request of an old term: tells the candidate that its term is over (§5.1).
     pub(crate) fn on_late_request(&mut self, request: VoteRequest) {
         let VoteRequest { candidate, term, ballot, .. } = request;
-        if ballot == Ballot::Real && self.vote == Some(candidate) {
+        if ballot == VoteKind::Real && self.vote == Some(candidate) {
             // It has come to our term since, and would take the answer for one to its later request.
             return;
         }
@@ -82,7 +82,7 @@ impl Raft {
         let best = best.map(|(&candidate, _)| candidate);
         kept.retain(|&candidate, kept| Some(candidate) == best || !may_win(kept));
         for (candidate, kept) in kept {
-            let request = VoteRequest { candidate, term: kept.term, last: kept.last, ballot: Ballot::Pre };
+            let request = VoteRequest { candidate, term: kept.term, last: kept.last, ballot: VoteKind::Pre };
             if kept.term < self.term {
                 self.on_late_request(request);
             } else {
@@ -112,7 +112,7 @@ impl Raft {
     fn judge(&self, request: VoteRequest) -> Option<Refusal> {
         let VoteRequest { candidate, term, last, ballot } = request;
         // One vote a term (§5.2). A pre-vote for a later term promises nothing, so it may be given to several.
-        let later = ballot == Ballot::Pre && term > self.term;
+        let later = ballot == VoteKind::Pre && term > self.term;
         if !later && self.vote != Some(candidate) {
             if let Some(other) = self.vote {
                 return Some(Refusal::AlreadyVoted { candidate: other });
@@ -121,21 +121,21 @@ impl Raft {
                 return Some(Refusal::LeaderKnown { leader });
             }
         }
-        let unchecked = ballot == Ballot::Pre && self.config.is_bent(Mutant::PreVoteWithoutLogCheck);
+        let unchecked = ballot == VoteKind::Pre && self.config.is_bent(Mutant::PreVoteWithoutLogCheck);
         if !self.is_as_recent(last) && !unchecked {
             return Some(Refusal::LogBehind { theirs: last, mine: self.history.last() });
         }
         // Two that stood at the same moment would each help the other to split the vote: the better-ranked one goes first.
-        if ballot == Ballot::Pre && self.stood_lately() && (last, candidate) < (self.history.last(), self.id()) {
+        if ballot == VoteKind::Pre && self.stood_lately() && (last, candidate) < (self.history.last(), self.id()) {
             return Some(Refusal::StandsItself);
         }
         None
     }
 }
 
-fn answer(ballot: Ballot, granted: bool) -> Body {
+fn answer(ballot: VoteKind, granted: bool) -> Body {
     match ballot {
-        Ballot::Pre => Body::PreVote { granted },
-        Ballot::Real => Body::Vote { granted },
+        VoteKind::Pre => Body::PreVote { granted },
+        VoteKind::Real => Body::Vote { granted },
     }
 }

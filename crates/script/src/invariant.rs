@@ -9,7 +9,7 @@ use std::error::Error;
 
 /// A global record of what all members did. No single member could know all of it.
 #[derive(Default)]
-pub(crate) struct GlobalRecord {
+pub(crate) struct InvariantChecker {
     /// Every committed entry, in order.
     committed: Vec<Entry>,
     /// Who led each epoch.
@@ -119,7 +119,7 @@ impl fmt::Display for Violation {
 
 impl Error for Violation {}
 
-impl GlobalRecord {
+impl InvariantChecker {
     /// How many entries are committed.
     pub(crate) fn committed(&self) -> usize {
         self.committed.len()
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn one_leader_an_epoch_and_it_has_what_is_committed() {
-        let mut ghost = GlobalRecord::default();
+        let mut ghost = InvariantChecker::default();
         ghost.applies(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
         let full = log(&[entry(1, 1, "x")]);
         ghost.leads(NodeId(1), 2, &full).unwrap();
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn one_vote_an_epoch_and_no_way_back() {
-        let mut ghost = GlobalRecord::default();
+        let mut ghost = InvariantChecker::default();
         let promise = |epoch, vote| Promise { epoch, vote: Some(NodeId(vote)), ..Promise::default() };
         ghost.promises(NodeId(1), &promise(3, 1)).unwrap();
         assert!(matches!(ghost.promises(NodeId(1), &promise(3, 2)), Err(Violation::TwoVotes { .. })));
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn the_same_entry_is_applied_everywhere() {
-        let mut ghost = GlobalRecord::default();
+        let mut ghost = InvariantChecker::default();
         ghost.applies(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
         ghost.applies(NodeId(2), 0, &entry(1, 1, "x")).unwrap();
         assert!(matches!(ghost.applies(NodeId(3), 0, &entry(1, 1, "y")), Err(Violation::AppliedOtherwise { .. })));
@@ -273,7 +273,7 @@ mod tests {
         let members = Members::founders(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
         let mut one = SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
         let commit = |synced: &SmallMap<NodeId, &DiskState>| {
-            GlobalRecord::default().commits(NodeId(1), Position::new(1, 1), &members, synced)
+            InvariantChecker::default().commits(NodeId(1), Position::new(1, 1), &members, synced)
         };
         assert!(matches!(commit(&one), Err(Violation::NotOnQuorum { .. })));
         one.insert(NodeId(3), &full);

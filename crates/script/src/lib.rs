@@ -123,7 +123,7 @@ pub use command::{Argument, Command, SyntaxError};
 pub use disk::DiskState;
 pub use invariant::Violation;
 pub use members::Members;
-pub use player::{Fault, Player, ScriptLimits, on_raft, on_zab};
+pub use player::{Player, ScriptFailure, ScriptLimits, on_raft, on_zab};
 pub use protocol::{Outcome, Protocol, RecoveredState};
 pub use raft::Raft;
 pub use recorded_step::{MemberState, RecordedStep, SentMessage, ShownEntry, ShownRole};

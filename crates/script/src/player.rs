@@ -18,7 +18,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// Runs commands and records their steps.
 pub trait Player {
     /// Runs a command. Returns what there was to see, and what ended it early.
-    fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), Fault>);
+    fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), ScriptFailure>);
 }
 
 /// Raft.
@@ -38,7 +38,7 @@ fn watched<P: Protocol>(bounds: ScriptLimits) -> Box<dyn Player> {
 }
 
 impl<P: Protocol> Player for Runner<P> {
-    fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), Fault>) {
+    fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), ScriptFailure>) {
         // Members assert their own invariants. A script that makes such an assertion fail has found a bug.
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             self.world.may_go_on()?;
@@ -50,7 +50,7 @@ impl<P: Protocol> Player for Runner<P> {
         }
         self.world.transcript.finish();
         let outcome = match outcome {
-            Ok(outcome) => outcome.map_err(|error| Fault {
+            Ok(outcome) => outcome.map_err(|error| ScriptFailure {
                 broken: error.is::<Violation>() || error.is::<BusyLoop>(),
                 // No protocol survives that. An etcd member that lost its disk is kept from voting (DESIGN 11).
                 text: if error.is::<Violation>() && self.world.ghost.disk_lost {
@@ -61,7 +61,7 @@ impl<P: Protocol> Player for Runner<P> {
             }),
             Err(panic) => {
                 let said = panic.downcast_ref::<String>().cloned().or_else(|| Some((*panic.downcast_ref::<&str>()?).to_owned()));
-                Err(Fault { broken: true, text: said.unwrap_or_else(|| "a member stopped".into()) })
+                Err(ScriptFailure { broken: true, text: said.unwrap_or_else(|| "a member stopped".into()) })
             }
         };
         (scenes, outcome)
@@ -70,7 +70,7 @@ impl<P: Protocol> Player for Runner<P> {
 
 /// The error that ended a script early.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Fault {
+pub struct ScriptFailure {
     /// Whether a promise of the protocol was broken, which is a bug. Else the command cannot be.
     pub broken: bool,
     /// What went wrong.
@@ -141,7 +141,7 @@ mod tests {
         ScriptLimits { span: Duration::from_secs(3600), steps: 100_000, bytes: 8 << 20, until }
     }
 
-    fn play(stage: &mut dyn Player, line: &str) -> (Vec<RecordedStep>, Result<(), Fault>) {
+    fn play(stage: &mut dyn Player, line: &str) -> (Vec<RecordedStep>, Result<(), ScriptFailure>) {
         stage.run(&Command::read(line).expect("a command"))
     }
 

@@ -1,7 +1,7 @@
 //! The world that a script acts on: members, network, one clock.
 
 use crate::client::Clients;
-use crate::invariant::{self, GlobalRecord};
+use crate::invariant::{self, InvariantChecker};
 use crate::link::Links;
 use crate::member::Member;
 use crate::network::{InFlight, Network};
@@ -23,7 +23,7 @@ pub struct World<P: Protocol> {
     pub(crate) links: Links,
     pub(crate) clients: Clients,
     pub(crate) now: Instant,
-    pub(crate) ghost: GlobalRecord,
+    pub(crate) ghost: InvariantChecker,
     pub(crate) transcript: Transcript,
     /// Whether messages arrive at once, so that sending them need not be printed.
     pub(crate) flowing: bool,
@@ -39,21 +39,21 @@ pub struct World<P: Protocol> {
 
 /// A member that the script names and the cluster does not have, or that cannot do what is asked.
 #[derive(Debug)]
-pub(crate) enum UnknownMember {
+pub(crate) enum UnavailableMember {
     Member(NodeId),
     Running(NodeId),
 }
 
-impl fmt::Display for UnknownMember {
+impl fmt::Display for UnavailableMember {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            UnknownMember::Member(id) => write!(f, "there is no member {id}"),
-            UnknownMember::Running(id) => write!(f, "member {id} does not run"),
+            UnavailableMember::Member(id) => write!(f, "there is no member {id}"),
+            UnavailableMember::Running(id) => write!(f, "member {id} does not run"),
         }
     }
 }
 
-impl Error for UnknownMember {}
+impl Error for UnavailableMember {}
 
 /// The error when a protocol makes no progress: it asks to be woken at a time that has already passed.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl<P: Protocol> World<P> {
             links: Links::default(),
             clients: Clients::default(),
             now: Instant::ZERO,
-            ghost: GlobalRecord::default(),
+            ghost: InvariantChecker::default(),
             transcript: Transcript::default(),
             flowing: false,
             humming: false,
@@ -96,18 +96,18 @@ impl<P: Protocol> World<P> {
 
     /// The member `id`.
     pub(crate) fn member(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
-        self.members.get(&id).ok_or_else(|| UnknownMember::Member(id).into())
+        self.members.get(&id).ok_or_else(|| UnavailableMember::Member(id).into())
     }
 
     /// The member `id`, to be changed.
     pub(crate) fn member_mut(&mut self, id: NodeId) -> Result<&mut Member<P>, Box<dyn Error>> {
-        self.members.get_mut(&id).ok_or_else(|| UnknownMember::Member(id).into())
+        self.members.get_mut(&id).ok_or_else(|| UnavailableMember::Member(id).into())
     }
 
     /// The member `id`, whose process must be alive and not stopped.
     pub(crate) fn running(&self, id: NodeId) -> Result<&Member<P>, Box<dyn Error>> {
         let member = self.member(id)?;
-        if member.runs() { Ok(member) } else { Err(UnknownMember::Running(id).into()) }
+        if member.runs() { Ok(member) } else { Err(UnavailableMember::Running(id).into()) }
     }
 
     /// Who there is, in order.

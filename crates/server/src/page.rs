@@ -45,7 +45,7 @@ const FILES: [(&str, &str, &str); 8] = [
 
 /// A part of the page.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PageSection {
+pub struct PageResource {
     /// Its content type.
     pub kind: &'static str,
     /// What it says.
@@ -53,21 +53,21 @@ pub struct PageSection {
 }
 
 /// The file of this name; the page itself has none.
-pub fn file(name: &str) -> Option<PageSection> {
+pub fn file(name: &str) -> Option<PageResource> {
     let (_, kind, text) = FILES.iter().find(|(known, ..)| *known == name)?;
-    Some(PageSection { kind, text: Cow::Borrowed(text) })
+    Some(PageResource { kind, text: Cow::Borrowed(text) })
 }
 
 /// A running member's response for this path, if the path belongs to the page. `view` is called only for a request for events.
 ///
 /// A browser gets one event at a time and asks again: no connection of a port for monitors is taken for long.
-pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageSection> {
+pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageResource> {
     let name = path.strip_prefix(PATH)?;
     if name != "events" {
         return file(name);
     }
     let event = format!("retry: {AGAIN_MS}\ndata: {}\n\n", etcd::json::to_string(&view().await));
-    Some(PageSection { kind: "text/event-stream", text: event.into() })
+    Some(PageResource { kind: "text/event-stream", text: event.into() })
 }
 
 #[cfg(test)]

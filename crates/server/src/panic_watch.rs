@@ -16,7 +16,7 @@ pub struct PanicWatch(Arc<Notify>);
 impl PanicWatch {
     /// Wraps a task so that its panic is reported. A normal end is not an error.
     pub fn task<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {
-        PanicState { task: Box::pin(task), panics: self.0.clone() }
+        WatchedFuture { task: Box::pin(task), panics: self.0.clone() }
     }
 
     /// Returns when one of them has panicked.
@@ -25,16 +25,16 @@ impl PanicWatch {
     }
 }
 
-struct PanicState<F> {
+struct WatchedFuture<F> {
     task: Pin<Box<F>>,
     panics: Arc<Notify>,
 }
 
-impl<F: Future> Future for PanicState<F> {
+impl<F: Future> Future for WatchedFuture<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
-        let PanicState { task, panics } = &mut *self;
+        let WatchedFuture { task, panics } = &mut *self;
         let _guard = PanicGuard(panics);
         task.as_mut().poll(cx)
     }

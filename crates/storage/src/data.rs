@@ -8,8 +8,8 @@
 //! - [`DataValues`] is what the machine keeps its changes in: the newest in memory, the rest in the file;
 //! - [`FrozenValues`] is the same at one moment, for readers on other threads;
 //! - [`DataFile`] takes flushes ([`keyspace::Flush`]), each one a transaction that holds the applied position with all that belongs to it,
-//!   and gives itself out as a snapshot for a peer ([`DataStream`]);
-//! - [`DataMoment`] is the file at one moment, for other formats;
+//!   and gives itself out as a snapshot for a peer ([`SnapshotStream`]);
+//! - [`PinnedSnapshot`] is the file at one moment, for other formats;
 //! - [`DataFolder`] makes files of snapshots ([`SealedData`]), which [`crate::Log::install_data`] puts into force;
 //! - [`open_keyspace`] finds all of it again.
 //!
@@ -37,9 +37,9 @@ pub use error::DataError;
 pub use file::{DataFile, DurablePosition};
 pub use folder::{DataFolder, ReceiveError, SealedData};
 pub use frozen::FrozenValues;
-pub use moment::DataMoment;
+pub use moment::PinnedSnapshot;
 pub use store::{KeyspaceStore, OpenedKeyspace, open_keyspace};
-pub use stream::DataStream;
+pub use stream::SnapshotStream;
 pub use unnamed::UnnamedFile;
 pub use values::{DataValues, PageReader};
 
@@ -53,12 +53,12 @@ pub type Machine = keyspace::Keyspace<DataValues>;
 pub struct DataOptions {
     /// Bytes of pages that redb keeps. 8 MiB: the operating system keeps the rest.
     pub cache_bytes: usize,
-    /// Bytes of changes that stay in memory once they are durable. 4 MiB.
+    /// Bytes of changes that stay in memory once they are durable. 16 MiB.
     pub memory_bytes: usize,
 }
 
 impl Default for DataOptions {
     fn default() -> DataOptions {
-        DataOptions { cache_bytes: 8 << 20, memory_bytes: 4 << 20 }
+        DataOptions { cache_bytes: 8 << 20, memory_bytes: 16 << 20 }
     }
 }

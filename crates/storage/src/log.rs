@@ -41,7 +41,7 @@ use consensus::{Append, Entry, Persist, Position, Promise};
 use header::{HEADER, Header, SECTOR};
 use history::EpochHistory;
 use index::Index;
-use record::{ChecksumSeed, RECORD_HEADER, RecordPlace, encode, encode_mark, entry_bytes};
+use record::{ChecksumSeed, RECORD_HEADER, RecordContext, encode, encode_mark, entry_bytes};
 use recovery::recover;
 use segment::{FOLDER, Segment};
 use std::collections::VecDeque;
@@ -332,7 +332,7 @@ impl Log {
         }
         let offset = self.pending.end();
         let seed = ChecksumSeed::of(self.identity, self.last_segment().number);
-        let place = RecordPlace { seed, offset, number: self.next, synced: self.synced };
+        let place = RecordContext { seed, offset, number: self.next, synced: self.synced };
         encode(&mut self.pending.bytes, place, promise, append);
         self.next += 1;
         if let Some(promise) = promise {
@@ -407,7 +407,7 @@ impl Log {
         }
         let mut mark = Vec::with_capacity(RECORD_HEADER);
         let seed = ChecksumSeed::of(self.identity, *number);
-        encode_mark(&mut mark, RecordPlace { seed, offset, number: self.next, synced: self.synced });
+        encode_mark(&mut mark, RecordContext { seed, offset, number: self.next, synced: self.synced });
         file.write_at(offset, &mark).map_err(self.fault_in(DiskOperation::Write, *number))
     }
 

@@ -42,7 +42,7 @@ mod standalone;
 mod store;
 
 pub use install::{MergeError, merge};
-pub use log::{Log, LogError, LogReader, SetAside};
+pub use log::{Log, LogError, LogReader, SetAsideData};
 pub use servers::{keep_servers, read_servers, servers_file};
 pub use snapshot::{
     DurableSnapshot, Progress, SealedSnapshot, SnapshotError, SnapshotFile, SnapshotReader, SnapshotReceiver, SnapshotWriter,

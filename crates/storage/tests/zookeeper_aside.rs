@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
 use consensus::{Append, NodeId, Position, Promise};
 use storage::FileSystem;
-use storage::zookeeper::{SetAside, Store};
+use storage::zookeeper::{SetAsideData, Store};
 
 const ASIDE: &str = "quorate.set-aside.100000003";
 
@@ -20,7 +20,7 @@ fn write(store: &mut Store, indexes: std::ops::RangeInclusive<u64>) -> Vec<Line>
     lines
 }
 
-fn install(store: &mut Store, shared: Position) -> Vec<SetAside> {
+fn install(store: &mut Store, shared: Position) -> Vec<SetAsideData> {
     let position = Position::new(2, 9);
     store.log.write(&[persist(2, Some(Promise { epoch: 2, current: 1, ..Promise::default() }), None)]).unwrap();
     let mut receiving = store.snapshots.receive(NodeId(3), position).unwrap();
@@ -40,7 +40,7 @@ fn what_a_strange_snapshot_replaces_can_be_started_on_as_it_was() {
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let written = write(&mut store, 1..=3);
     let aside = install(&mut store, Position::ZERO);
-    assert_eq!(aside, [SetAside { folder: ASIDE.into(), last: Position::new(1, 3), after: Position::ZERO }]);
+    assert_eq!(aside, [SetAsideData { folder: ASIDE.into(), last: Position::new(1, 3), after: Position::ZERO }]);
     drop(store);
     let again = MemoryDisk::new();
     again.create_dir("version-2").unwrap();
@@ -58,7 +58,7 @@ fn only_what_is_not_shared_is_set_aside() {
     let mut store = open(&disk.disk(), SMALL).unwrap();
     write(&mut store, 1..=3);
     let aside = install(&mut store, Position::new(1, 2));
-    assert_eq!(aside, [SetAside { folder: ASIDE.into(), last: Position::new(1, 3), after: Position::new(1, 2) }]);
+    assert_eq!(aside, [SetAsideData { folder: ASIDE.into(), last: Position::new(1, 3), after: Position::new(1, 2) }]);
     assert_eq!(disk.files(&format!("{ASIDE}/version-2")), [format!("{ASIDE}/version-2/log.100000003")]);
     let kept = format!("{ASIDE}/version-2/log.100000003");
     assert!(holds(&disk, &kept, 3) && !holds(&disk, &kept, 2));
@@ -80,7 +80,7 @@ fn what_is_cut_off_is_set_aside_each_time() {
     for folder in [ASIDE.to_owned(), format!("{ASIDE}-2")] {
         write(&mut store, 2..=3);
         let aside = store.log.take_set_aside();
-        assert_eq!(aside, [SetAside { folder: folder.clone(), last: Position::new(1, 3), after: Position::new(1, 1) }]);
+        assert_eq!(aside, [SetAsideData { folder: folder.clone(), last: Position::new(1, 3), after: Position::new(1, 1) }]);
         assert!(holds(&disk, &format!("{folder}/version-2/log.100000002"), 3));
     }
 }

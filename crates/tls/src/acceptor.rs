@@ -9,7 +9,7 @@ use super::explain::explain;
 use super::material::TlsFiles;
 use super::reload::Reloading;
 use super::settings::Settings;
-use super::shown::ShownCertificate;
+use super::shown::PeerCertificate;
 use super::stream::{HandshakeSocket, HandshakeTransport, LastAlert, Socket, Stream};
 use super::thread::HandshakeThread;
 use super::verifier::ClientVerifier;
@@ -78,11 +78,11 @@ impl Acceptor {
     }
 
     /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.
-    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<ShownCertificate>)> {
+    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<PeerCertificate>)> {
         let (stream, socket, _) = self.thread.run(greet(self.port.clone(), socket.into_std()?, from)).await??;
         let TlsStream::Server(stream) = stream else { return Err(ErrorKind::NotConnected.into()) };
         let (_, session) = stream.into_inner();
-        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| ShownCertificate(own.to_vec()));
+        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| PeerCertificate(own.to_vec()));
         Ok((EncryptedSocket::new(TcpStream::from_std(socket)?, session.into()), shown))
     }
 }

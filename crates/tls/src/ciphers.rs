@@ -43,7 +43,7 @@ const GONE: [&str; 16] = [
 
 /// The enabled TLS versions and cipher suites.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Protocol {
+pub struct ProtocolSettings {
     older: bool,
     newer: bool,
     /// For TLS 1.2; none: all.
@@ -52,15 +52,15 @@ pub struct Protocol {
     only_weak: String,
 }
 
-impl Default for Protocol {
-    fn default() -> Protocol {
-        Protocol { older: true, newer: true, ciphers: Vec::new(), only_weak: String::new() }
+impl Default for ProtocolSettings {
+    fn default() -> ProtocolSettings {
+        ProtocolSettings { older: true, newer: true, ciphers: Vec::new(), only_weak: String::new() }
     }
 }
 
-impl Protocol {
+impl ProtocolSettings {
     /// Builds it from etcd's flags. Entries of `ciphers` that are left out are reported in `warnings`.
-    pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<Protocol, TlsError> {
+    pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<ProtocolSettings, TlsError> {
         let wrong = |sentence: String| Err(TlsError::Settings(sentence));
         for (flag, version) in [("min", min), ("max", max)] {
             if !["", "TLS1.2", "TLS1.3"].contains(&version) {
@@ -91,7 +91,7 @@ impl Protocol {
         if !gone.is_empty() && !only_weak {
             warnings.push(format!("--cipher-suites: {} are weak, and not built; the others are used", gone.join(", ")));
         }
-        Ok(Protocol { older, newer, ciphers: chosen, only_weak: if only_weak { gone.join(", ") } else { String::new() } })
+        Ok(ProtocolSettings { older, newer, ciphers: chosen, only_weak: if only_weak { gone.join(", ") } else { String::new() } })
     }
 
     /// Whether TLS can be spoken so.
@@ -130,10 +130,10 @@ fn is_older(cipher: CipherSuite) -> bool {
 mod tests {
     use super::*;
 
-    fn protocol(min: &str, max: &str, ciphers: &str) -> (Result<Protocol, TlsError>, Vec<String>) {
+    fn protocol(min: &str, max: &str, ciphers: &str) -> (Result<ProtocolSettings, TlsError>, Vec<String>) {
         let ciphers: Vec<String> = ciphers.split(',').map(str::to_owned).collect();
         let mut warnings = Vec::new();
-        (Protocol::new(min, max, &ciphers, &mut warnings), warnings)
+        (ProtocolSettings::new(min, max, &ciphers, &mut warnings), warnings)
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
         let provider = chosen.unwrap().provider();
         assert_eq!(provider.cipher_suites.len(), 4, "those of TLS 1.3, which stay, and one");
         assert!(warnings[0].contains("TLS_RSA_WITH_AES_128_CBC_SHA"), "{warnings:?}");
-        assert_eq!(protocol("", "", "").0.unwrap(), Protocol::default());
+        assert_eq!(protocol("", "", "").0.unwrap(), ProtocolSettings::default());
         assert_eq!(protocol("", "", "TLS_AES_128_GCM_SHA256").0.unwrap().provider().cipher_suites.len(), 9);
     }
 

@@ -6,7 +6,7 @@ use super::explain::explain;
 use super::material::TlsFiles;
 use super::reload::Reloading;
 use super::settings::Settings;
-use super::shown::ShownCertificate;
+use super::shown::PeerCertificate;
 use super::stream::{HandshakeSocket, HandshakeTransport, LastAlert, Stream};
 use super::thread::HandshakeThread;
 use super::verifier::ServerVerifier;
@@ -74,11 +74,11 @@ impl Connector {
     }
 
     /// Like `connect`, for callers that use non-blocking writes. Also returns the server's certificate.
-    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<ShownCertificate>)> {
+    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<PeerCertificate>)> {
         let (carrier, session) =
             self.greet(HandshakeTransport::Greeting(HandshakeSocket::new(socket, PATIENCE)), host).await?.into_inner();
         let HandshakeTransport::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
-        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| ShownCertificate(own.to_vec()));
+        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| PeerCertificate(own.to_vec()));
         Ok((EncryptedSocket::new(greeting.into_socket(), session.into()), shown))
     }
 

@@ -49,7 +49,7 @@ pub struct IssuedCertificate {
 
 /// The subject and lifetime of a certificate to issue.
 #[derive(Clone, Copy, Debug)]
-pub struct CertificateRequest<'a> {
+pub struct CertificateParams<'a> {
     /// Its common name; may be empty.
     pub common_name: &'a str,
     /// Names and addresses of its host.
@@ -68,7 +68,7 @@ pub struct Issuer {
 }
 
 /// A certificate that nobody stands behind but itself.
-fn self_signed(wanted: CertificateRequest<'_>) -> Result<IssuedCertificate, TlsError> {
+fn self_signed(wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsError> {
     let random = SystemRandom::new();
     let (key, pem) = new_key(&random)?;
     let name = name(wanted.common_name);
@@ -98,7 +98,7 @@ impl IssuedCertificate {
 }
 
 /// The certificate of its own making that a folder holds: `cert.pem` and `key.pem`, as in etcd. Where there is none, or it is good no more, one is made.
-pub fn keep_self_signed(folder: &Path, wanted: CertificateRequest<'_>) -> Result<Files, TlsError> {
+pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<Files, TlsError> {
     let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
     let settings = Settings { own: Some(files.clone()), ..Settings::default() };
     let known = TlsFiles::of_server(&settings).and_then(|known| known.own());
@@ -119,7 +119,7 @@ impl Issuer {
     }
 
     /// Makes a certificate for servers and clients.
-    pub fn issue(&self, wanted: CertificateRequest<'_>) -> Result<IssuedCertificate, TlsError> {
+    pub fn issue(&self, wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsError> {
         let (key, pem) = new_key(&self.random)?;
         let (subject, more) = (name(wanted.common_name), extensions(wanted.hosts, false));
         let certificate = sign(&self.random, &self.key, &self.name, &subject, &key, &more, wanted.good_for)?;

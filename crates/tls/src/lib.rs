@@ -41,14 +41,14 @@ mod unix;
 mod verifier;
 
 pub use acceptor::{Acceptor, PeerIdentity};
-pub use ciphers::Protocol;
+pub use ciphers::ProtocolSettings;
 pub use connector::Connector;
 pub use encrypted_socket::EncryptedSocket;
 pub use error::TlsError;
 pub use http::HttpConnector;
-pub use issue::{CertificateRequest, IssuedCertificate, Issuer, keep_self_signed};
+pub use issue::{CertificateParams, IssuedCertificate, Issuer, keep_self_signed};
 pub use settings::{AllowedNames, KeyPair, Settings};
-pub use shown::ShownCertificate;
+pub use shown::PeerCertificate;
 pub use store::{KeyStoreOptions, Password, StoreKind};
 pub use stream::{Socket, Stream};
 pub use thread::HandshakeThread;

@@ -7,14 +7,14 @@ use std::sync::{Arc, Mutex};
 use tracing::{info, warn};
 
 /// Functions that read the files and build a value from them.
-type LoadFunction = fn(&Settings) -> Result<TlsFiles, TlsError>;
-type Loader<T> = fn(&Settings, &TlsFiles) -> Result<T, TlsError>;
+type ReadFilesFn = fn(&Settings) -> Result<TlsFiles, TlsError>;
+type BuildFn<T> = fn(&Settings, &TlsFiles) -> Result<T, TlsError>;
 
 /// A value built from files, and rebuilt when they change. Invalid files do not replace the current value.
 pub(crate) struct Reloading<T> {
     settings: Settings,
-    read: LoadFunction,
-    make: Loader<T>,
+    read: ReadFilesFn,
+    make: BuildFn<T>,
     state: Mutex<State<T>>,
 }
 
@@ -27,7 +27,7 @@ struct State<T> {
 
 impl<T> Reloading<T> {
     /// Reads the files for the first time.
-    pub(crate) fn new(settings: Settings, read: LoadFunction, make: Loader<T>) -> Result<Reloading<T>, TlsError> {
+    pub(crate) fn new(settings: Settings, read: ReadFilesFn, make: BuildFn<T>) -> Result<Reloading<T>, TlsError> {
         let material = read(&settings)?;
         let made = Arc::new(make(&settings, &material)?);
         let state = Mutex::new(State { material, made, complaint: String::new() });

@@ -1,6 +1,6 @@
 //! TLS settings: the paths of certificates, and the peers that are accepted.
 
-use super::ciphers::Protocol;
+use super::ciphers::ProtocolSettings;
 use super::store::KeyStoreOptions;
 use std::path::PathBuf;
 
@@ -34,7 +34,7 @@ pub struct Settings {
     /// Any server is spoken to, whatever it shows.
     pub trust_any_server: bool,
     /// Versions and ciphers.
-    pub protocol: Protocol,
+    pub protocol: ProtocolSettings,
     /// What may be spoken over it, the best first (ALPN): `h2`, `http/1.1`.
     pub application_protocols: &'static [&'static str],
 }

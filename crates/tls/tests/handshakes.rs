@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tls::{Acceptor, AllowedNames, CertificateRequest, Connector, HandshakeThread, Issuer, KeyPair, PeerIdentity, Settings};
+use tls::{Acceptor, AllowedNames, CertificateParams, Connector, HandshakeThread, Issuer, KeyPair, PeerIdentity, Settings};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -29,8 +29,7 @@ impl Pki {
 
     fn issue(&self, common_name: &str, hosts: &[&str]) -> KeyPair {
         let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
-        let issued =
-            self.issuer.issue(CertificateRequest { common_name, hosts: &hosts, good_for: HOUR }).expect("random numbers");
+        let issued = self.issuer.issue(CertificateParams { common_name, hosts: &hosts, good_for: HOUR }).expect("random numbers");
         issued.write(self.folder.path(), common_name).expect("the folder can be written")
     }
 

@@ -16,7 +16,7 @@ use crate::broadcast::packet_to;
 use crate::follow::Stage;
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, LeaveReason, Message, Packet, Sync, Zab};
+use crate::{Decision, LeaveReason, Message, Packet, SyncMode, Zab};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Entry, NodeId, Output, Position, Snapshot};
 
@@ -25,7 +25,7 @@ impl Zab {
     pub(crate) fn on_diff(&mut self, upto: Position) {
         let last = self.history.last();
         if let Some(leader) = self.begin_catching_up(last) {
-            self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: Sync::Diff { upto } });
+            self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Diff { upto } });
         }
     }
 
@@ -45,7 +45,7 @@ impl Zab {
         if to < self.applied_or_applying() || to < self.committed || !self.history.holds(to) {
             return self.ask_for_snapshot(to);
         }
-        self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: Sync::Truncate { to } });
+        self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Truncate { to } });
         if to < last {
             self.history.truncate(to);
             self.disk.on_cut(to);
@@ -70,7 +70,7 @@ impl Zab {
         }
         let last = self.history.last();
         let Some(leader) = self.begin_catching_up(position) else { return };
-        self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: Sync::Snapshot { position } });
+        self.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Snapshot { position } });
         let RoleState::Following(following) = &mut self.is else { return };
         following.snapshot = Some(position);
         following.skip_upto = position;

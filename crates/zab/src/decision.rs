@@ -1,7 +1,7 @@
 //! The decisions of a server, with their reasons. They are structured data; `Display` formats them as sentences.
 
 use crate::Vote;
-use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, Sync, Zxid};
+use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, SyncMode, Zxid};
 use consensus::{NodeId, Position};
 use core::fmt;
 use core::time::Duration;
@@ -97,7 +97,7 @@ pub enum Decision {
         /// The last transaction that the learner has; `None` if it does not trust its database.
         from: Option<Position>,
         /// The way.
-        sync: Sync,
+        sync: SyncMode,
     },
     /// This server had to leave a leader soon after it joined it, several times in a row. It waits before it joins that leader again.
     KeepsAway {
@@ -115,7 +115,7 @@ pub enum Decision {
         /// The last transaction that this server has.
         from: Position,
         /// The way.
-        sync: Sync,
+        sync: SyncMode,
     },
     /// This server asks its leader for a snapshot. It was told to cut its history, but its state machine has applied what would go.
     WantsSnapshot {

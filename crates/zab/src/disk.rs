@@ -13,7 +13,7 @@ use core::time::Duration;
 
 /// The server's view of its disk.
 #[derive(Clone, Debug)]
-pub(crate) struct Disk {
+pub(crate) struct PersistTracker {
     /// The ticket that the next Persist gets.
     next: Ticket,
     confirmed: Ticket,
@@ -41,9 +41,9 @@ struct MessageAwaitingSync {
     packet: Packet,
 }
 
-impl Disk {
-    pub(crate) fn new(synced: Position) -> Disk {
-        Disk {
+impl PersistTracker {
+    pub(crate) fn new(synced: Position) -> PersistTracker {
+        PersistTracker {
             next: Ticket(1),
             confirmed: Ticket(0),
             open: VecDeque::new(),
@@ -175,7 +175,7 @@ mod tests {
     use bytes::Bytes;
     use consensus::EntryKind;
 
-    fn append(disk: &mut Disk, after: Position, position: Position) -> Ticket {
+    fn append(disk: &mut PersistTracker, after: Position, position: Position) -> Ticket {
         let entry = Entry { position, kind: EntryKind::Command, data: Bytes::new() };
         disk.on_append(after, entry);
         disk.flush(Instant::ZERO, Promise::default()).unwrap().ticket
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn what_was_cut_is_not_synced_by_an_older_write() {
         let at = Position::new;
-        let mut disk = Disk::new(at(1, 1));
+        let mut disk = PersistTracker::new(at(1, 1));
         let first = append(&mut disk, at(1, 1), at(1, 2));
         disk.on_cut(at(1, 1));
         let cut = disk.flush(Instant::ZERO, Promise::default()).unwrap().ticket;
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_packet_leaves_with_the_sync_that_it_waits_for() {
-        let mut disk = Disk::new(Position::ZERO);
+        let mut disk = PersistTracker::new(Position::ZERO);
         let until = disk.on_promise();
         disk.withhold(until, NodeId(2), Packet::LeaderInfo { epoch: 3 });
         assert_eq!(disk.newest(), until);

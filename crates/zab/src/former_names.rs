@@ -12,3 +12,5 @@ pub use crate::LeaveReason as Leaving;
 pub use crate::ReconfigInfo as Beside;
 #[deprecated = "renamed to `StepDownReason`"]
 pub use crate::StepDownReason as Downfall;
+#[deprecated = "renamed to `SyncMode`"]
+pub use crate::SyncMode as Sync;

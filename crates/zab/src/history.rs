@@ -18,7 +18,7 @@ const OVERHEAD: usize = 128;
 
 /// The newest entries of the log.
 #[derive(Clone, Debug)]
-pub(crate) struct History {
+pub(crate) struct LogTail {
     before: Position,
     /// Each with the bytes of all entries up to and including it, counted from the process's start.
     window: VecDeque<(u64, Entry)>,
@@ -26,11 +26,11 @@ pub(crate) struct History {
     bytes_before: u64,
 }
 
-impl History {
+impl LogTail {
     /// The window with which a server starts. Where the log begins in the middle of an epoch, or has a gap that only a snapshot
     /// covers, the window begins after it.
-    pub(crate) fn new(before: Position, tail: Vec<Entry>) -> History {
-        let mut history = History { before, window: VecDeque::new(), bytes_before: 0 };
+    pub(crate) fn new(before: Position, tail: Vec<Entry>) -> LogTail {
+        let mut history = LogTail { before, window: VecDeque::new(), bytes_before: 0 };
         for entry in tail {
             if !history.last().precedes_zxid(entry.position) {
                 history.reset(entry.position.before_zxid());
@@ -134,15 +134,15 @@ mod tests {
 
     #[test]
     fn a_window_begins_after_a_gap() {
-        let history = History::new(Position::ZERO, vec![entry(2, 5), entry(2, 6)]);
+        let history = LogTail::new(Position::ZERO, vec![entry(2, 5), entry(2, 6)]);
         assert_eq!((history.before(), history.last()), (Position::new(2, 4), Position::new(2, 6)));
-        let history = History::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 5)]);
+        let history = LogTail::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 5)]);
         assert_eq!((history.before(), history.last()), (Position::new(2, 4), Position::new(2, 5)));
     }
 
     #[test]
     fn the_window_shrinks_from_the_front_and_is_cut_from_the_back() {
-        let mut history = History::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 1), entry(2, 2), entry(5, 1)]);
+        let mut history = LogTail::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 1), entry(2, 2), entry(5, 1)]);
         assert_eq!(history.last(), Position::new(5, 1));
         assert_eq!(history.floor(Position::new(3, 9)), Some(Position::new(2, 2)));
         assert_eq!(history.floor(Position::new(1, 2)), None);

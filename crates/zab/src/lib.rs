@@ -143,13 +143,13 @@ mod watch;
 
 pub use config::{Config, Recovered};
 pub use decision::Decision;
-pub use former_names::{Believed, Beside, Dismissal, Downfall, Leaving, Step};
+pub use former_names::{Believed, Beside, Dismissal, Downfall, Leaving, Step, Sync};
 pub use memberships::{Membership, ReconfigInfo, Reconfiguration};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use observe::ObserverConfig;
-pub use reason::{DropLearnerReason, ElectionEndReason, EpochPhase, LeaveReason, StepDownReason, Sync};
+pub use reason::{DropLearnerReason, ElectionEndReason, EpochPhase, LeaveReason, StepDownReason, SyncMode};
 pub use status::LearnerStatus;
 pub use vote::Vote;
 
@@ -162,9 +162,9 @@ use consensus::{
     SmallMap, SmallSet, Ticket,
 };
 use core::mem;
-use disk::Disk;
+use disk::PersistTracker;
 use election::Looking;
-use history::History;
+use history::LogTail;
 use lists::ServerLists;
 use memberships::Memberships;
 use observe::MasterSearch;
@@ -201,8 +201,8 @@ pub struct Zab {
     accepted: u64,
     /// currentEpoch: the epoch whose leader shaped this server's history.
     current: u64,
-    history: History,
-    disk: Disk,
+    history: LogTail,
+    disk: PersistTracker,
     /// Whether its data can be trusted.
     trusted: bool,
     /// The newest durable snapshot.
@@ -270,7 +270,7 @@ impl Zab {
             .reconfiguration
             .as_ref()
             .map(|reconfiguration| Memberships::new(reconfiguration, promise.current, last, &tail));
-        let history = History::new(before, tail);
+        let history = LogTail::new(before, tail);
         assert_eq!(history.last(), last, "the tail of the log does not end where the log ends");
         assert!(snapshot <= last, "the snapshot {snapshot} is later than everything: {last}");
         // Data without epochs (Java creates the files from the last zxid), or whose currentEpoch lags behind its log: a crash
@@ -290,7 +290,7 @@ impl Zab {
             returned: Instant::ZERO,
             accepted,
             current: promise.current,
-            disk: Disk::new(last),
+            disk: PersistTracker::new(last),
             history,
             trusted,
             snapshot,

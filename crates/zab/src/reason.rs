@@ -23,7 +23,7 @@ pub enum ElectionEndReason {
 
 /// How a leader brings a learner's history up to its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Sync {
+pub enum SyncMode {
     /// The leader sends the transactions that follow the learner's history: DIFF.
     Diff {
         /// The last committed transaction.
@@ -235,12 +235,12 @@ impl fmt::Display for ElectionEndReason {
     }
 }
 
-impl fmt::Display for Sync {
+impl fmt::Display for SyncMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Sync::Diff { upto } => write!(f, "DIFF up to {}", Zxid(*upto)),
-            Sync::Truncate { to } => write!(f, "TRUNC to {}", Zxid(*to)),
-            Sync::Snapshot { position } => write!(f, "SNAP at {}", Zxid(*position)),
+            SyncMode::Diff { upto } => write!(f, "DIFF up to {}", Zxid(*upto)),
+            SyncMode::Truncate { to } => write!(f, "TRUNC to {}", Zxid(*to)),
+            SyncMode::Snapshot { position } => write!(f, "SNAP at {}", Zxid(*position)),
         }
     }
 }

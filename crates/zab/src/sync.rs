@@ -19,7 +19,7 @@ use crate::apply::READ_BYTES_LIMIT;
 use crate::learner::Stage;
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, DropLearnerReason, Message, Packet, Sync, Zab};
+use crate::{Decision, DropLearnerReason, Message, Packet, SyncMode, Zab};
 use alloc::vec::Vec;
 use consensus::{Entry, Fetch, NodeId, Output, Position, Reader};
 
@@ -58,21 +58,21 @@ impl Zab {
         let held = floor == Some(last);
         let continued = floor.is_none() && after.is_some_and(|after| after.epoch == last.epoch && last.precedes_zxid(after));
         let sync = if continued || last.index == 0 && floor.is_some() || held && last <= upto {
-            Sync::Diff { upto }
+            SyncMode::Diff { upto }
         } else {
             // Also of what the leader has, but has not committed: the learner's log has it as well, but a Java learner would take
             // its COMMIT for one out of turn. It is cut and sent again.
             match floor.map(|floor| floor.min(upto)) {
                 // A log can be cut after a transaction only. (Java's learner would keep the first one.)
-                Some(keep) if keep.epoch == last.epoch && keep.index > 0 => Sync::Truncate { to: keep },
+                Some(keep) if keep.epoch == last.epoch && keep.index > 0 => SyncMode::Truncate { to: keep },
                 // After a snapshot of less than it has logged a Java learner would apply the rest of its log at its next start.
-                Some(keep) if keep == self.history.last() && keep.index > 0 => Sync::Truncate { to: keep },
+                Some(keep) if keep == self.history.last() && keep.index > 0 => SyncMode::Truncate { to: keep },
                 _ => return self.begin_snapshot(to, Some(last)),
             }
         };
         let (packet, sent) = match sync {
-            Sync::Truncate { to } if !self.config.is_bent(Mutant::DiffWhereTruncWasDue) => (Packet::Truncate { to }, to),
-            Sync::Truncate { to } => (Packet::Diff { upto }, to),
+            SyncMode::Truncate { to } if !self.config.is_bent(Mutant::DiffWhereTruncWasDue) => (Packet::Truncate { to }, to),
+            SyncMode::Truncate { to } => (Packet::Diff { upto }, to),
             _ => (Packet::Diff { upto }, last),
         };
         self.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });
@@ -83,7 +83,7 @@ impl Zab {
 
     fn begin_snapshot(&mut self, to: NodeId, from: Option<Position>) {
         let position = self.snapshot;
-        self.explain(Decision::BringsUpToDate { learner: to, from, sync: Sync::Snapshot { position } });
+        self.explain(Decision::BringsUpToDate { learner: to, from, sync: SyncMode::Snapshot { position } });
         self.set_stage(to, Stage::Snapshot { position, sent: false });
         self.send_snapshot(to);
     }

@@ -8,7 +8,7 @@ use crate::digest;
 use crate::nodes::{Node, NodeSlot};
 use crate::owner::EphemeralOwner;
 use crate::path;
-use crate::quota::{self, QuotaUsage};
+use crate::quota::{self, QuotaValues};
 use crate::{Acl, Answer, Change, ErrorCode, Event, Header, Kind, NodeEvent, OpAnswer, Response, Stat, Tree, Txn};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -237,7 +237,7 @@ impl Tree {
     fn charge(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(stats) = self.quotas.of(path).map(quota::stats_of) else { return };
         let Some(slot) = self.nodes.find(&stats) else { return };
-        let usage = QuotaUsage::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[])).plus(count, bytes);
+        let usage = QuotaValues::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[])).plus(count, bytes);
         self.put_data(slot, Some(usage.to_string().as_bytes()));
     }
 
@@ -251,7 +251,7 @@ impl Tree {
                 bytes += node.data_length() as i64;
             }
         }
-        self.put_data(slot, Some(QuotaUsage::new(count, bytes).to_string().as_bytes()));
+        self.put_data(slot, Some(QuotaValues::new(count, bytes).to_string().as_bytes()));
     }
 }
 

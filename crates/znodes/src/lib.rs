@@ -66,7 +66,7 @@ pub use event::{Event, NodeEvent};
 pub use owner::EphemeralOwner;
 pub use paths::PathSet;
 pub use query::{Answer, ClientInfo, OpAnswer, Query, ReadOp, Response};
-pub use quota::{QuotaUsage, limited, limits_of, stats_of};
+pub use quota::{QuotaValues, limited, limits_of, stats_of};
 pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigNode;
 pub use request::{CreateMode, Op, Request};

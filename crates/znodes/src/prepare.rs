@@ -8,7 +8,7 @@ use crate::owner::{EphemeralOwner, TTL_MAX};
 use crate::path::{self, CONFIG};
 use crate::paths::{self, PathSet};
 use crate::pending::PendingNode;
-use crate::quota::{self, QuotaUsage};
+use crate::quota::{self, QuotaValues};
 use crate::sizes::{ENVELOPE, PART};
 use crate::{Acl, Change, CreateMode, ErrorCode, Header, Id, Kind, Op, Permissions, Reconfig, Request, Tree, TreeDigest, Txn};
 use alloc::format;
@@ -323,7 +323,7 @@ impl Tree {
         let (Some(limits), Some(stats)) = (text(quota::limits_of(subject)), text(quota::stats_of(subject))) else {
             return Ok(());
         };
-        match QuotaUsage::parse(limits).forbids(&QuotaUsage::parse(stats), count, bytes) {
+        match QuotaValues::parse(limits).forbids(&QuotaValues::parse(stats), count, bytes) {
             true => Err(ErrorCode::QuotaExceeded),
             false => Ok(()),
         }

@@ -74,25 +74,25 @@ pub fn stats_of(path: &str) -> String {
 
 /// The content of a quota node (Java: `StatsTrack`): `count=4,bytes=5=;byteHardLimit=9;countHardLimit=9`. −1 means not set.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct QuotaUsage {
+pub struct QuotaValues {
     values: BTreeMap<String, i64>,
 }
 
-impl QuotaUsage {
+impl QuotaValues {
     /// So many nodes and bytes.
-    pub fn new(count: i64, bytes: i64) -> QuotaUsage {
-        QuotaUsage { values: [("count".to_string(), count), ("bytes".to_string(), bytes)].into() }
+    pub fn new(count: i64, bytes: i64) -> QuotaValues {
+        QuotaValues { values: [("count".to_string(), count), ("bytes".to_string(), bytes)].into() }
     }
 
     /// What cannot be understood says nothing. (Java's servers stop there.)
-    pub fn parse(text: &[u8]) -> QuotaUsage {
+    pub fn parse(text: &[u8]) -> QuotaValues {
         let text = String::from_utf8_lossy(text);
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');
             let key = parts.next().filter(|key| !key.is_empty())?;
             Some((key.to_string(), parts.next()?.parse().unwrap_or(-1)))
         });
-        QuotaUsage { values: pairs.collect() }
+        QuotaValues { values: pairs.collect() }
     }
 
     /// Nodes.
@@ -106,7 +106,7 @@ impl QuotaUsage {
     }
 
     /// After so many nodes more and so many bytes more.
-    pub(crate) fn plus(mut self, count: i64, bytes: i64) -> QuotaUsage {
+    pub(crate) fn plus(mut self, count: i64, bytes: i64) -> QuotaValues {
         let (count, bytes) = (self.count().wrapping_add(count), self.bytes().wrapping_add(bytes));
         self.values.insert("count".into(), count);
         self.values.insert("bytes".into(), bytes);
@@ -115,7 +115,7 @@ impl QuotaUsage {
 
     /// As limits: whether this usage with `count` nodes and `bytes` bytes more is above a hard limit (Java:
     /// `ZooKeeperServer.checkQuota`). What does not change is not looked at.
-    pub(crate) fn forbids(&self, usage: &QuotaUsage, count: i64, bytes: i64) -> bool {
+    pub(crate) fn forbids(&self, usage: &QuotaValues, count: i64, bytes: i64) -> bool {
         let above = |hard: i64, used: i64, more: i64| more != 0 && hard > -1 && used.saturating_add(more) > hard;
         above(self.get("countHardLimit"), usage.count(), count) || above(self.get("byteHardLimit"), usage.bytes(), bytes)
     }
@@ -132,7 +132,7 @@ impl QuotaUsage {
 }
 
 /// As it stands in the node: count and bytes first, and a stray `=` before what servers before 3.5 do not know.
-impl fmt::Display for QuotaUsage {
+impl fmt::Display for QuotaValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "count={},bytes={}", self.count(), self.bytes())?;
         let others = self.values.iter().filter(|(key, _)| !matches!(key.as_str(), "count" | "bytes"));
@@ -178,18 +178,18 @@ mod tests {
     #[test]
     fn usage_reads_as_java_writes_it() {
         let text = "count=4,bytes=5=;byteHardLimit=9;countHardLimit=10";
-        let usage = QuotaUsage::parse(text.as_bytes());
+        let usage = QuotaValues::parse(text.as_bytes());
         assert_eq!(usage.to_string(), text);
         assert_eq!(usage.plus(-1, 2).to_string(), "count=3,bytes=7=;byteHardLimit=9;countHardLimit=10");
-        assert_eq!(QuotaUsage::parse(b"").plus(1, 1).to_string(), "count=0,bytes=0");
-        assert_eq!(QuotaUsage::parse(b"nonsense,count=x").to_string(), "count=-1,bytes=-1");
+        assert_eq!(QuotaValues::parse(b"").plus(1, 1).to_string(), "count=0,bytes=0");
+        assert_eq!(QuotaValues::parse(b"nonsense,count=x").to_string(), "count=-1,bytes=-1");
     }
 
     #[test]
     fn only_hard_limits_forbid_and_only_change() {
-        let usage = QuotaUsage::new(4, 100);
-        assert!(!QuotaUsage::parse(b"count=4,bytes=100").forbids(&usage, 1, 1));
-        let hard = QuotaUsage::parse(b"count=-1,bytes=-1=;countHardLimit=4;byteHardLimit=100");
+        let usage = QuotaValues::new(4, 100);
+        assert!(!QuotaValues::parse(b"count=4,bytes=100").forbids(&usage, 1, 1));
+        let hard = QuotaValues::parse(b"count=-1,bytes=-1=;countHardLimit=4;byteHardLimit=100");
         assert!(hard.forbids(&usage, 1, 0));
         assert!(hard.forbids(&usage, 0, 1));
         assert!(!hard.forbids(&usage, 0, -1));

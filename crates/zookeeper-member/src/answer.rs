@@ -21,7 +21,7 @@ impl Connections {
         let id = asked.connection;
         let Some(connection) = self.get_mut(id) else { return };
         let found = connection.queue.iter_mut().find_map(|waiting| match waiting {
-            WaitingRequest::PendingRequest { token: other, outcome, .. } if *other == token => Some(outcome),
+            WaitingRequest::Submitted { token: other, outcome, .. } if *other == token => Some(outcome),
             _ => None,
         });
         // A connection that was closed meanwhile waits for nothing.
@@ -44,7 +44,7 @@ impl Connections {
         loop {
             let Some(connection) = self.get_mut(id) else { return };
             let is_next = match connection.queue.front() {
-                Some(WaitingRequest::PendingRequest { outcome, .. }) => outcome.is_some(),
+                Some(WaitingRequest::Submitted { outcome, .. }) => outcome.is_some(),
                 Some(WaitingRequest::Here { .. }) => connection.has_room() && view.is_some_and(|view| !view.work.is_enough()),
                 Some(WaitingRequest::Known { .. }) => true,
                 None => return,
@@ -55,7 +55,7 @@ impl Connections {
             let Some(next) = connection.next() else { return };
             self.outstanding -= 1;
             match (next, view) {
-                (WaitingRequest::PendingRequest { xid, op, since, outcome: Some(outcome), .. }, _) => {
+                (WaitingRequest::Submitted { xid, op, since, outcome: Some(outcome), .. }, _) => {
                     self.conclude(id, xid, op, since, now, outcome)
                 }
                 (WaitingRequest::Here { call, since, .. }, Some(view)) => self.answer_here(view, id, *call, since),

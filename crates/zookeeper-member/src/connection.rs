@@ -57,7 +57,7 @@ pub(crate) enum ConnectionStage {
 #[derive(Debug)]
 pub(crate) enum WaitingRequest {
     /// It went to the member: a write, or `sync`. Answered once the outcome is here and nothing waits before it.
-    PendingRequest {
+    Submitted {
         /// Under this name.
         token: Token,
         xid: i32,
@@ -179,7 +179,7 @@ impl Connection {
     /// The oldest request without an answer, and when it came.
     pub(crate) fn waits_for(&self) -> Option<(&'static str, Instant)> {
         self.queue.iter().find_map(|waiting| match waiting {
-            WaitingRequest::PendingRequest { op, since, .. } => Some((short_name(*op), *since)),
+            WaitingRequest::Submitted { op, since, .. } => Some((short_name(*op), *since)),
             WaitingRequest::Here { call, since, .. } => Some((short_name(call.op), *since)),
             WaitingRequest::Known { .. } => None,
         })
@@ -192,9 +192,7 @@ impl Connection {
 
     /// Whether a session's end is on its way, asked for by this very client: it waits for the answer, and must not be let go before.
     pub(crate) fn is_closing_session(&self) -> bool {
-        self.queue
-            .iter()
-            .any(|waiting| matches!(waiting, WaitingRequest::PendingRequest { op: zookeeper::opcode::CLOSE_SESSION, .. }))
+        self.queue.iter().any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper::opcode::CLOSE_SESSION, .. }))
     }
 
     /// Whether it can be known as these, too.

@@ -140,7 +140,7 @@ impl Connections {
         let name = (request.session, request.cxid);
         self.asked.insert(token, PendingRequest { connection: id, name: Some(name) });
         self.in_flight.insert(name);
-        self.wait(id, WaitingRequest::PendingRequest { token, xid: request.cxid, op, since: view.now, outcome: None });
+        self.wait(id, WaitingRequest::Submitted { token, xid: request.cxid, op, since: view.now, outcome: None });
         self.requests.writes.push((token, request));
     }
 

@@ -10,7 +10,7 @@
 //!                  ▼
 //!               request ──▶ read                        from the tree, at once
 //!                  │   └──▶ watching                    one-shot and lasting watches
-//!                  └──────▶ Requests ──▶ replica        writes and sync; what comes of them: `turn`, `answer`
+//!                  └──────▶ ReplicaRequests ──▶ replica writes and sync; what comes of them: `turn`, `answer`
 //!   Sockets ◀── send ◀── output, in the order of the requests
 //! ```
 //!
@@ -59,7 +59,7 @@ pub use connections::{ConnectionSummary, Connections, Settings};
 pub use counters::{Counters, Totals};
 pub use login::{KerberosOutcome, LoginSettings};
 pub use notice::{ConnectionEvent, Reason, Severity};
-pub use published::{PublishedNodes, Update};
+pub use published::{PublishedNodes, PublishedUpdate};
 pub use relay::{ConnectionRelay, ReadPermit, RelayedReads};
 pub use requests::ReplicaRequests;
 pub use send::{SendResult, Sockets};

@@ -15,7 +15,7 @@ use zookeeper::opcode;
 const UPGRADE_XID: i32 = 0;
 
 /// How a write from a local session is handled.
-pub(crate) enum LocalWrite {
+pub(crate) enum LocalWriteAction {
     /// It goes to the leader.
     Forward,
     /// It has to wait where it is.
@@ -31,29 +31,38 @@ impl Connections {
     }
 
     /// Looks at a write that a client with a local session asks for.
-    pub(crate) fn write_locally(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, op: i32, write: &Op) -> LocalWrite {
-        let Some(session) = self.session_of(id).filter(|&session| self.local.knows(session)) else { return LocalWrite::Forward };
+    pub(crate) fn write_locally(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        op: i32,
+        write: &Op,
+    ) -> LocalWriteAction {
+        let Some(session) = self.session_of(id).filter(|&session| self.local.knows(session)) else {
+            return LocalWriteAction::Forward;
+        };
         if matches!(write, Op::CloseSession) {
             self.local.remove(session);
             self.answer_in_turn(view, id, true, |out| encode_header(xid, view.zxid, 0, out));
-            return LocalWrite::Answered;
+            return LocalWriteAction::Answered;
         }
         if !needs_global_session(write) {
-            return LocalWrite::Forward;
+            return LocalWriteAction::Forward;
         }
         if !self.settings.tree.upgrade_local_sessions {
             let refusal = refusal(write);
             self.answer_in_turn(view, id, false, |out| encode_answer(xid, view.zxid, op, &refusal, out));
-            return LocalWrite::Answered;
+            return LocalWriteAction::Answered;
         }
         if !self.is_free(id, (session, UPGRADE_XID)) {
-            return LocalWrite::Wait;
+            return LocalWriteAction::Wait;
         }
         self.local.remove(session);
         let timeout = self.get(id).map_or(0, |connection| connection.timeout);
         let request = Request { session, cxid: UPGRADE_XID, ids: Vec::new(), op: Op::CreateSession { timeout } };
         self.write(view, id, opcode::CREATE_SESSION, request);
-        LocalWrite::Forward
+        LocalWriteAction::Forward
     }
 
     /// Ends the local sessions whose clients were silent for too long.

@@ -13,7 +13,9 @@ use crate::login::LoginStage;
 use crate::published::{PublishedNode, UpdateKind};
 use crate::read::SimpleRead;
 use crate::relay::BUFFER_BYTES;
-use crate::{ConnectionId, Connections, PublishedNodes, ReadPermit, RelayedReads, ServerView, SessionTouch, Sockets, Update};
+use crate::{
+    ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads, ServerView, SessionTouch, Sockets,
+};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -99,9 +101,9 @@ impl Connections {
         let Some(publisher) = &mut self.publisher else { return };
         let paths = take(&mut publisher.outdated);
         if take(&mut publisher.is_all_outdated) {
-            sockets.update(Update(UpdateKind::WithdrawAll));
+            sockets.update(PublishedUpdate(UpdateKind::WithdrawAll));
         } else if !paths.is_empty() {
-            sockets.update(Update(UpdateKind::Withdraw(paths)));
+            sockets.update(PublishedUpdate(UpdateKind::Withdraw(paths)));
         }
     }
 
@@ -129,7 +131,7 @@ impl Connections {
         let ((zxid, now), (zxid_before, before), tick) = (publisher.seen, publisher.published, self.settings.tree.tick);
         if zxid != zxid_before || !publisher.read.is_empty() || now.since(before) >= tick / 4 {
             publisher.published = publisher.seen;
-            sockets.update(Update(UpdateKind::Publish { nodes: take(&mut publisher.read), zxid, until: now + tick }));
+            sockets.update(PublishedUpdate(UpdateKind::Publish { nodes: take(&mut publisher.read), zxid, until: now + tick }));
         }
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct PublishedNode {
 
 /// A change to the published nodes.
 #[derive(Debug)]
-pub struct Update(pub(crate) UpdateKind);
+pub struct PublishedUpdate(pub(crate) UpdateKind);
 
 #[derive(Debug)]
 pub(crate) enum UpdateKind {
@@ -59,7 +59,7 @@ impl PublishedNodes {
     }
 
     /// Carries out an update. No relay may see a part of one.
-    pub fn apply(&mut self, Update(update): Update) {
+    pub fn apply(&mut self, PublishedUpdate(update): PublishedUpdate) {
         match update {
             UpdateKind::Withdraw(paths) => {
                 for path in paths {

@@ -2,7 +2,7 @@
 
 use crate::connection::WaitingRequest;
 use crate::connections::PendingRequest;
-use crate::local::LocalWrite;
+use crate::local::LocalWriteAction;
 use crate::{ConnectionId, Connections, Reason, ServerView};
 use alloc::boxed::Box;
 use bytes::{Bytes, BytesMut};
@@ -51,9 +51,9 @@ impl Connections {
                 return false;
             }
             match self.write_locally(view, id, xid, op, write) {
-                LocalWrite::Forward => {}
-                LocalWrite::Wait => return false,
-                LocalWrite::Answered => return true,
+                LocalWriteAction::Forward => {}
+                LocalWriteAction::Wait => return false,
+                LocalWriteAction::Answered => return true,
             }
             if !self.is_free(id, (session, xid)) {
                 return false;
@@ -70,7 +70,7 @@ impl Connections {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let token = self.token();
                 self.asked.insert(token, PendingRequest { connection: id, name: None });
-                self.wait(id, WaitingRequest::PendingRequest { token, xid, op, since: view.now, outcome: None });
+                self.wait(id, WaitingRequest::Submitted { token, xid, op, since: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
             ClientRequest::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),

@@ -3,7 +3,7 @@
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::holds_frame;
 use crate::login::LoginStage;
-use crate::{ConnectionId, Connections, ReadPermit, Reason, ServerView, Update};
+use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, Reason, ServerView};
 use bytes::BytesMut;
 
 /// A client that has so much to read does not get more before it has read some.
@@ -26,7 +26,7 @@ pub trait Sockets {
     fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult;
 
     /// Changes what is [published](Connections::begin_publishing).
-    fn update(&mut self, update: Update);
+    fn update(&mut self, update: PublishedUpdate);
 
     /// Signals the end of the stream to the client.
     fn hang_up(&mut self, id: ConnectionId);

@@ -10,7 +10,7 @@ mod watches;
 
 use crate::connection::ConnectionStage;
 use crate::view::AnswerBytes;
-use crate::{ConnectionId, Connections, ReadPermit, SendResult, ServerView, Settings, Sockets, Update};
+use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
 use replica::{Answer, Token};
@@ -32,7 +32,7 @@ impl Sockets for BlockedSockets {
         SendResult::Part
     }
 
-    fn update(&mut self, _: Update) {}
+    fn update(&mut self, _: PublishedUpdate) {}
 
     fn hang_up(&mut self, _: ConnectionId) {}
 

@@ -24,7 +24,7 @@ use super::clients::Clients;
 use super::metrics;
 use backup::{BackupCommand, LastRuns};
 use body::{ResponseBody, TextWithList};
-use commands::CommandRequest;
+use commands::HttpMethod;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
@@ -141,8 +141,8 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<Respo
         return text_of(clients, StatusCode::OK, "text/html;charset=utf-8", commands::links(base(clients)));
     }
     let asked = match *request.method() {
-        Method::GET | Method::HEAD => CommandRequest::Get,
-        Method::POST => CommandRequest::Post,
+        Method::GET | Method::HEAD => HttpMethod::Get,
+        Method::POST => HttpMethod::Post,
         _ => return text_of(clients, StatusCode::METHOD_NOT_ALLOWED, "text/plain", "GET or POST\n".to_owned()),
     };
     let (status, text) = commands::run(clients, asked, name, request.uri().query().unwrap_or(""));

@@ -39,7 +39,7 @@ use std::rc::Rc;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 use threads::SocketThreads;
-use tls::ShownCertificate;
+use tls::PeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info};
 use zookeeper::words::FourLetterWord;
@@ -307,7 +307,7 @@ impl Clients {
         self.connections.borrow_mut().refused();
     }
 
-    fn connect(&self, address: SocketAddr, line: &Rc<SocketWriter>, shown: Option<ShownCertificate>) -> Option<ConnectionId> {
+    fn connect(&self, address: SocketAddr, line: &Rc<SocketWriter>, shown: Option<PeerCertificate>) -> Option<ConnectionId> {
         if *self.stopping.borrow() {
             return None;
         }

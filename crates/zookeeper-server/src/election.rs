@@ -52,7 +52,7 @@ const CALLS: u32 = 8;
 const UNGREETED_MAX: usize = 64;
 
 /// The election port, and the connections to all others.
-pub(crate) struct Election {
+pub(crate) struct ElectionTransport {
     me: i64,
     /// Where this server is found, as its greeting says.
     address: Option<HostPort>,
@@ -97,15 +97,15 @@ struct Connection {
     task: AbortHandle,
 }
 
-impl Election {
-    pub(crate) fn new(config: &Config, lists: &ServerLists, inbox: Inbox, panic_watch: PanicWatch) -> Rc<Election> {
+impl ElectionTransport {
+    pub(crate) fn new(config: &Config, lists: &ServerLists, inbox: Inbox, panic_watch: PanicWatch) -> Rc<ElectionTransport> {
         let places = |server: &Server| server.addresses.iter().map(Address::election).collect::<Vec<_>>();
         let others = lists.servers().filter(|&(id, _)| id != config.me());
         // Ids are checked when they are configured: they are Java's longs.
         let peers =
             others.map(|(id, server)| (id.0 as i64, Peer { places: places(server), configured: true, ..Peer::default() }));
         config.peer_logins.iter().for_each(|logins| logins.learn(lists));
-        Rc::new(Election {
+        Rc::new(ElectionTransport {
             me: config.id as i64,
             address: config.ensemble.servers.get(&config.me()).and_then(|server| places(server).into_iter().next()),
             configuration: RefCell::new(lists.said()),
@@ -141,14 +141,14 @@ impl Election {
     }
 
     /// Lets others connect.
-    pub(crate) fn open(self: &Rc<Election>, listeners: Vec<TcpListener>) {
+    pub(crate) fn open(self: &Rc<ElectionTransport>, listeners: Vec<TcpListener>) {
         for listener in listeners {
             spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)));
         }
     }
 
     /// Tells a server whom this one votes for.
-    pub(crate) fn send(self: &Rc<Election>, to: i64, notification: &Notification) {
+    pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
         let bytes = zookeeper::election::encode(notification, &self.configuration.borrow());
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
@@ -163,7 +163,7 @@ impl Election {
     }
 
     /// Opens a connection, unless one is on its way to be opened.
-    fn dial(self: &Rc<Election>, to: i64) {
+    fn dial(self: &Rc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.places.is_empty()) else { return };
         peer.dialing = true;
@@ -174,7 +174,7 @@ impl Election {
 
     /// Handles a failed connection attempt. A refused one is retried soon: the election treats a refusing peer as dead and does not wait
     /// for it, but the peer may only have been starting.
-    fn on_unreachable(self: &Rc<Election>, sid: i64, how: LinkLoss) {
+    fn on_unreachable(self: &Rc<ElectionTransport>, sid: i64, how: LinkLoss) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
@@ -193,7 +193,7 @@ impl Election {
     }
 
     /// Calls a server again in a while, later each time, as long as there is something to say to it.
-    fn call_soon(self: &Rc<Election>, sid: i64, peer: &mut Peer) {
+    fn call_soon(self: &Rc<ElectionTransport>, sid: i64, peer: &mut Peer) {
         if peer.waiting.is_none() || peer.called >= CALLS || peer.to_be_called {
             return;
         }
@@ -207,7 +207,7 @@ impl Election {
         }));
     }
 
-    fn call_again(self: &Rc<Election>, sid: i64) {
+    fn call_again(self: &Rc<ElectionTransport>, sid: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.to_be_called = false;
@@ -218,7 +218,7 @@ impl Election {
     }
 
     /// The larger id was greeted, and opens a connection of its own; unless it was about to die and nobody took the call.
-    fn on_greeted(self: &Rc<Election>, sid: i64) {
+    fn on_greeted(self: &Rc<ElectionTransport>, sid: i64) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
             peer.dialing = false;
             if peer.connection.is_none() && peer.configured {
@@ -228,7 +228,7 @@ impl Election {
     }
 
     /// A connection stands: it takes the place of any other.
-    fn on_connection(self: &Rc<Election>, sid: i64, stream: Socket, unread: BytesMut) {
+    fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: Socket, unread: BytesMut) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
@@ -252,7 +252,7 @@ impl Election {
 
     /// A server with a smaller id has asked for a connection: any that this server still believes in is gone, and a new one is for this
     /// server to open. Nobody else's word about where it is found is taken than its own address.
-    fn on_called(self: &Rc<Election>, sid: i64, place: Option<HostPort>) {
+    fn on_called(self: &Rc<ElectionTransport>, sid: i64, place: Option<HostPort>) {
         let mut peers = self.peers.borrow_mut();
         let strangers = peers.values().filter(|peer| !peer.configured).count();
         if !peers.contains_key(&sid) && (strangers >= STRANGERS_MAX || place.is_none()) {
@@ -294,7 +294,7 @@ impl Election {
 
     /// A connection has ended. If it stood for a while its server is called again at once: a process that died is found out by that
     /// (nobody listens any more), and need not be waited for in the election that may be going on.
-    fn on_end(self: &Rc<Election>, sid: i64, connection: ConnectionId, why: &std::io::Error) {
+    fn on_end(self: &Rc<ElectionTransport>, sid: i64, connection: ConnectionId, why: &std::io::Error) {
         debug!(sid, %why, "a connection for elections has ended");
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };

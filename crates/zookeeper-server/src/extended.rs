@@ -10,12 +10,12 @@ use tracing::error;
 
 /// Whether this server has checked for TTL nodes yet, and whether it has logged the error.
 #[derive(Debug, Default)]
-pub(crate) struct ExtendedTypes {
+pub(crate) struct TtlNodeCheck {
     served: bool,
     told: bool,
 }
 
-impl ExtendedTypes {
+impl TtlNodeCheck {
     /// Looks at the tree that is about to be served, or is being served.
     pub(crate) fn look(&mut self, tree: &Tree) -> Result<(), StopError> {
         let begins = !std::mem::replace(&mut self.served, true);

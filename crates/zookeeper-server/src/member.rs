@@ -18,7 +18,7 @@ use super::engine::{Protocol, Replica, Tree};
 use super::links::Links;
 use super::metrics::Metrics;
 use super::peer_infos::PeerInfos;
-use super::quorum::Quorum;
+use super::quorum::QuorumTransport;
 use super::turn::AdminRequest;
 use consensus::{NodeId, Position, Role, StateMachine};
 use replica::Token;
@@ -49,7 +49,7 @@ pub(crate) struct ServerState {
     pub(crate) metrics: RefCell<Metrics>,
     /// Of what is to go on for as long as the server lives.
     pub(crate) panic_watch: PanicWatch,
-    quorum: OnceCell<Rc<Quorum>>,
+    quorum: OnceCell<Rc<QuorumTransport>>,
     decisions: RefCell<VecDeque<LoggedDecision>>,
     /// Who led in the last minutes.
     pub(crate) reigns: RefCell<LeaderHistory>,
@@ -158,7 +158,7 @@ impl ServerState {
     }
 
     /// The quorum port, once there is one.
-    pub(crate) fn know(&self, quorum: Rc<Quorum>) {
+    pub(crate) fn know(&self, quorum: Rc<QuorumTransport>) {
         assert!(self.quorum.set(quorum).is_ok(), "there is one quorum port");
     }
 

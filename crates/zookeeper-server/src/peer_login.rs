@@ -94,7 +94,7 @@ impl fmt::Debug for IncomingLogins {
     }
 }
 
-struct Step {
+struct QuorumAuthPacket {
     status: i32,
     token: Vec<u8>,
 }
@@ -193,14 +193,14 @@ async fn say(mut socket: &Socket, status: i32, token: &[u8]) -> Result<()> {
     socket.write_all(&bytes).await
 }
 
-async fn hear(mut socket: &Socket, unread: &mut BytesMut) -> Result<Step> {
+async fn hear(mut socket: &Socket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
     loop {
         if let Some(mut head) = unread.get(..16) {
             let (magic, status, length) = (head.get_i64(), head.get_i32(), head.get_i32());
             let length = token_length(magic, length)?;
             if unread.len() >= 16 + length {
                 unread.advance(16);
-                return Ok(Step { status, token: unread.split_to(length).to_vec() });
+                return Ok(QuorumAuthPacket { status, token: unread.split_to(length).to_vec() });
             }
         }
         if socket.read_buf(unread).await? == 0 {
@@ -209,11 +209,11 @@ async fn hear(mut socket: &Socket, unread: &mut BytesMut) -> Result<Step> {
     }
 }
 
-async fn hear_exactly(mut socket: &Socket) -> Result<Step> {
+async fn hear_exactly(mut socket: &Socket) -> Result<QuorumAuthPacket> {
     let (magic, status, length) = (socket.read_i64().await?, socket.read_i32().await?, socket.read_i32().await?);
     let mut token = vec![0; token_length(magic, length)?];
     socket.read_exact(&mut token).await?;
-    Ok(Step { status, token })
+    Ok(QuorumAuthPacket { status, token })
 }
 
 fn token_length(magic: i64, length: i32) -> Result<usize> {

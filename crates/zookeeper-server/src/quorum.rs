@@ -60,7 +60,7 @@ const LOOK: Duration = Duration::from_secs(1);
 const FIRST_PACKET: Duration = Duration::from_secs(10);
 
 /// The quorum port, and the links to all others.
-pub(crate) struct Quorum {
+pub(crate) struct QuorumTransport {
     me: NodeId,
     speaker: SenderInfo,
     places: RefCell<SmallMap<NodeId, Vec<HostPort>>>,
@@ -93,7 +93,7 @@ struct OpenLink {
     dirty: bool,
 }
 
-impl Quorum {
+impl QuorumTransport {
     pub(crate) fn new(
         config: &Config,
         lists: &ServerLists,
@@ -101,8 +101,8 @@ impl Quorum {
         begin: BeginSnapshot,
         inbox: Inbox,
         panic_watch: PanicWatch,
-    ) -> Rc<Quorum> {
-        Rc::new(Quorum {
+    ) -> Rc<QuorumTransport> {
+        Rc::new(QuorumTransport {
             me: config.me(),
             speaker,
             places: RefCell::new(places(lists, config.me())),
@@ -123,19 +123,19 @@ impl Quorum {
     }
 
     /// Lets learners connect.
-    pub(crate) fn open(self: &Rc<Quorum>, listeners: Vec<TcpListener>) {
+    pub(crate) fn open(self: &Rc<QuorumTransport>, listeners: Vec<TcpListener>) {
         for listener in listeners {
             spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)));
         }
     }
 
     /// Opens a link to the leader.
-    pub(crate) fn connect(self: &Rc<Quorum>, peer: NodeId) {
+    pub(crate) fn connect(self: &Rc<QuorumTransport>, peer: NodeId) {
         self.dial(peer, None);
     }
 
     /// Opens a link to a server, at its quorum port unless another is named.
-    fn dial(self: &Rc<Quorum>, peer: NodeId, port: Option<u16>) {
+    fn dial(self: &Rc<QuorumTransport>, peer: NodeId, port: Option<u16>) {
         self.close(peer);
         let known = self.places.borrow();
         let Some(places) = known.get(&peer) else { return };
@@ -146,7 +146,7 @@ impl Quorum {
     }
 
     /// Looks at a leader that says nothing. Nothing is decided by it.
-    pub(crate) fn look(self: &Rc<Quorum>, peer: NodeId) {
+    pub(crate) fn look(self: &Rc<QuorumTransport>, peer: NodeId) {
         let Some(places) = self.places.borrow().get(&peer).cloned() else { return };
         let quorum = self.clone();
         spawn_local(self.panic_watch.task(async move {
@@ -283,7 +283,7 @@ impl Quorum {
         self.encoded.borrow_mut().get_or_insert_with(key, || self.speaker.encode(packet)).clone()
     }
 
-    fn on_dialed(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket) {
+    fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: QuorumSocket) {
         self.dialing.borrow_mut().remove(&peer);
         self.stand(peer, stream, true, BytesMut::new(), None);
     }
@@ -294,7 +294,7 @@ impl Quorum {
     }
 
     /// Handles a connection whose first packet identified the peer as a learner.
-    fn on_learner(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket, unread: BytesMut, first: Packet) {
+    fn on_learner(self: &Rc<QuorumTransport>, peer: NodeId, stream: QuorumSocket, unread: BytesMut, first: Packet) {
         let follows = self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|it| it.outgoing);
         let is_listed = |peer: &NodeId| self.places.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
@@ -323,7 +323,14 @@ impl Quorum {
         (established.ip() != from.ip()).then_some(established)
     }
 
-    fn stand(self: &Rc<Quorum>, peer: NodeId, stream: QuorumSocket, outgoing: bool, unread: BytesMut, first: Option<Packet>) {
+    fn stand(
+        self: &Rc<QuorumTransport>,
+        peer: NodeId,
+        stream: QuorumSocket,
+        outgoing: bool,
+        unread: BytesMut,
+        first: Option<Packet>,
+    ) {
         let id = self.inbox.connection();
         let link = Rc::new(Link::new(id, stream));
         self.inbox.put(PeerEvent::Connected { peer, link: LinkKind::Quorum, connection: id });

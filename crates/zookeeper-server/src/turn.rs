@@ -12,15 +12,15 @@ pub(crate) use restore::PreparedRestore;
 
 use super::clients::Clients;
 use super::disk::{DataCommand, DiskEvent, LogCommand, SnapshotTransfers};
-use super::election::Election;
+use super::election::ElectionTransport;
 use super::engine::{Effect, Event};
 use super::error::StopError;
-use super::extended::ExtendedTypes;
+use super::extended::TtlNodeCheck;
 use super::inbox::{ConnectionId, PeerEvent};
 use super::lists::ServerLists;
 use super::member::{ClientCommands, LoggedDecision, ServerState};
 use super::metrics::MetricsState;
-use super::quorum::Quorum;
+use super::quorum::QuorumTransport;
 use super::reconfig::DynamicConfigFiles;
 use admin_requests::AdminRequests;
 use consensus::{Instant, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet, Snapshot, StateMachine};
@@ -59,8 +59,8 @@ pub(crate) struct Inputs {
 /// The destinations of the replica's effects.
 pub(crate) struct Outputs {
     pub(crate) clients: Rc<Clients>,
-    pub(crate) election: Rc<Election>,
-    pub(crate) quorum: Rc<Quorum>,
+    pub(crate) election: Rc<ElectionTransport>,
+    pub(crate) quorum: Rc<QuorumTransport>,
     pub(crate) log: Sender<LogCommand>,
     pub(crate) data: Sender<DataCommand>,
     pub(crate) snapshotting: SnapshotTransfers,
@@ -94,7 +94,7 @@ pub(crate) struct ServerLoop {
     was_ready: bool,
     /// Whatever had arrived when sessions were about to expire was listened to.
     has_listened: bool,
-    extended_types: ExtendedTypes,
+    extended_types: TtlNodeCheck,
     tally: MetricsState,
     /// If the log may change the list of servers: its files, the versions that they have, and what others said over the connections for elections
     /// that stand. Over the next one they say it again.
@@ -144,7 +144,7 @@ impl ServerLoop {
             serving: Vec::new(),
             was_ready: false,
             has_listened: false,
-            extended_types: ExtendedTypes::default(),
+            extended_types: TtlNodeCheck::default(),
             tally: MetricsState::default(),
             files,
             kept: Vec::new(),

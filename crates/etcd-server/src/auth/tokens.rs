@@ -19,7 +19,7 @@ const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX
 const FEW: usize = 1024;
 
 /// This member's record of logged-in users, and whether authentication is enabled.
-pub(crate) struct Logins {
+pub(crate) struct AuthState {
     kind: TokenKind,
     enabled: AtomicBool,
     alarmed: AtomicBool,
@@ -52,11 +52,11 @@ pub(crate) enum TokenLookup {
     Invalid,
 }
 
-impl Logins {
+impl AuthState {
     /// Nobody has logged in yet. A token is forgotten when it was not used for `patience`.
-    pub(crate) fn new(kind: TokenKind, patience: Duration, store: &AuthStore) -> Logins {
+    pub(crate) fn new(kind: TokenKind, patience: Duration, store: &AuthStore) -> AuthState {
         let (enabled, alarmed, revision) = Default::default();
-        let logins = Logins { kind, enabled, alarmed, revision, tokens: Mutex::default(), patience };
+        let logins = AuthState { kind, enabled, alarmed, revision, tokens: Mutex::default(), patience };
         logins.note(store, Vec::new());
         logins
     }
@@ -166,7 +166,7 @@ impl Logins {
 }
 
 /// Without the tokens.
-impl fmt::Debug for Logins {
+impl fmt::Debug for AuthState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Logins").field("enabled", &self.enabled).field("revision", &self.revision).finish_non_exhaustive()
     }
@@ -176,11 +176,11 @@ impl fmt::Debug for Logins {
 mod tests {
     use super::*;
 
-    fn logins(patience: Duration) -> Logins {
-        Logins::new(TokenKind::Simple, patience, &AuthStore::default())
+    fn logins(patience: Duration) -> AuthState {
+        AuthState::new(TokenKind::Simple, patience, &AuthStore::default())
     }
 
-    fn log_in(logins: &Logins, user: &'static str) -> String {
+    fn log_in(logins: &AuthState, user: &'static str) -> String {
         let token = logins.begin_token();
         logins.note(&AuthStore::default(), vec![LoginEvent::In { user: user.into(), token: token.clone() }]);
         logins.finish_token(&token, user, 1, 7).unwrap()

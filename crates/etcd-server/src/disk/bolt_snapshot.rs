@@ -14,7 +14,7 @@ use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Seek, Write};
 use std::thread;
-use storage::{DataError, DataFile, DataFolder, DataMoment, Fault, UnnamedFile};
+use storage::{DataError, DataFile, DataFolder, Fault, PinnedSnapshot, UnnamedFile};
 use tokio::sync::{mpsc, oneshot};
 
 /// How much is read at a time, to be sent in pieces.
@@ -114,7 +114,7 @@ pub(crate) fn cluster(head: &SnapshotHead) -> Membership {
 }
 
 /// Writes everything, row by row.
-pub(crate) fn write_moment<W: Write + Seek>(mut moment: DataMoment, mut writer: Writer<W>) -> Result<W, ExportError> {
+pub(crate) fn write_moment<W: Write + Seek>(mut moment: PinnedSnapshot, mut writer: Writer<W>) -> Result<W, ExportError> {
     for bucket in before_keys(moment.head()) {
         write_bucket(&mut writer, &bucket)?;
     }

@@ -34,17 +34,17 @@ pub(crate) fn start(
     let failed = failed(events.clone());
     DiskThread::start(format!("{name}-log"), failed, move |commands| {
         let _lock = lock;
-        write_log(&mut Writer { log, events, metrics }, commands).map_err(StopError::from)
+        write_log(&mut LogWorker { log, events, metrics }, commands).map_err(StopError::from)
     })
 }
 
-struct Writer {
+struct LogWorker {
     log: Log,
     events: UnboundedSender<DiskEvent>,
     metrics: Arc<Metrics>,
 }
 
-impl LogWriter for Writer {
+impl LogWriter for LogWorker {
     type Command = LogCommand;
     type Fault = Fault;
 
@@ -89,7 +89,7 @@ impl LogWriter for Writer {
     }
 }
 
-impl Writer {
+impl LogWorker {
     fn tell(&self, ticket: Ticket) {
         // A replica that is gone needs no answer.
         let _ = self.events.send(DiskEvent::Persisted(ticket));
@@ -133,10 +133,10 @@ mod tests {
         let segments = || std::fs::read_dir(folder.path().join("log")).unwrap().count();
 
         let (events, mut told) = unbounded_channel();
-        let mut writer = Writer { log: store.log, events, metrics: Arc::new(Metrics::new(NodeId(2))) };
+        let mut writer = LogWorker { log: store.log, events, metrics: Arc::new(Metrics::new(NodeId(2))) };
         let (commands, received) = channel();
         let mut schedule = LogSchedule::default();
-        let mut step = |writer: &mut Writer| step(writer, &mut schedule, &received).unwrap();
+        let mut step = |writer: &mut LogWorker| step(writer, &mut schedule, &received).unwrap();
         for index in 1..=ENTRIES {
             commands.send(persist(index)).unwrap();
             while step(&mut writer) {}

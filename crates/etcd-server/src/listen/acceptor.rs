@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tls::{Acceptor, CertificateRequest, Connector, HandshakeThread, Settings, Socket, Stream, keep_self_signed};
+use tls::{Acceptor, CertificateParams, Connector, HandshakeThread, Settings, Socket, Stream, keep_self_signed};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::{debug, warn};
@@ -62,7 +62,7 @@ impl TlsEndpoints {
             let Some(good_for) = good_for.filter(|_| given.own.is_none()) else { return Ok(given.clone()) };
             let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
             let folder = config.data_dir.join("fixtures").join(name);
-            let own = keep_self_signed(&folder, CertificateRequest { common_name: "", hosts: &hosts, good_for })?;
+            let own = keep_self_signed(&folder, CertificateParams { common_name: "", hosts: &hosts, good_for })?;
             // No CA signs these certificates, so this member accepts any server certificate when it dials a peer.
             Ok::<_, StartError>(Settings { own: Some(own), trust_any_server: true, ..given.clone() })
         };

@@ -7,7 +7,7 @@ use super::super::handle::Operation;
 use super::caller::CallerPort;
 use super::context::{AnsweredBy, ClientPort, known, mixed_up};
 use bytes::Bytes;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::pb::authpb;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::auth_server::Auth;
@@ -63,7 +63,7 @@ fn answered(port: &ClientPort, answer: Answer) -> AuthReply {
 
 fn unhashed(why: PasswordError) -> Status {
     match why {
-        PasswordError::Busy => known(Known::TooManyRequests),
+        PasswordError::Busy => known(KnownError::TooManyRequests),
         // Go's text, and its code for what it has no code for.
         PasswordError::TooLong => Status::unknown("bcrypt: password length exceeds 72 bytes"),
     }
@@ -97,7 +97,7 @@ impl Auth for AuthService {
             if compared.as_ref() != Some(&hash) {
                 if !port.passwords.matches(password.clone(), hash.clone()).await.map_err(unhashed)? {
                     warn!(user = name, "a log-in was refused: it was not that password");
-                    return Err(known(Known::AuthFailed));
+                    return Err(known(KnownError::AuthFailed));
                 }
                 compared = Some(hash);
             }

@@ -2,17 +2,17 @@
 //!
 //! ```text
 //!   token, in the call's metadata ──┐
-//!   name, in its extensions ────────┴─▶ Identity ──▶ in the header of an entry, or beside a query ──▶ keyspace: judge
+//!   name, in its extensions ────────┴─▶ CallerIdentity ──▶ in the header of an entry, or beside a query ──▶ keyspace: judge
 //! ```
 //!
 //! While rights are not judged (`auth disable`), none of this is looked at.
 
 use super::super::auth::TokenLookup;
 use super::super::handle::Operation;
-use super::super::unread::AnswerSize;
+use super::super::unread::AnswerReservation;
 use super::context::{ClientPort, known, mixed_up};
 use bytes::Bytes;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use keyspace::{Answer, Caller, Command, Privilege, Query, TxnAnswer, TxnRequest};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -89,7 +89,7 @@ impl CallerPort {
             // Another member gave the token, and was ahead of this one.
             self.port.confirm(0).await?;
         }
-        self.look().map_err(|_| known(Known::InvalidAuthToken))
+        self.look().map_err(|_| known(KnownError::InvalidAuthToken))
     }
 
     /// The same, as far as this member knows now. The error says what became of the token.
@@ -115,7 +115,7 @@ impl CallerPort {
     }
 
     /// The same; the answer counts for as long as what comes with it is held.
-    pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerSize), Status> {
+    pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
         match what {
             Operation::Write(command) => {
                 if self.logins.are_needed() && (self.logins.is_alarmed() || command.is_judged_differently()) {
@@ -131,7 +131,7 @@ impl CallerPort {
     }
 
     /// Has a transaction that writes carried out as all members read it alike.
-    pub(super) async fn write_txn(&self, request: TxnRequest) -> Result<(TxnAnswer, AnswerSize), Status> {
+    pub(super) async fn write_txn(&self, request: TxnRequest) -> Result<(TxnAnswer, AnswerReservation), Status> {
         let wrapped = request.is_read_differently(self.logins.are_needed());
         let request = if wrapped { request.wrapped() } else { request };
         match self.ask_for_much(Operation::Write(Command::Txn(request))).await? {
@@ -146,7 +146,7 @@ impl CallerPort {
     }
 
     /// The same; the answer counts for as long as what comes with it is held.
-    pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerSize), Status> {
+    pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerReservation), Status> {
         let query = self.signed_query(query).await?;
         let is_signed = matches!(query, Query::By { .. });
         let answer = self.port.read_much(query, here).await?;
@@ -169,7 +169,7 @@ impl CallerPort {
     pub(super) async fn refuse_if_judged(&self) -> Result<(), Status> {
         match self.identify().await? {
             None => Ok(()),
-            Some(caller) => Err(known(if caller.is_nobody() { Known::UserEmpty } else { Known::AuthOldRevision })),
+            Some(caller) => Err(known(if caller.is_nobody() { KnownError::UserEmpty } else { KnownError::AuthOldRevision })),
         }
     }
 
@@ -190,7 +190,7 @@ impl CallerPort {
             None => Ok(()),
             Some(caller) if right == Privilege::LoggedIn => {
                 if caller.is_nobody() {
-                    Err(known(Known::UserEmpty))
+                    Err(known(KnownError::UserEmpty))
                 } else {
                     Ok(())
                 }

@@ -19,7 +19,7 @@ use super::caller::{CallerIdentity, CallerPort};
 use super::context::mixed_up;
 use bytes::Bytes;
 use etcd::codec;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::request_id::RequestIds;
 use etcd_member::WatchStreamRequest;
 use keyspace::{
@@ -122,7 +122,7 @@ pub(super) async fn if_created(
     check_txn(&request, port.config.max_txn_ops).map_err(|error| unknown(error.to_string()))?;
     port.afford(quota::of_txn(&request)).await.map_err(|status| unknown(status.message()))?;
     if codec::encode(u64::MAX, &Command::Txn(request.clone())).len() > port.config.max_request_bytes {
-        return Err(unknown(Known::RequestTooLarge.text()));
+        return Err(unknown(KnownError::RequestTooLarge.text()));
     }
     port.write_txn(request).await.map(|(answer, _)| answer).map_err(|status| unknown(status.message()))
 }
@@ -199,14 +199,14 @@ impl LocalWatch {
                 Some(StreamMessage::News(response) | StreamMessage::Answer(Some(response))) => response,
                 Some(StreamMessage::Answer(None)) => continue,
                 Some(StreamMessage::End(why)) => return Err(unknown(why.text())),
-                None => return Err(unknown(Known::Stopped.text())),
+                None => return Err(unknown(KnownError::Stopped.text())),
             };
             self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(response.weight())));
             match response.what {
                 WatchPayload::Events { events, .. } => self.events.extend(events),
-                WatchPayload::Compacted { .. } => return Err(unknown(Known::Compacted.text())),
+                WatchPayload::Compacted { .. } => return Err(unknown(KnownError::Compacted.text())),
                 WatchPayload::Refused(why @ WatchRefusal::Auth(_)) => return Err(unknown(why.reason())),
-                WatchPayload::Refused(_) | WatchPayload::Canceled => return Err(unknown(Known::WatchCanceled.text())),
+                WatchPayload::Refused(_) | WatchPayload::Canceled => return Err(unknown(KnownError::WatchCanceled.text())),
                 WatchPayload::Created | WatchPayload::Progress => {}
             }
         }

@@ -1,6 +1,6 @@
 //! Shared state and helpers for answering clients.
 
-use super::super::auth::{Logins, PasswordWorkers};
+use super::super::auth::{AuthState, PasswordWorkers};
 use super::super::config::Config;
 use super::super::disk::SnapshotTransfers;
 use super::super::handle::{NoAnswer, Operation, ReplicaHandle};
@@ -10,14 +10,14 @@ use super::super::metrics::Metrics;
 use super::super::quota::{self, Quota};
 use super::super::rejected_peers::RejectedPeers;
 use super::super::status::StatusBoard;
-use super::super::unread::{AnswerSize, UnreadAnswers};
+use super::super::unread::{AnswerReservation, UnreadAnswers};
 use super::super::views::PublishedView;
 use super::super::watch::{StreamMessage, WatchHandle};
 use super::super::workers::Workers;
 use super::leaderless::is_abandoned;
 use super::metered::ClientBudgets;
 use consensus::{NodeId, Role};
-use etcd::error::{ClientError, Known};
+use etcd::error::{ClientError, KnownError};
 use etcd::kv::Header;
 use keyspace::{Answer, KeyspaceError, Query, StreamId};
 use replica::Refusal;
@@ -46,7 +46,7 @@ pub(crate) struct ClientPort {
     pub(super) metrics: Arc<Metrics>,
     pub(super) meter: ClientBudgets,
     pub(super) strangers: RejectedPeers,
-    pub(super) logins: Arc<Logins>,
+    pub(super) logins: Arc<AuthState>,
     pub(super) passwords: PasswordWorkers,
     quota: Arc<Quota>,
 }
@@ -65,7 +65,7 @@ pub(crate) struct ClientBackend {
     pub(crate) quota: Arc<Quota>,
     pub(crate) unsent: UnreadAnswers,
     pub(crate) strangers: RejectedPeers,
-    pub(crate) logins: Arc<Logins>,
+    pub(crate) logins: Arc<AuthState>,
 }
 
 /// Which members may answer a request.
@@ -129,7 +129,7 @@ impl ClientPort {
     /// Whether this member may answer a request with this metadata (etcd's unary interceptor).
     pub(super) fn admit(&self, metadata: &MetadataMap, by: AnsweredBy) -> Result<(), Status> {
         if self.admitted(metadata, by, "unary")? && self.board.status().leader.is_none() {
-            return Err(known(Known::NoLeader));
+            return Err(known(KnownError::NoLeader));
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ impl ClientPort {
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
         let needs_leader = self.admitted(metadata, AnsweredBy::Voter, "stream")?;
         if needs_leader && is_abandoned(self) {
-            return Err(known(Known::NoLeader));
+            return Err(known(KnownError::NoLeader));
         }
         Ok(needs_leader)
     }
@@ -151,14 +151,14 @@ impl ClientPort {
     /// Whether this member may begin a stream of answers that ends by itself: a snapshot, or a range in pieces.
     pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: AnsweredBy) -> Result<(), Status> {
         let needs_leader = self.admitted(metadata, by, "stream")?;
-        if needs_leader && is_abandoned(self) { Err(known(Known::NoLeader)) } else { Ok(()) }
+        if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
     }
 
     /// Whether a request that may be answered here needs a leader.
     fn admitted(&self, metadata: &MetadataMap, by: AnsweredBy, kind: &'static str) -> Result<bool, Status> {
         let status = self.board.status();
         if by == AnsweredBy::Voter && matches!(status.role, Role::Learner { .. }) {
-            return Err(known(Known::NotSupportedForLearner));
+            return Err(known(KnownError::NotSupportedForLearner));
         }
         let said = |key| metadata.get(key).and_then(|value| value.to_str().ok());
         self.metrics.client_request(kind, said(API_VERSION).unwrap_or("unknown"));
@@ -183,7 +183,7 @@ impl ClientPort {
     }
 
     /// The same; the answer counts for as long as what comes with it is held.
-    pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerSize), Status> {
+    pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
         let read = matches!(what, Operation::Read(_) | Operation::ReadHere(_));
         match self.handle.ask_for_much(what).await {
             Ok((Ok(answer), held)) => Ok((answer, held)),
@@ -207,24 +207,24 @@ impl ClientPort {
 /// The error that a client gets instead of an answer.
 pub(super) fn no_answer(why: NoAnswer, read: bool) -> Status {
     known(match why {
-        NoAnswer::Stopped => Known::Stopped,
+        NoAnswer::Stopped => KnownError::Stopped,
         NoAnswer::Refused(refusal) => match refusal {
-            Refusal::TooManyRequests => Known::TooManyRequests,
+            Refusal::TooManyRequests => KnownError::TooManyRequests,
             // Nothing was changed by a read, so clients may ask again, and etcd's text tells them so.
-            Refusal::LeaderChanged if read => Known::LeaderChanged,
-            Refusal::LeaderChanged => Known::TimeoutDueToLeaderFail,
-            Refusal::ConnectionLost => Known::TimeoutDueToConnectionLost,
-            Refusal::TimedOut => Known::Timeout,
+            Refusal::LeaderChanged if read => KnownError::LeaderChanged,
+            Refusal::LeaderChanged => KnownError::TimeoutDueToLeaderFail,
+            Refusal::ConnectionLost => KnownError::TimeoutDueToConnectionLost,
+            Refusal::TimedOut => KnownError::Timeout,
             // As Go's member, which waits for a leader until the call's own time is over: clients then ask again.
             Refusal::NeverSent => return Status::deadline_exceeded("context deadline exceeded"),
-            Refusal::NotLeader => Known::NotLeader,
-            Refusal::BadTransferee => Known::BadLeaderTransferee,
+            Refusal::NotLeader => KnownError::NotLeader,
+            Refusal::BadTransferee => KnownError::BadLeaderTransferee,
         },
     })
 }
 
 /// An error that etcd's clients know.
-pub(super) fn known(known: Known) -> Status {
+pub(super) fn known(known: KnownError) -> Status {
     ClientError::from(known).into()
 }
 

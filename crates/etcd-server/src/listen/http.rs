@@ -2,7 +2,7 @@
 
 use super::super::handle::Operation;
 use super::super::metrics::Metrics;
-use super::super::peer::seen::SeenPeer;
+use super::super::peer::seen::PeerStatus;
 use super::context::ClientPort;
 use super::health::{HealthCheck, LIVE, READY, is_well};
 use super::page;
@@ -144,10 +144,10 @@ async fn run_checks(port: &ClientPort, path: &str, query: &QueryParameters<'_>) 
 
 async fn metrics(port: &ClientPort, open: bool) -> Response<Body> {
     let kind = if open { OPENMETRICS } else { CLASSIC };
-    if let Ok(Ok(Answer::LeaseTally(tally))) = port.handle.ask(Operation::ReadHere(Query::LeaseTally)).await {
+    if let Ok(Ok(Answer::LeaseCounts(tally))) = port.handle.ask(Operation::ReadHere(Query::LeaseCounts)).await {
         port.metrics.leases.set(*tally);
     }
-    if let Ok(Ok(Answer::KeyTally(tally))) = port.handle.ask(Operation::ReadHere(Query::KeyTally)).await {
+    if let Ok(Ok(Answer::OperationCounts(tally))) = port.handle.ask(Operation::ReadHere(Query::OperationCounts)).await {
         port.metrics.keys(tally);
     }
     port.metrics.auth_revision(port.logins.revision());
@@ -237,7 +237,7 @@ fn status(port: &ClientPort) -> String {
     json::to_string(&status)
 }
 
-fn link(peer: &SeenPeer) -> LinkJson {
+fn link(peer: &PeerStatus) -> LinkJson {
     LinkJson { id: peer.id.to_string(), state: page::link_state(peer.link), heard: peer.heard }
 }
 

@@ -8,7 +8,7 @@ use super::long_range::{FirstPiece, LongRange, first_piece};
 use super::metered::{AnswerPermit, is_large, is_large_txn};
 use super::range_stream;
 use crate::workers::make;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::kv_server::Kv;
@@ -158,7 +158,7 @@ impl Kv for KvService {
         let physical = request.physical;
         let answer = port.ask(Operation::Write(Command::Compact(request))).await;
         // As in etcd, also if it had been compacted before: what is left of that is waited for.
-        if physical && answer.as_ref().err().is_none_or(|status| status.message() == Known::Compacted.text()) {
+        if physical && answer.as_ref().err().is_none_or(|status| status.message() == KnownError::Compacted.text()) {
             port.handle.swept().await;
         }
         match answer? {
@@ -173,6 +173,6 @@ impl KvService {
     fn check_size(&self, size: usize) -> Result<(), Status> {
         const HEADER: usize = 2 + 1 + 1 + 10;
         let envelope = HEADER + 1 + encoded_len_varint(size as u64) + size;
-        if envelope > self.0.config.max_request_bytes { Err(known(Known::RequestTooLarge)) } else { Ok(()) }
+        if envelope > self.0.config.max_request_bytes { Err(known(KnownError::RequestTooLarge)) } else { Ok(()) }
     }
 }

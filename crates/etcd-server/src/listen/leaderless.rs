@@ -2,7 +2,7 @@
 
 use super::super::status::{Leadership, StatusBoard};
 use super::context::{ClientPort, known};
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd_member::Options;
 use futures_util::stream::{self, Stream, StreamExt};
 use std::future::Future;
@@ -17,7 +17,7 @@ pub(super) fn led<T>(port: &ClientPort, answers: impl Stream<Item = Result<T, St
     let mut answers = Box::pin(answers);
     Box::pin(stream::poll_fn(move |cx| {
         if abandoned.as_mut().poll(cx).is_ready() {
-            return Some(Err(known(Known::NoLeader))).into();
+            return Some(Err(known(KnownError::NoLeader))).into();
         }
         answers.poll_next_unpin(cx)
     }))

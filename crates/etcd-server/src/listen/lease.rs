@@ -7,7 +7,7 @@ use super::caller::CallerPort;
 use super::context::{AnsweredBy, ClientPort, known, mixed_up};
 use super::grpc::mend_status;
 use super::leaderless::led;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::grpc::Streaming;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::lease_server::Lease;
@@ -136,8 +136,8 @@ impl Lease for LeaseService {
 
 fn unknown(why: LeaseQueryError) -> Status {
     known(match why {
-        LeaseQueryError::NoLeader => Known::NoLeader,
-        LeaseQueryError::TimedOut => Known::Timeout,
-        LeaseQueryError::Stopped => Known::Stopped,
+        LeaseQueryError::NoLeader => KnownError::NoLeader,
+        LeaseQueryError::TimedOut => KnownError::Timeout,
+        LeaseQueryError::Stopped => KnownError::Stopped,
     })
 }

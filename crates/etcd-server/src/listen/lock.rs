@@ -59,7 +59,7 @@ impl Lock for LockService {
         port.admit(request.metadata(), AnsweredBy::Voter)?;
         let key = request.into_inner().key;
         if key.is_empty() {
-            return Err(unknown(etcd::error::Known::EmptyKey.text()));
+            return Err(unknown(etcd::error::KnownError::EmptyKey.text()));
         }
         let revision = delete(port, key).await?;
         Ok(Response::new(pb::UnlockResponse { header: Some(port.header().at(revision)) }))

@@ -11,7 +11,7 @@ use super::caller::CallerPort;
 use super::context::ClientPort;
 use super::metered::too_many;
 use super::reads::checked;
-use crate::unread::AnswerSize;
+use crate::unread::AnswerReservation;
 use crate::views::{BorrowedView, ReadView};
 use bytes::{BufMut, Bytes};
 use etcd::kv;
@@ -38,7 +38,7 @@ const KVS: u32 = 2;
 /// The first piece of a range response.
 pub(super) struct FirstPiece {
     pub(super) answer: RangeAnswer,
-    pub(super) held: AnswerSize,
+    pub(super) held: AnswerReservation,
     /// What is left, if anything.
     pub(super) rest: Option<(Arc<ReadView>, RangeCursor)>,
 }
@@ -48,9 +48,9 @@ pub(super) struct LongRange {
     view: Option<Arc<ReadView>>,
     cursor: RangeCursor,
     /// Counts the cursor's memory.
-    _cursor_size: AnswerSize,
+    _cursor_size: AnswerReservation,
     /// What is to be sent next, and what counts it.
-    piece: (Bytes, AnswerSize),
+    piece: (Bytes, AnswerReservation),
     /// What follows the keys.
     end: Bytes,
     /// Of the whole message, with its prefix.
@@ -65,7 +65,7 @@ pub(super) async fn first_piece(port: &CallerPort, request: RangeRequest) -> Res
     let first = port.read_on_worker(port.view().await?.keep(), bytes, move |view, unsent| {
         let (mut answer, mut cursor) = checked(&view, view.begin_range(&query))?;
         answer.kvs = checked(&view, view.next_piece(&mut cursor, FIRST_BYTES))?;
-        let held = AnswerSize::of(unsent, answer.bytes());
+        let held = AnswerReservation::of(unsent, answer.bytes());
         Ok(FirstPiece { answer, held, rest: (!cursor.is_done()).then_some((view, cursor)) })
     });
     let first = first.await?;
@@ -80,10 +80,10 @@ impl LongRange {
     pub(super) async fn measure(
         port: &ClientPort,
         first: RangeAnswer,
-        held: AnswerSize,
+        held: AnswerReservation,
         (view, cursor): (Arc<ReadView>, RangeCursor),
     ) -> Result<LongRange, Status> {
-        let _cursor_size = AnswerSize::of(&port.meter.unsent, cursor.bytes());
+        let _cursor_size = AnswerReservation::of(&port.meter.unsent, cursor.bytes());
         let (mut unmeasured, mut rest) = (cursor.clone(), 0);
         while !unmeasured.is_done() {
             let view = view.clone();
@@ -117,7 +117,7 @@ impl LongRange {
                 self.view = None;
                 poll_fn(|cx| responder.poll_send(cx, &mut self.piece.0)).await;
             }
-            self.piece = (Bytes::new(), AnswerSize::none());
+            self.piece = (Bytes::new(), AnswerReservation::none());
             if self.cursor.is_done() {
                 poll_fn(|cx| responder.poll_send(cx, &mut self.end)).await;
                 return Ok(());
@@ -137,7 +137,7 @@ impl LongRange {
                 }
                 let kvs = checked(&view, view.next_piece(&mut cursor, PIECE_BYTES))?.into_iter().map(Into::into).collect();
                 let piece = pb::RangeResponse { kvs, ..Default::default() }.encode_to_vec();
-                let held = AnswerSize::of(&unsent, piece.len());
+                let held = AnswerReservation::of(&unsent, piece.len());
                 Ok::<_, Status>(((Bytes::from(piece), held), cursor))
             });
             (self.piece, self.cursor) = next.await?;

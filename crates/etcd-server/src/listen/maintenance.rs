@@ -5,7 +5,7 @@ use super::super::handle::Operation;
 use super::caller::CallerPort;
 use super::context::{AnsweredBy, ClientPort, known, mixed_up, no_answer};
 use consensus::{NodeId, Role};
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd::version::SERVER;
@@ -36,7 +36,7 @@ impl Maintenance for MaintenanceService {
         let status = port.board.status();
         let mut errors = Vec::new();
         if status.leader.is_none() {
-            errors.push(Known::NoLeader.text().to_owned());
+            errors.push(KnownError::NoLeader.text().to_owned());
         }
         errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, name(alarm.alarm))));
         Ok(Response::new(pb::StatusResponse {
@@ -127,7 +127,7 @@ impl Maintenance for MaintenanceService {
         port.require(Privilege::Root).await?;
         let target = NodeId(request.get_ref().target_id);
         if port.board.status().role != Role::Leader {
-            return Err(known(Known::NotLeader));
+            return Err(known(KnownError::NotLeader));
         }
         port.handle.transfer(Some(target)).await.map_err(|why| no_answer(why, false))?;
         Ok(Response::new(pb::MoveLeaderResponse::default()))

@@ -5,12 +5,12 @@
 //! without end.
 
 use super::super::budget::{BudgetShare, ByteBudget, shared};
-use super::super::unread::{AnswerSize, UnreadAnswers};
+use super::super::unread::{AnswerReservation, UnreadAnswers};
 use super::super::workers::make;
 use super::context::known;
 use super::messages::MessageCounter;
 use bytes::Bytes;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use http_body_util::BodyExt;
 use hyper::Response;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -128,7 +128,7 @@ impl ClientBudgets {
     }
 
     /// An answer, which counts, as it has since it was made, until the client has taken it.
-    pub(super) fn answer<T: Message>(&self, turn: AnswerPermit, held: AnswerSize, message: T) -> tonic::Response<T> {
+    pub(super) fn answer<T: Message>(&self, turn: AnswerPermit, held: AnswerReservation, message: T) -> tonic::Response<T> {
         let bytes = message.encoded_len();
         if turn.0.is_some() {
             // One that is larger counts at once, smaller ones by and by.
@@ -161,7 +161,7 @@ pub(super) fn is_large_txn(request: &TxnRequest) -> bool {
 }
 
 pub(super) fn too_many() -> Status {
-    known(Known::TooManyRequests)
+    known(KnownError::TooManyRequests)
 }
 
 /// A request's body.
@@ -289,10 +289,10 @@ mod tests {
     async fn what_was_made_counts_before_it_is_sent() {
         let unsent = UnreadAnswers::new(100);
         let meter = ClientBudgets::new(unsent.clone());
-        let made = AnswerSize::default();
+        let made = AnswerReservation::default();
         made.count(&unsent, 150);
         assert!(is_too_many(meter.turn(true).await) && meter.turn(false).await.is_ok());
-        let more = AnswerSize::default();
+        let more = AnswerReservation::default();
         more.count(&unsent, 50);
         assert!(is_too_many(meter.turn(false).await));
         drop((made, more));

@@ -5,7 +5,7 @@
 
 use super::caller::CallerPort;
 use super::context::{mixed_up, refused};
-use crate::unread::AnswerSize;
+use crate::unread::AnswerReservation;
 use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};
@@ -25,7 +25,7 @@ pub(super) async fn begin(port: CallerPort, request: RangeRequest) -> Result<Box
     check(&request)?;
     port.metrics.range();
     let left = if request.limit > 0 { request.limit } else { i64::MAX };
-    let mut pieces = RangeStream { port, request, left, keys: FIRST_KEYS, whole: None, held: AnswerSize::default() };
+    let mut pieces = RangeStream { port, request, left, keys: FIRST_KEYS, whole: None, held: AnswerReservation::default() };
     let first = pieces.next().await?;
     let rest = stream::try_unfold(pieces, async |mut pieces: RangeStream| Ok(pieces.next().await?.map(|piece| (piece, pieces))));
     Ok(Box::pin(stream::iter(first.map(Ok)).chain(rest)))
@@ -55,7 +55,7 @@ struct RangeStream {
     /// What the first piece said of the whole range.
     whole: Option<RangeSummary>,
     /// The last piece counts until the next is asked for.
-    held: AnswerSize,
+    held: AnswerReservation,
 }
 
 #[derive(Clone, Copy)]
@@ -66,7 +66,7 @@ struct RangeSummary {
 
 impl RangeStream {
     async fn next(&mut self) -> Result<Option<pb::RangeStreamResponse>, Status> {
-        self.held = AnswerSize::default();
+        self.held = AnswerReservation::default();
         if self.left == 0 {
             return Ok(None);
         }

@@ -6,10 +6,10 @@
 use super::context::{ClientPort, known, no_answer, refused};
 use super::metered::too_many;
 use crate::handle::Operation;
-use crate::unread::{AnswerSize, UnreadAnswers};
+use crate::unread::{AnswerReservation, UnreadAnswers};
 use crate::views::{BorrowedView, ReadView};
 use consensus::StateMachine;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use keyspace::{Answer, Keyspace, KeyspaceError, Query};
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,8 +19,8 @@ use tonic::Status;
 const COUNTED_BYTES: usize = 4 << 10;
 
 impl ClientPort {
-    /// Answers a query: serializable if `here`, otherwise linearizable. The answer counts as unread until its `AnswerSize` is dropped.
-    pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerSize), Status> {
+    /// Answers a query: serializable if `here`, otherwise linearizable. The answer counts as unread until its `AnswerReservation` is dropped.
+    pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerReservation), Status> {
         if !query.is_about_keys() {
             return self.ask_for_much(if here { Operation::ReadHere(query) } else { Operation::Read(query) }).await;
         }
@@ -47,7 +47,7 @@ impl ClientPort {
         let job = move || {
             drop(place);
             if Instant::now() > deadline {
-                return Err(known(Known::Timeout));
+                return Err(known(KnownError::Timeout));
             }
             if unsent.is_full() { Err(too_many()) } else { read(view, &unsent) }
         };
@@ -66,13 +66,13 @@ impl ClientPort {
     }
 }
 
-fn answer(view: &ReadView, query: &Query, unsent: &UnreadAnswers) -> Result<(Answer, AnswerSize), Status> {
+fn answer(view: &ReadView, query: &Query, unsent: &UnreadAnswers) -> Result<(Answer, AnswerReservation), Status> {
     let answer = checked(view, view.read(query))?;
     let bytes = answer.bytes();
-    Ok((answer, if bytes < COUNTED_BYTES { AnswerSize::none() } else { AnswerSize::of(unsent, bytes) }))
+    Ok((answer, if bytes < COUNTED_BYTES { AnswerReservation::none() } else { AnswerReservation::of(unsent, bytes) }))
 }
 
 /// What was read from a data file that cannot be read must not leave this member. The replica's next turn stops it.
 pub(super) fn checked<T>(view: &ReadView, read: Result<T, KeyspaceError>) -> Result<T, Status> {
-    if view.is_whole() { read.map_err(refused) } else { Err(known(Known::Stopped)) }
+    if view.is_whole() { read.map_err(refused) } else { Err(known(KnownError::Stopped)) }
 }

@@ -165,7 +165,7 @@ impl RpcTimer {
         }
         let bytes = self.rpc.metrics.grpc_sent_bytes().clone();
         let messages = MessageCounter::new(self.rpc.sent.clone());
-        answer.map(|body| Body::new(StatusBody { body, call: self, bytes, messages }))
+        answer.map(|body| Body::new(CountedResponseBody { body, call: self, bytes, messages }))
     }
 }
 
@@ -183,14 +183,14 @@ impl Drop for RpcTimer {
 }
 
 /// A response body that ends with a gRPC status code.
-struct StatusBody {
+struct CountedResponseBody {
     body: Body,
     call: RpcTimer,
     bytes: Counter,
     messages: MessageCounter,
 }
 
-impl HttpBody for StatusBody {
+impl HttpBody for CountedResponseBody {
     type Data = Bytes;
     type Error = Status;
 

@@ -10,7 +10,7 @@ use super::campaign::watch_for;
 use super::context::{ClientPort, known};
 use super::grpc::mend_status;
 use super::leaderless::led;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::grpc::Streaming;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::watch_request::RequestUnion;
@@ -163,7 +163,7 @@ impl Stream for WatchStream {
                     }
                 }
                 Poll::Ready(Some(StreamMessage::End(why))) => return this.end(known(why)),
-                Poll::Ready(None) => return this.end(known(Known::Stopped)),
+                Poll::Ready(None) => return this.end(known(KnownError::Stopped)),
             }
         }
     }
@@ -184,7 +184,7 @@ impl Drop for WatchStream {
 /// How the stream ends when the client's side of it broke.
 fn broken(status: Status) -> Status {
     match status.code() {
-        Code::Cancelled => known(Known::WatchCanceled),
+        Code::Cancelled => known(KnownError::WatchCanceled),
         _ => mend_status(&status).unwrap_or(status),
     }
 }

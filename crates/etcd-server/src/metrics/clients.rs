@@ -12,7 +12,7 @@ const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
 /// Counters of client requests.
 pub(super) struct ClientMetrics {
-    requests: Family<ClientRequest, Counter>,
+    requests: Family<ClientRequestLabels, Counter>,
     /// Of those, the unary ones of usual clients, found without a search.
     usual: [OnceLock<Counter>; USUAL_VERSIONS.len()],
 }
@@ -36,7 +36,7 @@ impl Metrics {
         // Clients may send anything; only what could be a version gets a line of its own.
         let short = client_api_version.len() <= 5 && client_api_version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         let client_api_version = if short { client_api_version } else { "unknown" }.to_owned();
-        let counter = self.clients.requests.get_or_create(&ClientRequest { r#type: kind, client_api_version }).clone();
+        let counter = self.clients.requests.get_or_create(&ClientRequestLabels { r#type: kind, client_api_version }).clone();
         counter.inc();
         if let Some(at) = usual {
             // If another thread set it first, it set the same counter.
@@ -46,7 +46,7 @@ impl Metrics {
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-struct ClientRequest {
+struct ClientRequestLabels {
     r#type: &'static str,
     client_api_version: String,
 }

@@ -1,6 +1,6 @@
 //! Disk latency metrics.
 
-use super::{Metrics, Number, histogram, metric};
+use super::{IntegerGauge, Metrics, histogram, metric};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use std::time::Duration;
@@ -10,7 +10,7 @@ pub(super) struct DiskMetrics {
     write_seconds: Histogram,
     sync_seconds: Histogram,
     backend_seconds: Histogram,
-    log_bytes: Number,
+    log_bytes: IntegerGauge,
 }
 
 impl DiskMetrics {

@@ -1,6 +1,6 @@
 //! Metrics of health check results.
 
-use super::{Metrics, Number, metric};
+use super::{IntegerGauge, Metrics, metric};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -8,11 +8,11 @@ use prometheus_client::registry::Registry;
 
 /// Counters of health checks.
 pub(super) struct HealthMetrics {
-    success: Number,
-    failures: Number,
+    success: IntegerGauge,
+    failures: IntegerGauge,
     /// The last result of each sub-check.
-    check: Family<Check, Number>,
-    checks: Family<CheckResult, Counter>,
+    check: Family<CheckLabels, IntegerGauge>,
+    checks: Family<CheckResultLabels, Counter>,
 }
 
 impl HealthMetrics {
@@ -35,20 +35,20 @@ impl Metrics {
 
     /// One sub-check of `/livez` or `/readyz`.
     pub(crate) fn health_check(&self, kind: &'static str, name: &'static str, well: bool) {
-        self.health.check.get_or_create(&Check { r#type: kind, name }).set(well.into());
+        self.health.check.get_or_create(&CheckLabels { r#type: kind, name }).set(well.into());
         let status = if well { "success" } else { "error" };
-        self.health.checks.get_or_create(&CheckResult { r#type: kind, name, status }).inc();
+        self.health.checks.get_or_create(&CheckResultLabels { r#type: kind, name, status }).inc();
     }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-struct Check {
+struct CheckLabels {
     r#type: &'static str,
     name: &'static str,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-struct CheckResult {
+struct CheckResultLabels {
     r#type: &'static str,
     name: &'static str,
     status: &'static str,

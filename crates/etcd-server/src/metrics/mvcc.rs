@@ -1,7 +1,7 @@
 //! Metrics of the stored data and of the operations on it.
 
-use super::{Metrics, Number, histogram, metric};
-use keyspace::KeyCounts;
+use super::{IntegerGauge, Metrics, histogram, metric};
+use keyspace::OperationCounts;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
@@ -10,12 +10,12 @@ use std::time::Duration;
 
 /// Keyspace metrics.
 pub(super) struct MvccMetrics {
-    revision: Number,
-    auth_revision: Number,
-    compacted: Number,
-    keys: Number,
-    db_size: Number,
-    db_size_in_use: Number,
+    revision: IntegerGauge,
+    auth_revision: IntegerGauge,
+    compacted: IntegerGauge,
+    keys: IntegerGauge,
+    db_size: IntegerGauge,
+    db_size_in_use: IntegerGauge,
     /// Ranges that were read outside of the log.
     reads: AtomicU64,
     ranges: Counter,
@@ -70,7 +70,7 @@ impl Metrics {
     }
 
     /// What was done with keys through the log.
-    pub(crate) fn keys(&self, tally: KeyCounts) {
+    pub(crate) fn keys(&self, tally: OperationCounts) {
         let MvccMetrics { ranges, puts, deletes, txns, reads, .. } = &self.mvcc;
         let ranged = tally.ranges + reads.load(Ordering::Relaxed);
         for (counter, count) in [(ranges, ranged), (puts, tally.puts), (deletes, tally.deletes), (txns, tally.txns)] {

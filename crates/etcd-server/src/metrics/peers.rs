@@ -1,6 +1,6 @@
 //! Metrics of the traffic to and from peers.
 
-use super::{Histograms, Metrics, Number, histograms, metric};
+use super::{Histograms, IntegerGauge, Metrics, histograms, metric};
 use consensus::NodeId;
 use prometheus_client::encoding::{EncodeLabelSet, LabelSetEncoder};
 use prometheus_client::metrics::counter::Counter;
@@ -12,15 +12,15 @@ use std::time::Duration;
 
 /// Metrics of peer links and their traffic.
 pub(super) struct PeerMetrics {
-    active: Family<PeerPairLabels, Number>,
+    active: Family<PeerPairLabels, IntegerGauge>,
     disconnected: Family<PeerPairLabels, Counter>,
     sent: Family<PeerLabel<RecipientLabel>, Counter>,
     received: Family<PeerLabel<SenderLabel>, Counter>,
     send_failures: Family<PeerLabel<RecipientLabel>, Counter>,
     receive_failures: Family<PeerLabel<SenderLabel>, Counter>,
     heartbeat_send_failures: Counter,
-    snapshots_sent: Family<PeerLabel<RecipientLabel>, Number>,
-    snapshot_failures: Family<PeerLabel<RecipientLabel>, Number>,
+    snapshots_sent: Family<PeerLabel<RecipientLabel>, IntegerGauge>,
+    snapshot_failures: Family<PeerLabel<RecipientLabel>, IntegerGauge>,
     round_trips: Histograms<PeerLabel<RecipientLabel>>,
 }
 

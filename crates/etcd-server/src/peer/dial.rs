@@ -6,7 +6,7 @@ use super::super::rejected_peers::RejectionKind;
 use super::framing::Decoder;
 use super::http::with_causes;
 use super::identity::incarnation;
-use super::known_members::{COPY, PeerRejected};
+use super::known_members::{COPY, PeerRejection};
 use super::link::{OpenStream, StreamEnd};
 use super::{Peer, TransportState};
 use bytes::Bytes;
@@ -54,7 +54,7 @@ enum DialError {
     #[error("{status}: {text}")]
     Refused { status: StatusCode, text: String },
     #[error(transparent)]
-    Rejected(#[from] PeerRejected),
+    Rejected(#[from] PeerRejection),
     #[error("the peer answers for version {0:?}, whose streams differ")]
     Version(String),
 }
@@ -106,7 +106,7 @@ pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, k
             }
             Err(error) => {
                 strange = if matches!(error, DialError::Rejected(_)) { strange + 1 } else { 0 };
-                if let DialError::Rejected(PeerRejected::Copy(why)) = &error
+                if let DialError::Rejected(PeerRejection::Copy(why)) = &error
                     && shared.strangers.note(shared.identity.me, RejectionKind::Copy, why)
                 {
                     warn!("the cluster takes nothing from this process: {why}");
@@ -193,7 +193,7 @@ async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>
         status => {
             let text = Limited::new(answer.into_body(), 4096).collect().await.map(|body| body.to_bytes()).unwrap_or_default();
             let text = String::from_utf8_lossy(&text).trim_end().to_owned();
-            Err(if status == COPY { PeerRejected::Copy(text).into() } else { DialError::Refused { status, text } })
+            Err(if status == COPY { PeerRejection::Copy(text).into() } else { DialError::Refused { status, text } })
         }
     }
 }
@@ -205,7 +205,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, answer: R
     let received = shared.metrics.peer_received(peer.id);
     let mut body = answer.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
-    let mut refused = RefusedMessages::default();
+    let mut refused = RefusedMessageLog::default();
     let end = loop {
         let data = match timeout(SILENCE_MAX, body.frame()).await {
             Err(_) => break StreamEnd::Abandoned,
@@ -230,11 +230,11 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, answer: R
 
 /// Logs and counts the messages of one stream whose entries cannot be applied here.
 #[derive(Default)]
-struct RefusedMessages {
+struct RefusedMessageLog {
     last: String,
 }
 
-impl RefusedMessages {
+impl RefusedMessageLog {
     /// Each new reason is logged once: the leader sends the same entry again and again.
     fn note(&mut self, shared: &TransportState, from: NodeId, why: &Undecodable) {
         shared.metrics.peer_receive_failed(from);
@@ -250,7 +250,7 @@ async fn deliver(
     shared: &TransportState,
     standing: &OpenStream,
     decoder: &mut Decoder,
-    refused: &mut RefusedMessages,
+    refused: &mut RefusedMessageLog,
 ) -> Result<bool, Malformed> {
     while let Some(received) = decoder.next()? {
         match received {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The reason why a member returned no checksum.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoHash {
+pub(crate) enum PeerHashError {
     /// It has compacted that revision.
     #[error("it has compacted that revision")]
     Compacted,
@@ -42,8 +42,8 @@ pub(crate) async fn ask(
     urls: &[Url],
     revision: i64,
     patience: Duration,
-) -> Result<HashKv, NoHash> {
-    let mut last = NoHash::Nowhere;
+) -> Result<HashKv, PeerHashError> {
+    let mut last = PeerHashError::Nowhere;
     for url in urls {
         let asked = tokio::time::timeout(patience, ask_at(shared, member, url, revision)).await;
         match asked.unwrap_or(Err(HttpError::TimedOut(patience).into())) {
@@ -54,7 +54,7 @@ pub(crate) async fn ask(
     Err(last)
 }
 
-async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i64) -> Result<HashKv, NoHash> {
+async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i64) -> Result<HashKv, PeerHashError> {
     let question = full(json::to_string(&HashKvQuestion { revision }).into());
     // Go asks by a GET that has a body.
     let mut request = request(Method::GET, url, HASH_KV, question)?;
@@ -63,20 +63,20 @@ async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i6
     shared.known_members.put_on(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     let (head, body) = whole(shared.client.ask(request).await?).await?;
-    shared.answered(member, head.headers()).await.map_err(|stranger| NoHash::Refused(stranger.to_string()))?;
+    shared.answered(member, head.headers()).await.map_err(|stranger| PeerHashError::Refused(stranger.to_string()))?;
     let text = String::from_utf8_lossy(&body);
     let contains = |error: KeyspaceError| text.contains(words(&error));
     match head.status() {
         StatusCode::OK => {}
-        StatusCode::BAD_REQUEST if contains(KeyspaceError::Compacted) => return Err(NoHash::Compacted),
-        StatusCode::BAD_REQUEST if contains(KeyspaceError::FutureRevision) => return Err(NoHash::FutureRevision),
+        StatusCode::BAD_REQUEST if contains(KeyspaceError::Compacted) => return Err(PeerHashError::Compacted),
+        StatusCode::BAD_REQUEST if contains(KeyspaceError::FutureRevision) => return Err(PeerHashError::FutureRevision),
         StatusCode::PRECONDITION_FAILED if text.contains(Refusal::ClusterIdMismatch.body().trim_end()) => {
-            return Err(NoHash::OtherCluster);
+            return Err(PeerHashError::OtherCluster);
         }
-        status => return Err(NoHash::Refused(refusal(status, &body))),
+        status => return Err(PeerHashError::Refused(refusal(status, &body))),
     }
     let answer: HashKvAnswer =
-        json::from_slice("a checksum", &body).map_err(|malformed| NoHash::Refused(malformed.to_string()))?;
+        json::from_slice("a checksum", &body).map_err(|malformed| PeerHashError::Refused(malformed.to_string()))?;
     Ok(HashKv {
         revision: answer.header.revision,
         hash: answer.hash,

@@ -37,7 +37,7 @@ pub(crate) const COPY: StatusCode = StatusCode::CONFLICT;
 
 /// The reason why no data may be exchanged with a peer, with a message for the operator.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum PeerRejected {
+pub(crate) enum PeerRejection {
     /// It belongs to another founding.
     #[error("{0}")]
     OtherHistory(String),
@@ -49,13 +49,13 @@ pub(crate) enum PeerRejected {
     Unclear(String),
 }
 
-impl PeerRejected {
+impl PeerRejection {
     /// Never 403 or 410, which Go members take for their removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            PeerRejected::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
-            PeerRejected::Copy(_) => COPY,
-            PeerRejected::Unclear(_) => StatusCode::BAD_REQUEST,
+            PeerRejection::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
+            PeerRejection::Copy(_) => COPY,
+            PeerRejection::Unclear(_) => StatusCode::BAD_REQUEST,
         }
     }
 }
@@ -131,11 +131,11 @@ impl KnownMembers {
     }
 
     /// Meets `peer`, which says this of itself. Returns once what it added is durable.
-    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejected> {
+    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejection> {
         let Some(said) = headers.get(BIRTHS) else { return Ok(()) };
         let theirs = said.to_str().ok().and_then(Births::parse);
         let theirs = theirs
-            .ok_or_else(|| PeerRejected::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits")))?;
+            .ok_or_else(|| PeerRejection::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits")))?;
         // Ignore the births of nodes that are not members.
         let theirs = theirs.among(|member| self.knows(member));
         if !self.joined(&theirs, peer)?.1 {
@@ -149,7 +149,7 @@ impl KnownMembers {
             let (done, kept) = oneshot::channel();
             let _ = writer.send(LogCommand::Remember { file: file.clone(), births: both.clone(), done });
             // A disk that fails stops the member.
-            kept.await.map_err(|_| PeerRejected::Unclear("this member is stopping".to_owned()))?;
+            kept.await.map_err(|_| PeerRejection::Unclear("this member is stopping".to_owned()))?;
             *self.known() = both;
             self.grown.send_replace(());
         }
@@ -157,7 +157,7 @@ impl KnownMembers {
     }
 
     /// What both know, and whether that is more than is known here.
-    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), PeerRejected> {
+    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), PeerRejection> {
         let known = self.known();
         match known.meet(theirs) {
             Ok(both) => {
@@ -174,7 +174,7 @@ impl KnownMembers {
         }
     }
 
-    fn part(&self, peer: NodeId, difference: BirthMismatch) -> PeerRejected {
+    fn part(&self, peer: NodeId, difference: BirthMismatch) -> PeerRejection {
         let BirthMismatch { member, here, there } = difference;
         let name = self.name(peer);
         let whose = if member == peer { "its disk".to_owned() } else { format!("the disk of {}", self.name(member)) };
@@ -187,7 +187,7 @@ impl KnownMembers {
         if self.strangers.note(peer, RejectionKind::OtherHistory, &why) {
             warn!(peer = %peer, "{why}");
         }
-        PeerRejected::OtherHistory(why)
+        PeerRejection::OtherHistory(why)
     }
 
     /// Tells whenever more is known than before.

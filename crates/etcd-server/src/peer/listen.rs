@@ -20,7 +20,7 @@ use super::{Transport, body, hash, lease, snapshot};
 use bytes::Bytes;
 use consensus::NodeId;
 use etcd::bootstrap::FIRST_TERM;
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd::json::{self, Member, Probe, Versions};
 use etcd::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
@@ -317,17 +317,17 @@ async fn promote(id: &str, port: &PeerPort) -> PeerResponse {
             return in_json(json::to_string(&members) + "\n");
         }
         Err(MembershipRefusal::Known(known)) => known,
-        Err(MembershipRefusal::Invalid(KeyspaceError::MemberNotFound)) => Known::MemberNotFound,
-        Err(MembershipRefusal::Invalid(KeyspaceError::MemberNotLearner)) => Known::MemberNotLearner,
-        Err(MembershipRefusal::Invalid(_) | MembershipRefusal::NoAnswer(_)) => Known::Timeout,
+        Err(MembershipRefusal::Invalid(KeyspaceError::MemberNotFound)) => KnownError::MemberNotFound,
+        Err(MembershipRefusal::Invalid(KeyspaceError::MemberNotLearner)) => KnownError::MemberNotLearner,
+        Err(MembershipRefusal::Invalid(_) | MembershipRefusal::NoAnswer(_)) => KnownError::Timeout,
     };
     match why {
-        Known::MemberNotFound => text(StatusCode::NOT_FOUND, "membership: ID not found\n".to_owned()),
-        Known::MemberNotLearner => {
+        KnownError::MemberNotFound => text(StatusCode::NOT_FOUND, "membership: ID not found\n".to_owned()),
+        KnownError::MemberNotLearner => {
             text(StatusCode::PRECONDITION_FAILED, "membership: can only promote a learner member\n".to_owned())
         }
-        Known::LearnerNotReady => text(StatusCode::PRECONDITION_FAILED, format!("{}\n", why.text())),
-        Known::Timeout => text(StatusCode::REQUEST_TIMEOUT, format!("{}\n", why.text())),
+        KnownError::LearnerNotReady => text(StatusCode::PRECONDITION_FAILED, format!("{}\n", why.text())),
+        KnownError::Timeout => text(StatusCode::REQUEST_TIMEOUT, format!("{}\n", why.text())),
         _ => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{}\n", why.text())),
     }
 }

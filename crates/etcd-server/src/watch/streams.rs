@@ -2,7 +2,7 @@
 
 use super::super::metrics::Metrics;
 use super::{StreamMessage, WatchCommand};
-use etcd::error::Known;
+use etcd::error::KnownError;
 use etcd_member::{Housekeeping, WatchStreamRequest};
 use keyspace::{StreamId, WatchPayload, WatchResponse};
 use std::collections::HashMap;
@@ -39,7 +39,7 @@ impl Streams {
         for ask in self.taken.drain(..) {
             match ask {
                 WatchCommand::Open { said, .. } if self.stopped => {
-                    let _ = said.send(StreamMessage::End(Known::Stopped));
+                    let _ = said.send(StreamMessage::End(KnownError::Stopped));
                 }
                 WatchCommand::Open { stream, said, .. } => {
                     self.outlets.insert(stream, said);
@@ -78,7 +78,7 @@ impl Streams {
     pub(crate) fn settle(&mut self) {
         if self.stopped {
             for (_, outlet) in self.outlets.drain() {
-                let _ = outlet.send(StreamMessage::End(Known::Stopped));
+                let _ = outlet.send(StreamMessage::End(KnownError::Stopped));
             }
         }
     }

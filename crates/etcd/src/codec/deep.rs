@@ -14,7 +14,7 @@ const LEVELS_MAX: usize = 512;
 
 /// The fields of an InternalRaftRequest that matter here.
 #[derive(Clone, PartialEq, Message)]
-struct Envelope {
+struct UndecodedRequest {
     #[prost(uint64, tag = "1")]
     id: u64,
     /// A request of the v2 API has its method here.
@@ -46,7 +46,9 @@ struct NestedTxn {
 
 /// The header, with the id, and the transaction, if this is an InternalRaftRequest that holds one.
 pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>, DecodeError> {
-    let Envelope { id, v2: None, txn: Some(txn), header } = Envelope::decode(data.clone())? else { return Ok(None) };
+    let UndecodedRequest { id, v2: None, txn: Some(txn), header } = UndecodedRequest::decode(data.clone())? else {
+        return Ok(None);
+    };
     let mut header = header.unwrap_or_default();
     if id != 0 {
         header.id = id;

@@ -26,13 +26,13 @@ pub enum LoginEvent {
 
 /// The login events since the caller last took them.
 #[derive(Debug, Default)]
-pub(crate) struct LoginAccount {
+pub(crate) struct LoginEventQueue {
     /// Whether events are recorded. False until the caller asks for them for the first time.
     is_kept: bool,
     news: Vec<LoginEvent>,
 }
 
-impl LoginAccount {
+impl LoginEventQueue {
     pub(super) fn note(&mut self, news: LoginEvent) {
         if self.is_kept {
             self.news.push(news);

@@ -8,7 +8,7 @@ use core::ops::AddAssign;
 
 /// The count for a group of entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Count {
+pub struct LiveCount {
     /// How many count now.
     pub alive: i64,
     /// That has not changed after this revision.
@@ -18,8 +18,8 @@ pub struct Count {
 /// A value of a [`SharedMap`]. Unless it says otherwise it never counts.
 pub trait Counted: Clone {
     /// Whether it counts now, and since when.
-    fn count(&self) -> Count {
-        Count::default()
+    fn count(&self) -> LiveCount {
+        LiveCount::default()
     }
 
     /// Whether it counted as of a revision.
@@ -28,8 +28,8 @@ pub trait Counted: Clone {
     }
 }
 
-impl AddAssign for Count {
-    fn add_assign(&mut self, other: Count) {
+impl AddAssign for LiveCount {
+    fn add_assign(&mut self, other: LiveCount) {
         self.alive += other.alive;
         self.since = self.since.max(other.since);
     }
@@ -51,8 +51,8 @@ impl<K: Ord, V: Counted> SharedMap<K, V> {
 }
 
 impl<K: Ord, V: Counted> Node<K, V> {
-    pub(super) fn sum(&self) -> Count {
-        let mut sum = Count::default();
+    pub(super) fn sum(&self) -> LiveCount {
+        let mut sum = LiveCount::default();
         match self {
             Node::Leaf(entries) => entries.iter().for_each(|(_, value)| sum += value.count()),
             Node::Branch(children) => children.iter().for_each(|child| sum += child.count),

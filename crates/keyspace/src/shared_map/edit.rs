@@ -1,6 +1,6 @@
 //! Edits the map, one leaf at a time. Afterwards nodes that are full are split, and small ones are joined.
 
-use super::{Child, Count, Counted, FULL, Node, SharedMap, child_for};
+use super::{Child, Counted, FULL, LiveCount, Node, SharedMap, child_for};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ pub struct Leaf<'a, K, V> {
     /// Where the next leaf begins.
     pub next: Option<&'a K>,
     /// The change of the count is added here.
-    pub counted: &'a mut Count,
+    pub counted: &'a mut LiveCount,
 }
 
 impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
@@ -38,7 +38,7 @@ impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
     fn edit_with(&mut self, key: &K, change: &mut dyn FnMut(Leaf<'_, K, V>)) {
         // Most keys of etcd that are written again have few revisions.
         let root = self.0.get_or_insert_with(|| Arc::new(Node::Leaf(Vec::with_capacity(1))));
-        if let Some(right) = Arc::make_mut(root).edit(key, None, &mut Count::default(), change) {
+        if let Some(right) = Arc::make_mut(root).edit(key, None, &mut LiveCount::default(), change) {
             let left = Child { from: right.from.clone(), count: root.sum(), node: root.clone() };
             *root = Arc::new(Node::Branch(Vec::from([left, right])));
         }
@@ -59,7 +59,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
         &mut self,
         key: &K,
         next: Option<&K>,
-        counted: &mut Count,
+        counted: &mut LiveCount,
         change: &mut dyn FnMut(Leaf<'_, K, V>),
     ) -> Option<Child<K, V>> {
         let place = match self {

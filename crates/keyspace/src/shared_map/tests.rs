@@ -7,8 +7,8 @@ use consensus::Chance;
 struct CountedSince(i64);
 
 impl Counted for CountedSince {
-    fn count(&self) -> Count {
-        Count { alive: 1, since: self.0 }
+    fn count(&self) -> LiveCount {
+        LiveCount { alive: 1, since: self.0 }
     }
 
     fn counts_at(&self, revision: i64) -> bool {

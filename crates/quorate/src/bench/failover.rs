@@ -10,7 +10,7 @@
 
 use super::figures::{FailoverResults, FailoverRound, Timing};
 use super::target::ClusterUnderTest;
-use crate::cli::{self, FailoverPeer};
+use crate::cli::{self, FailoverServerKind};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -45,18 +45,18 @@ pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResul
     cluster.end().await;
     Ok(FailoverResults {
         peer: match options.peer {
-            FailoverPeer::Quorate => "quorate",
-            FailoverPeer::Etcd => "etcd",
-            FailoverPeer::QuorateZookeeper => "quorate-zookeeper",
-            FailoverPeer::Zookeeper => "zookeeper",
+            FailoverServerKind::Quorate => "quorate",
+            FailoverServerKind::Etcd => "etcd",
+            FailoverServerKind::QuorateZookeeper => "quorate-zookeeper",
+            FailoverServerKind::Zookeeper => "zookeeper",
         },
         hang: options.hang,
         members: options.members,
         timing: match options.peer {
-            FailoverPeer::Quorate | FailoverPeer::Etcd => {
+            FailoverServerKind::Quorate | FailoverServerKind::Etcd => {
                 Timing::Etcd { heartbeat_interval: options.heartbeat_interval, election_timeout: options.election_timeout }
             }
-            FailoverPeer::QuorateZookeeper | FailoverPeer::Zookeeper => {
+            FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => {
                 Timing::ZooKeeper { tick_time: options.tick_time, sync_limit: options.sync_limit }
             }
         },

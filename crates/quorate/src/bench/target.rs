@@ -4,7 +4,7 @@ use super::cluster::{Cluster, Program};
 use super::failover::WriteOutcome;
 use super::zookeeper::Ensemble;
 use super::{puts, sets};
-use crate::cli::{self, FailoverPeer, ZooKeeperServer};
+use crate::cli::{self, FailoverServerKind, ZooKeeperServer};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -20,10 +20,10 @@ impl ClusterUnderTest {
     pub(super) async fn start(options: &cli::FailoverArgs) -> Result<ClusterUnderTest, String> {
         let binary = options.binary.as_deref();
         let whose = match options.peer {
-            FailoverPeer::Quorate => return ClusterUnderTest::etcd(Program::quorate(binary), options).await,
-            FailoverPeer::Etcd => return ClusterUnderTest::etcd(Program::go(binary)?, options).await,
-            FailoverPeer::QuorateZookeeper => ZooKeeperServer::Quorate,
-            FailoverPeer::Zookeeper => ZooKeeperServer::Java,
+            FailoverServerKind::Quorate => return ClusterUnderTest::etcd(Program::quorate(binary), options).await,
+            FailoverServerKind::Etcd => return ClusterUnderTest::etcd(Program::go(binary)?, options).await,
+            FailoverServerKind::QuorateZookeeper => ZooKeeperServer::Quorate,
+            FailoverServerKind::Zookeeper => ZooKeeperServer::Java,
         };
         let dir = options.dir.as_deref();
         Ensemble::start(whose, binary, options.members, dir, options.tick_time, options.sync_limit, false)

@@ -10,7 +10,7 @@ use super::measured::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::cli::ZooKeeperBench;
-use crate::zk::Encryption;
+use crate::zk::ZkTlsArgs;
 use bytes::Bytes;
 
 /// The tick, in milliseconds, of servers that are started here, and how many of them they may be silent: ZooKeeper's own sample's.
@@ -19,7 +19,7 @@ const SYNC_LIMIT: u64 = 5;
 
 pub(super) async fn measure(options: &ZooKeeperBench) -> Result<String, String> {
     if !options.servers.is_empty() {
-        return with(options, &options.servers, &Encryption::default()).await;
+        return with(options, &options.servers, &ZkTlsArgs::default()).await;
     }
     let (binary, dir) = (options.binary.as_deref(), options.dir.as_deref());
     let ensemble = Ensemble::start(options.peer, binary, options.members, dir, TICK, SYNC_LIMIT, options.tls).await?;
@@ -29,7 +29,7 @@ pub(super) async fn measure(options: &ZooKeeperBench) -> Result<String, String> 
     measured
 }
 
-async fn with(options: &ZooKeeperBench, servers: &[String], encryption: &Encryption) -> Result<String, String> {
+async fn with(options: &ZooKeeperBench, servers: &[String], encryption: &ZkTlsArgs) -> Result<String, String> {
     let value = Bytes::from(vec![b'x'; options.value_size]);
     let mut clients = clients::connect(servers, encryption, options.connections).await?;
     clients::prepare(&mut clients, &value).await?;

@@ -88,7 +88,7 @@ pub(crate) struct ZooKeeperBench {
 pub(crate) struct FailoverArgs {
     /// Whose members: this binary's, or the originals that `cargo xtask peers` fetched
     #[arg(long, default_value = "quorate")]
-    pub(crate) peer: FailoverPeer,
+    pub(crate) peer: FailoverServerKind,
     /// The path of another binary
     #[arg(long)]
     pub(crate) binary: Option<PathBuf>,
@@ -122,7 +122,7 @@ pub(crate) struct FailoverArgs {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum FailoverPeer {
+pub(crate) enum FailoverServerKind {
     /// This binary's etcd members
     Quorate,
     /// The Go etcd that `cargo xtask peers` fetched

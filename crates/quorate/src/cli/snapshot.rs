@@ -8,15 +8,15 @@ use std::path::PathBuf;
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum SnapshotCommand {
     /// Save all that a running member has into a file, from which `snapshot restore`, here and in etcdutl, makes new members
-    Save(SaveSnapshot),
+    Save(SnapshotSaveArgs),
     /// What a snapshot file holds; finds damage, too
-    Status(SnapshotFile),
+    Status(SnapshotStatusArgs),
     /// Make a member of a new cluster of a snapshot, ours or Go etcd's: the same as `quorate restore`
     Restore(RestoreArgs),
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct SaveSnapshot {
+pub(crate) struct SnapshotSaveArgs {
     /// Where to put it. A file that is there is replaced once the new one is whole
     pub(crate) file: PathBuf,
     #[command(flatten)]
@@ -24,7 +24,7 @@ pub(crate) struct SaveSnapshot {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct SnapshotFile {
+pub(crate) struct SnapshotStatusArgs {
     /// The snapshot
     pub(crate) file: PathBuf,
     /// How to print

@@ -21,7 +21,7 @@ pub(crate) enum Action {
     Lease(cli::LeaseCommand),
     Compact(cli::CompactArgs),
     Txn(cli::TxnArgs),
-    Save(cli::SaveSnapshot),
+    Save(cli::SnapshotSaveArgs),
     Status(cli::ClientArgs),
     Member(cli::MemberCommand),
     Auth(cli::AuthCommand),

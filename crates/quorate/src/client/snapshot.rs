@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 const CHECKSUM_BYTES: usize = 32;
 
 /// Asks the first member that answers. Saving may take as long as it needs.
-pub(super) async fn save(options: &cli::SaveSnapshot) -> Result<CommandOutput, ClientError> {
+pub(super) async fn save(options: &cli::SnapshotSaveArgs) -> Result<CommandOutput, ClientError> {
     let patience = options.client.timeout;
     let mut attempts = Vec::new();
     let members = urls(&options.client)?;

@@ -3,7 +3,7 @@
 use super::board::State;
 use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
-use super::supervisor::{ProcessEvent, Supervisor};
+use super::supervisor::{Supervisor, SupervisorInput};
 use super::writer::Target;
 use crate::cli::TlsArgs;
 use crate::client::{add_member, remove_member};
@@ -44,7 +44,7 @@ impl Supervisor {
         self.changing = true;
         let sender = self.sender.clone();
         std::thread::spawn(move || {
-            let _ = sender.send(ProcessEvent::Changed(change()));
+            let _ = sender.send(SupervisorInput::Changed(change()));
         });
     }
 

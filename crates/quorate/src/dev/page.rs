@@ -13,7 +13,7 @@ mod feed;
 mod guard;
 
 use super::commands::PageCommand;
-use super::supervisor::ProcessEvent;
+use super::supervisor::SupervisorInput;
 use crate::web::{self, Body, answer, said, whole};
 use bytes::Bytes;
 use etcd_server::page;
@@ -39,11 +39,14 @@ struct Page {
     guard: PageAccess,
     /// How the cluster is, as JSON.
     view: watch::Receiver<Arc<str>>,
-    orders: mpsc::UnboundedSender<ProcessEvent>,
+    orders: mpsc::UnboundedSender<SupervisorInput>,
 }
 
 /// Serves the page at a port that is free. Returns its address, with the key.
-pub(super) async fn open(view: watch::Receiver<Arc<str>>, orders: mpsc::UnboundedSender<ProcessEvent>) -> Result<String, String> {
+pub(super) async fn open(
+    view: watch::Receiver<Arc<str>>,
+    orders: mpsc::UnboundedSender<SupervisorInput>,
+) -> Result<String, String> {
     let unserved = |error: std::io::Error| format!("there is no page for a browser: {error}");
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(unserved)?;
     let port = listener.local_addr().map_err(unserved)?.port();
@@ -80,7 +83,7 @@ impl Page {
         let body = Limited::new(request.into_body(), ORDER_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
         let order: PageCommand =
             serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(format!("that is no order: {error}")))?;
-        self.orders.send(ProcessEvent::Ordered(order)).map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
+        self.orders.send(SupervisorInput::Ordered(order)).map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
     }
 
     fn events(&self) -> Response<Body> {

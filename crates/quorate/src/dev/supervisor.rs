@@ -31,7 +31,7 @@ const RESTART_AFTER: Duration = Duration::from_secs(5);
 const STOP_WITHIN: Duration = Duration::from_millis(1500);
 
 /// An event that the supervisor handles.
-pub(super) enum ProcessEvent {
+pub(super) enum SupervisorInput {
     /// It was asked.
     Asked(usize, Option<MemberReport>),
     /// Its process ended.
@@ -62,8 +62,8 @@ pub(super) struct Supervisor {
     pub(super) planned: Vec<MemberPlan>,
     pub(super) board: ClusterView,
     restart: bool,
-    happened: mpsc::UnboundedReceiver<ProcessEvent>,
-    pub(super) sender: mpsc::UnboundedSender<ProcessEvent>,
+    happened: mpsc::UnboundedReceiver<SupervisorInput>,
+    pub(super) sender: mpsc::UnboundedSender<SupervisorInput>,
     asker: StatusClient,
     stopping: bool,
     /// The cluster was asked for a change of its members, and has not answered.
@@ -143,7 +143,7 @@ impl Supervisor {
         let sender = self.sender.clone();
         tokio::spawn(async move {
             if let Ok(status) = child.wait().await {
-                let _ = sender.send(ProcessEvent::Ended(member, status));
+                let _ = sender.send(SupervisorInput::Ended(member, status));
             }
         });
         Ok(())
@@ -166,11 +166,11 @@ impl Supervisor {
         let wait = due.map_or(Duration::from_secs(3600), |(_, at)| at.saturating_duration_since(Instant::now()));
         let happened = tokio::time::timeout(wait, self.happened.recv()).await;
         match (happened, due) {
-            (Ok(Some(ProcessEvent::Asked(member, report))), _) => {
+            (Ok(Some(SupervisorInput::Asked(member, report))), _) => {
                 let news = self.board.heard(member, report);
                 return (!news.is_empty()).then_some(SupervisorEvent::News(news));
             }
-            (Ok(Some(ProcessEvent::Ended(member, status))), _) => {
+            (Ok(Some(SupervisorInput::Ended(member, status))), _) => {
                 // The member may learn of its removal before the cluster answers us, or another client requested the removal.
                 let is_removed = status.success() && self.last_words(member).contains(&StopError::Removed.to_string());
                 if is_removed
@@ -184,16 +184,16 @@ impl Supervisor {
                 self.board.ended(member, how_it_ended(status), restart);
                 return Some(SupervisorEvent::Down(member));
             }
-            (Ok(Some(ProcessEvent::Changed(change))), _) => {
+            (Ok(Some(SupervisorInput::Changed(change))), _) => {
                 self.changed(change);
                 return Some(SupervisorEvent::News(Vec::new()));
             }
-            (Ok(Some(ProcessEvent::Ordered(order))), _) => {
+            (Ok(Some(SupervisorInput::Ordered(order))), _) => {
                 self.obey(order);
                 return Some(SupervisorEvent::News(Vec::new()));
             }
-            (Ok(Some(ProcessEvent::Writes(at))), _) => self.feed.writes(at),
-            (Ok(Some(ProcessEvent::Wrote(wrote, is_told))), _) => {
+            (Ok(Some(SupervisorInput::Writes(at))), _) => self.feed.writes(at),
+            (Ok(Some(SupervisorInput::Wrote(wrote, is_told))), _) => {
                 if is_told {
                     self.board.say(wrote.sentence());
                 }
@@ -262,13 +262,13 @@ impl Supervisor {
         while self.board.members.iter().filter(|member| member.own_pid().is_some()).count() > count {
             let left = deadline.saturating_duration_since(Instant::now());
             match tokio::time::timeout(left, self.happened.recv()).await {
-                Ok(Some(ProcessEvent::Ended(member, status))) => self.board.ended(member, how_it_ended(status), None),
+                Ok(Some(SupervisorInput::Ended(member, status))) => self.board.ended(member, how_it_ended(status), None),
                 Ok(Some(
-                    ProcessEvent::Asked(..)
-                    | ProcessEvent::Changed(_)
-                    | ProcessEvent::Ordered(_)
-                    | ProcessEvent::Writes(_)
-                    | ProcessEvent::Wrote(..),
+                    SupervisorInput::Asked(..)
+                    | SupervisorInput::Changed(_)
+                    | SupervisorInput::Ordered(_)
+                    | SupervisorInput::Writes(_)
+                    | SupervisorInput::Wrote(..),
                 )) => {}
                 Ok(None) | Err(_) => return,
             }
@@ -276,10 +276,10 @@ impl Supervisor {
     }
 }
 
-async fn watch(asker: StatusClient, member: usize, url: String, sender: mpsc::UnboundedSender<ProcessEvent>) {
+async fn watch(asker: StatusClient, member: usize, url: String, sender: mpsc::UnboundedSender<SupervisorInput>) {
     loop {
         let report = asker.ask(&url, PATIENCE).await;
-        if sender.send(ProcessEvent::Asked(member, report)).is_err() {
+        if sender.send(SupervisorInput::Asked(member, report)).is_err() {
             return;
         }
         tokio::time::sleep(ASK_EVERY).await;

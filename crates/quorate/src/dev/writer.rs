@@ -2,7 +2,7 @@
 
 use super::board::wall_ms;
 use super::flavor::ClusterKind;
-use super::supervisor::ProcessEvent;
+use super::supervisor::SupervisorInput;
 use crate::{cli, client, zk};
 use serde::Serialize;
 use std::sync::Arc;
@@ -46,21 +46,21 @@ impl Drop for BackgroundWrites {
 }
 
 /// Writes once, beside everything else.
-pub(super) fn write_once(target: Target, text: String, told: UnboundedSender<ProcessEvent>) {
+pub(super) fn write_once(target: Target, text: String, told: UnboundedSender<SupervisorInput>) {
     thread::spawn(move || {
         // Nobody hears it when the cluster is stopping.
-        let _ = told.send(ProcessEvent::Wrote(write(&target, &text, &told), true));
+        let _ = told.send(SupervisorInput::Wrote(write(&target, &text, &told), true));
     });
 }
 
 /// Writes again and again.
-pub(super) fn write_steadily(target: Target, told: UnboundedSender<ProcessEvent>) -> BackgroundWrites {
+pub(super) fn write_steadily(target: Target, told: UnboundedSender<SupervisorInput>) -> BackgroundWrites {
     let is_over = Arc::new(AtomicBool::new(false));
     let ends = is_over.clone();
     thread::spawn(move || {
         for number in 1_u64.. {
             if ends.load(Ordering::Relaxed)
-                || told.send(ProcessEvent::Wrote(write(&target, &format!("hello {number}"), &told), false)).is_err()
+                || told.send(SupervisorInput::Wrote(write(&target, &format!("hello {number}"), &told), false)).is_err()
             {
                 return;
             }
@@ -70,9 +70,9 @@ pub(super) fn write_steadily(target: Target, told: UnboundedSender<ProcessEvent>
     BackgroundWrites(is_over)
 }
 
-fn write(target: &Target, text: &str, told: &UnboundedSender<ProcessEvent>) -> FinishedWrite {
+fn write(target: &Target, text: &str, told: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
     let (at, begun) = (wall_ms(), Instant::now());
-    let _ = told.send(ProcessEvent::Writes(at));
+    let _ = told.send(SupervisorInput::Writes(at));
     let written = match target.flavor {
         ClusterKind::Etcd => client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
         ClusterKind::Zookeeper => zk::write_node(target.endpoints.clone(), NODE, text),

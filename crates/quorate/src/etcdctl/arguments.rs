@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The parsed command line.
 #[derive(Debug)]
-pub(super) enum ParsedRequest {
+pub(super) enum ParsedCommandLine {
     /// A request for help text.
     Help(String),
     Command(ParsedCommand),
@@ -56,7 +56,7 @@ fn flag(command: &'static [Flag], name: &str) -> Option<&'static Flag> {
 }
 
 /// Reads the words after the program's name. `variable` gives variables that are set and not empty.
-pub(super) fn read(arguments: &[String], variable: impl Fn(&str) -> Option<String>) -> Result<ParsedRequest, Fault> {
+pub(super) fn read(arguments: &[String], variable: impl Fn(&str) -> Option<String>) -> Result<ParsedCommandLine, Fault> {
     let mut words = Vec::new();
     let mut typed: Vec<(&Flag, String)> = Vec::new();
     let mut path: Vec<&'static str> = Vec::new();
@@ -90,7 +90,7 @@ pub(super) fn read(arguments: &[String], variable: impl Fn(&str) -> Option<Strin
         }
     }
     let found = COMMANDS.iter().find(|command| command.words.split(' ').eq(path.iter().copied()));
-    let Some(command) = found.filter(|_| !helps) else { return Ok(ParsedRequest::Help(help(&path))) };
+    let Some(command) = found.filter(|_| !helps) else { return Ok(ParsedCommandLine::Help(help(&path))) };
     let mut flags = BTreeMap::new();
     for known in GLOBAL {
         let name = format!("ETCDCTL_{}", known.name.to_uppercase().replace('-', "_"));
@@ -115,7 +115,7 @@ pub(super) fn read(arguments: &[String], variable: impl Fn(&str) -> Option<Strin
         CommandKind::KeepAlive if flags.get("once").is_some_and(|once| truth(once) == Some(true)) => CommandKind::KeepAliveOnce,
         verb => verb,
     };
-    Ok(ParsedRequest::Command(ParsedCommand { verb, words, flags, command: command.flags }))
+    Ok(ParsedCommandLine::Command(ParsedCommand { verb, words, flags, command: command.flags }))
 }
 
 /// The flag that is meant, as far as it is known yet which command this is.
@@ -233,8 +233,8 @@ mod tests {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let variable = |name: &str| (name == "ETCDCTL_ENDPOINTS").then(|| "a:1".to_owned());
         match read(&words, variable) {
-            Ok(ParsedRequest::Command(given)) => Ok(given),
-            Ok(ParsedRequest::Help(text)) => Err(text),
+            Ok(ParsedCommandLine::Command(given)) => Ok(given),
+            Ok(ParsedCommandLine::Help(text)) => Err(text),
             Err(fault) => Err(fault.to_string()),
         }
     }

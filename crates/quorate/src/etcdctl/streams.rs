@@ -26,7 +26,7 @@ pub(super) fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
         }
         _ => {
             let file = PathBuf::from(only(given, "snapshot save expects one argument")?);
-            Action::Save(cli::SaveSnapshot { file, client })
+            Action::Save(cli::SnapshotSaveArgs { file, client })
         }
     };
     Ok(client::run(action))
@@ -100,7 +100,7 @@ pub(super) fn snapshot(given: &ParsedCommand) -> Result<ExitCode, Fault> {
             "table" => OutputForm::Table,
             _ => form(given)?,
         };
-        return Ok(crate::snapshot::status(&cli::SnapshotFile { file, output }));
+        return Ok(crate::snapshot::status(&cli::SnapshotStatusArgs { file, output }));
     }
     let path = |name: &str| given.has(name).then(|| PathBuf::from(given.text(name)));
     let text = |name: &str| given.text(name).to_owned();

@@ -85,11 +85,11 @@ fn play(protocol: Protocol, takes: Vec<RecordedRun>, patience: Duration) -> Reco
 }
 
 /// Runs a step's commands, as far as they can be.
-fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::Fault> {
+fn run(stage: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFailure> {
     for line in &step.commands {
         let command = match Command::read(line) {
             Ok(command) => command,
-            Err(unreadable) => return Some(script::Fault { broken: false, text: unreadable.to_string() }),
+            Err(unreadable) => return Some(script::ScriptFailure { broken: false, text: unreadable.to_string() }),
         };
         let (moments, outcome) = stage.run(&command);
         step.moments.extend(moments);

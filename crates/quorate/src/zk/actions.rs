@@ -1,7 +1,7 @@
 //! The commands of `quorate zk`.
 
 use super::connection::{ClientError, Connection};
-use super::options::{AclAction, Action, Config, ConnectionArgs, CreateArgs, Operation, QuotaAction, Reconfig};
+use super::options::{AclAction, Action, ConfigArgs, ConnectionArgs, CreateArgs, Operation, QuotaAction, ReconfigArgs};
 use super::reconfig::{ReconfigRequest, for_clients};
 use super::{access, quota, show};
 use bytes::Bytes;
@@ -220,7 +220,7 @@ fn path_of(op: &Op) -> &str {
     }
 }
 
-async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &Config) -> ActionResult {
+async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &ConfigArgs) -> ActionResult {
     loop {
         let (data, stat) = connection.data(CONFIG, options.watch).await.map_err(at(CONFIG))?;
         let list = String::from_utf8_lossy(data.as_deref().unwrap_or_default()).into_owned();
@@ -233,7 +233,7 @@ async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &C
     }
 }
 
-async fn reconfig(connection: &mut Connection, reach: &ConnectionArgs, options: &Reconfig) -> ActionResult {
+async fn reconfig(connection: &mut Connection, reach: &ConnectionArgs, options: &ReconfigArgs) -> ActionResult {
     let joined = |words: &[String]| (!words.is_empty()).then(|| words.join(","));
     let wanted = ReconfigRequest {
         add: joined(&options.add),

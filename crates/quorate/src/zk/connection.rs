@@ -1,6 +1,6 @@
 //! A connection to one ZooKeeper server, and a session over it.
 
-use super::encryption::Encryption;
+use super::encryption::ZkTlsArgs;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -57,18 +57,18 @@ pub(crate) struct Connection {
 impl Connection {
     /// Begins a session with the server at `address` ("host:port").
     pub(crate) async fn open(address: &str, session_timeout: Duration) -> Result<Connection, ClientError> {
-        Connection::greet(address, &Encryption::default(), &Session::default(), session_timeout, 0).await
+        Connection::greet(address, &ZkTlsArgs::default(), &Session::default(), session_timeout, 0).await
     }
 
     /// Goes on with a session, perhaps at another server.
     pub(crate) async fn resume(address: &str, session: &Session, session_timeout: Duration) -> Result<Connection, ClientError> {
-        Connection::greet(address, &Encryption::default(), session, session_timeout, 0).await
+        Connection::greet(address, &ZkTlsArgs::default(), session, session_timeout, 0).await
     }
 
     /// Begins a session, or goes on with one, with a server that has the transaction `seen`. Others close the connection.
     pub(crate) async fn greet(
         address: &str,
-        encryption: &Encryption,
+        encryption: &ZkTlsArgs,
         session: &Session,
         session_timeout: Duration,
         seen: i64,

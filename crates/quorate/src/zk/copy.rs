@@ -18,15 +18,15 @@ mod walk;
 pub(crate) use options::CopyArgs;
 
 use super::actions::{self, print};
-use super::encryption::Encryption;
+use super::encryption::ZkTlsArgs;
 use super::options::ConnectionArgs;
-use super::tree::Tree;
+use super::tree::TreeClient;
 use crate::signals::Signals;
 use bytes::Bytes;
-use options::EnsembleArgs;
+use options::CopySide;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tally::CopyCounts;
+use tally::CopyProgress;
 use tokio::time::{sleep, timeout};
 use znodes::{Answer, CreateMode, ErrorCode, ReadOp};
 use zookeeper::client::{Call, Reply};
@@ -61,8 +61,8 @@ enum CounterPolicy {
 }
 
 struct Copier {
-    source: Tree,
-    target: Tree,
+    source: TreeClient,
+    target: TreeClient,
     purpose: CompareMode,
     /// Whether nodes that only the target has are deleted.
     deletes: bool,
@@ -77,7 +77,7 @@ struct Copier {
     overflowed: bool,
     /// Which of the source's connections has a watch on all nodes, if it can have one.
     watched: Option<usize>,
-    tally: CopyCounts,
+    tally: CopyProgress,
 }
 
 pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<(), String> {
@@ -89,10 +89,10 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
     if overlaps && options.from.shares_server(&options.to) {
         return into_itself();
     }
-    let in_the_clear = ConnectionArgs { encryption: Encryption::default(), ..reach.clone() };
+    let in_the_clear = ConnectionArgs { encryption: ZkTlsArgs::default(), ..reach.clone() };
     let of = |side| if options.plain == Some(side) { &in_the_clear } else { reach };
-    let source = Tree::open(&options.from, of(EnsembleArgs::From)).await?;
-    let target = Tree::open(&options.to, of(EnsembleArgs::To)).await?;
+    let source = TreeClient::open(&options.from, of(CopySide::From)).await?;
+    let target = TreeClient::open(&options.to, of(CopySide::To)).await?;
     let mut copier = Copier {
         source,
         target,
@@ -104,7 +104,7 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
         again: BTreeSet::new(),
         overflowed: false,
         watched: None,
-        tally: CopyCounts::new(reach.json),
+        tally: CopyProgress::new(reach.json),
     };
     copier.find_top(options).await?;
     if overlaps && copier.is_one_ensemble().await? {

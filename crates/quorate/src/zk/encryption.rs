@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 /// Whether TLS is spoken, and with which certificates. Files are PEM.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Encryption {
+pub(crate) struct ZkTlsArgs {
     /// Speak TLS, as at a secureClientPort. --cacert and --cert imply it
     #[arg(long, global = true, help_heading = "TLS")]
     tls: bool,
@@ -24,10 +24,10 @@ pub(crate) struct Encryption {
     key: Option<PathBuf>,
 }
 
-impl Encryption {
+impl ZkTlsArgs {
     /// With the certificates of a cluster that was started here.
-    pub(crate) fn with(DevFiles { cacert, cert, key }: DevFiles) -> Encryption {
-        Encryption { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
+    pub(crate) fn with(DevFiles { cacert, cert, key }: DevFiles) -> ZkTlsArgs {
+        ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 
     /// Reads the files. `None`: no TLS is wanted.

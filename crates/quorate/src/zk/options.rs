@@ -2,10 +2,10 @@
 
 mod subcommands;
 
-pub(crate) use subcommands::{AclAction, Config, Operation, QuotaAction, Reconfig, operation};
+pub(crate) use subcommands::{AclAction, ConfigArgs, Operation, QuotaAction, ReconfigArgs, operation};
 
 use super::copy::CopyArgs;
-use super::encryption::Encryption;
+use super::encryption::ZkTlsArgs;
 use clap::{Args, Subcommand};
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = crate::cli::seconds, global = true)]
     pub(crate) timeout: Duration,
     #[command(flatten)]
-    pub(crate) encryption: Encryption,
+    pub(crate) encryption: ZkTlsArgs,
 }
 
 /// A client's auth scheme and credentials.
@@ -116,9 +116,9 @@ pub(crate) enum Action {
     /// Print who the server takes this client for
     Whoami,
     /// Print the list of servers
-    Config(Config),
+    Config(ConfigArgs),
     /// Change the list of servers, which need reconfigEnabled=true
-    Reconfig(Reconfig),
+    Reconfig(ReconfigArgs),
     /// Copy a tree to another ensemble, while both serve
     Copy(CopyArgs),
     /// How each server is

@@ -4,7 +4,7 @@
 use super::actions::node;
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;
-use znodes::{CreateMode, ErrorCode, Op, QuotaUsage, limited, limits_of, stats_of};
+use znodes::{CreateMode, ErrorCode, Op, QuotaValues, limited, limits_of, stats_of};
 
 /// Below this node is one for each that has a quota.
 pub(super) const QUOTAS: &str = "/zookeeper/quota";
@@ -26,7 +26,7 @@ impl From<ClientError> for Failure {
 }
 
 /// Limits and usage. `None`: there is no quota on this node.
-pub(super) async fn read(connection: &mut Connection, path: &str) -> Result<Option<(QuotaUsage, QuotaUsage)>, ClientError> {
+pub(super) async fn read(connection: &mut Connection, path: &str) -> Result<Option<(QuotaValues, QuotaValues)>, ClientError> {
     let Some(limits) = usage(connection, &limits_of(path)).await? else { return Ok(None) };
     Ok(usage(connection, &stats_of(path)).await?.map(|used| (limits, used)))
 }
@@ -35,8 +35,8 @@ pub(super) async fn read(connection: &mut Connection, path: &str) -> Result<Opti
 pub(super) async fn set(
     connection: &mut Connection,
     path: &str,
-    wanted: &QuotaUsage,
-) -> Result<(QuotaUsage, QuotaUsage), Failure> {
+    wanted: &QuotaValues,
+) -> Result<(QuotaValues, QuotaValues), Failure> {
     if connection.exists(path, false).await?.is_none() {
         return Err(Failure::Told(format!("{path} does not exist.")));
     }
@@ -65,7 +65,7 @@ pub(super) async fn set(
 }
 
 /// Whether more is used than one of the limits allows.
-pub(super) fn is_exceeded((limits, used): &(QuotaUsage, QuotaUsage)) -> bool {
+pub(super) fn is_exceeded((limits, used): &(QuotaValues, QuotaValues)) -> bool {
     let is_above = |used: i64, keys: [&str; 2]| keys.iter().any(|key| (0..used).contains(&limits.get(key)));
     is_above(used.count(), ["count", "countHardLimit"]) || is_above(used.bytes(), ["bytes", "byteHardLimit"])
 }
@@ -98,19 +98,19 @@ pub(super) async fn all(connection: &mut Connection, path: &str) -> Result<Vec<S
 }
 
 /// Makes these the limits, whatever there was.
-pub(super) async fn replace(connection: &mut Connection, path: &str, limits: &QuotaUsage) -> Result<(), ClientError> {
+pub(super) async fn replace(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
     match usage(connection, &limits_of(path)).await? {
         None => write_new(connection, path, limits).await,
         Some(_) => write(connection, path, limits).await,
     }
 }
 
-async fn write(connection: &mut Connection, path: &str, limits: &QuotaUsage) -> Result<(), ClientError> {
+async fn write(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
     let data = Some(Bytes::from(limits.to_string()));
     connection.set(Op::SetData { path: limits_of(path), data, version: -1 }).await.map(|_| ())
 }
 
-async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaUsage) -> Result<(), ClientError> {
+async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
     let persistent = CreateMode::Persistent { sequential: false };
     let at = format!("{QUOTAS}{path}");
     let ends = at.match_indices('/').map(|(end, _)| end).skip(3).chain([at.len()]);
@@ -122,20 +122,20 @@ async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaUsage)
     }
     connection.create(node(&limits_of(path), limits.to_string().into(), persistent)).await?;
     // The servers count what there is when this node is created.
-    connection.create(node(&stats_of(path), QuotaUsage::new(0, 0).to_string().into(), persistent)).await?;
+    connection.create(node(&stats_of(path), QuotaValues::new(0, 0).to_string().into(), persistent)).await?;
     Ok(())
 }
 
 /// What a new quota says of each limit: none.
-fn nothing() -> QuotaUsage {
-    let mut limits = QuotaUsage::default();
+fn nothing() -> QuotaValues {
+    let mut limits = QuotaValues::default();
     KEYS.iter().for_each(|(_, key)| limits.set(key, -1));
     limits
 }
 
-async fn usage(connection: &mut Connection, path: &str) -> Result<Option<QuotaUsage>, ClientError> {
+async fn usage(connection: &mut Connection, path: &str) -> Result<Option<QuotaValues>, ClientError> {
     let data = present(connection.data(path, false).await)?;
-    Ok(data.map(|(data, _)| QuotaUsage::parse(&data.unwrap_or_default())))
+    Ok(data.map(|(data, _)| QuotaValues::parse(&data.unwrap_or_default())))
 }
 
 /// `None`: there is no such node.

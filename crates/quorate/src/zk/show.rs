@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::{Value, json};
-use znodes::{Acl, ClientInfo, ErrorCode, QuotaUsage, Stat, WatchEvent};
+use znodes::{Acl, ClientInfo, ErrorCode, QuotaValues, Stat, WatchEvent};
 
 /// An error in a sentence.
 pub(super) fn error(code: i32) -> String {
@@ -120,7 +120,7 @@ pub(super) fn list(text: &str, stat: Option<&Stat>, json: bool) -> String {
 }
 
 /// Nodes with their limits and what is used.
-pub(super) fn quotas(quotas: &[(String, QuotaUsage, QuotaUsage)], json: bool) -> String {
+pub(super) fn quotas(quotas: &[(String, QuotaValues, QuotaValues)], json: bool) -> String {
     let number = |value: i64| if value < 0 { "-".to_owned() } else { value.to_string() };
     let mut table = Table::new(&["path", "nodes", "limit", "hard limit", "bytes", "limit", "hard limit"]);
     let mut objects = Vec::new();

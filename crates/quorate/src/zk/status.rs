@@ -1,6 +1,6 @@
 //! Server status, from the four-letter word that every ZooKeeper answers: `srvr`.
 
-use super::encryption::Encryption;
+use super::encryption::ZkTlsArgs;
 use super::options::ConnectionArgs;
 use crate::client::Table;
 use serde_json::{Value, json};
@@ -43,10 +43,10 @@ pub(super) async fn status(servers: &[String], reach: &ConnectionArgs) -> Result
 
 /// Asks one server, in the clear.
 pub(crate) async fn srvr(server: &str, patience: Duration) -> Result<SrvrOutput, String> {
-    ask(server, &Encryption::default(), patience).await
+    ask(server, &ZkTlsArgs::default(), patience).await
 }
 
-async fn ask(server: &str, encryption: &Encryption, patience: Duration) -> Result<SrvrOutput, String> {
+async fn ask(server: &str, encryption: &ZkTlsArgs, patience: Duration) -> Result<SrvrOutput, String> {
     let asked = async {
         let mut stream = encryption.connect(server).await?;
         stream.write_all(b"srvr").await?;

@@ -42,7 +42,7 @@ impl Refusal {
 
 pub(super) type ServerReply = Result<Reply, Refusal>;
 
-pub(super) struct Tree {
+pub(super) struct TreeClient {
     place: ConnectString,
     reach: ConnectionArgs,
     connection: Option<Connection>,
@@ -52,11 +52,11 @@ pub(super) struct Tree {
     connections: usize,
 }
 
-impl Tree {
+impl TreeClient {
     /// `reach` says how to ask; its servers do not count.
-    pub(super) async fn open(place: &ConnectString, reach: &ConnectionArgs) -> Result<Tree, String> {
+    pub(super) async fn open(place: &ConnectString, reach: &ConnectionArgs) -> Result<TreeClient, String> {
         let reach = ConnectionArgs { servers: place.servers.clone(), ..reach.clone() };
-        let mut tree = Tree { place: place.clone(), reach, connection: None, seen: 0, connections: 0 };
+        let mut tree = TreeClient { place: place.clone(), reach, connection: None, seen: 0, connections: 0 };
         tree.connection().await?;
         tree.reach.timeout = tree.reach.timeout.max(PATIENCE);
         Ok(tree)

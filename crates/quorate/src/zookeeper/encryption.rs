@@ -4,7 +4,7 @@ use super::fault::Fault;
 use super::keys;
 use super::sources::KeyValues;
 use std::path::{Path, PathBuf};
-use tls::{KeyPair, KeyStoreOptions, Password, Protocol, Settings, StoreKind};
+use tls::{KeyPair, KeyStoreOptions, Password, ProtocolSettings, Settings, StoreKind};
 use zookeeper_server::{ClientTls, PeerTls, PeerTlsUse};
 
 /// The prefix of the TLS keys, for clients or between servers.
@@ -135,7 +135,7 @@ fn kind_of(path: &Path) -> Option<StoreKind> {
 }
 
 /// Versions and ciphers. Of those that Java has, the old ones are not built.
-fn protocol(given: &KeyValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<Protocol, Fault> {
+fn protocol(given: &KeyValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, Fault> {
     let (one, several) = (side.key("protocol"), side.key("enabledProtocols"));
     let key = if given.is_given(several) { several } else { one };
     let list = |key: &'static str| given.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
@@ -162,7 +162,7 @@ fn protocol(given: &KeyValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -
         given.wrong(ciphers, &format!("cannot be used: {}", error.to_string().replace("--cipher-suites", ciphers)))
     };
     let mut left_out = Vec::new();
-    let protocol = Protocol::new(min, max, &list(ciphers).collect::<Vec<_>>(), &mut left_out).map_err(wrong)?;
+    let protocol = ProtocolSettings::new(min, max, &list(ciphers).collect::<Vec<_>>(), &mut left_out).map_err(wrong)?;
     protocol.check().map_err(wrong)?;
     warnings.extend(left_out.into_iter().map(|warning| warning.replace("--cipher-suites", ciphers)));
     Ok(protocol)

@@ -5,7 +5,7 @@ use crate::invariant::Invariant;
 use crate::on_raft::input_record::{InputRecord, MessageRecord};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Consensus, Instant, NodeId, Output, Role};
-use raft::{Ballot, Body, Decision, Message, Refusal};
+use raft::{Body, Decision, Message, Refusal, VoteKind};
 
 impl<S: Stack> Checker<Raft<S>> {
     /// A member stepped, at `now` by its own clock.
@@ -39,7 +39,7 @@ impl<S: Stack> Checker<Raft<S>> {
                     self.on_install(member, snapshot.position);
                 }
                 Output::SendSnapshot { to, message } => self.on_send(member, *to, message),
-                Output::Explain(Decision::Voted { candidate, ballot: Ballot::Pre, term }) => {
+                Output::Explain(Decision::Voted { candidate, ballot: VoteKind::Pre, term }) => {
                     self.check_pre_vote(member, *term, *candidate)
                 }
                 Output::Explain(

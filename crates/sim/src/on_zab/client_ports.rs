@@ -23,7 +23,8 @@ use std::time::Duration;
 use znodes::{Request, Response};
 use zookeeper_member::turn::wants_signs_of_life;
 use zookeeper_member::{
-    ConnectionId, Connections, LoginSettings, ReadPermit, ReplicaRequests, SendResult, ServerView, Settings, Sockets, Update,
+    ConnectionId, Connections, LoginSettings, PublishedUpdate, ReadPermit, ReplicaRequests, SendResult, ServerView, Settings,
+    Sockets,
 };
 
 /// The client port of a member's process.
@@ -82,7 +83,7 @@ impl Sockets for SocketOutput {
         SendResult::All
     }
 
-    fn update(&mut self, update: Update) {
+    fn update(&mut self, update: PublishedUpdate) {
         self.steps.push(Step::Update(update));
     }
 

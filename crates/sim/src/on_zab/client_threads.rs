@@ -3,7 +3,7 @@
 //! ```text
 //!   client ──▶ relay ── delayed ──▶ Connections ──▶ steps, in order, with stalls between them
 //!      ▲         │ ▲                                  │ update       │ deliver, hang up
-//!      └─────────┘ └──────────── Published ◀──────────┘              └──▶ relay ──▶ client
+//!      └─────────┘ └─────── PublishedNodes ◀──────────┘              └──▶ relay ──▶ client
 //! ```
 
 use super::Zab;
@@ -14,7 +14,7 @@ use bytes::BytesMut;
 use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::time::Duration;
-use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, ReadPermit, Update};
+use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit};
 
 /// The server's thread stalls only while fewer steps wait, so that it keeps up.
 const BACKLOG: usize = 8;
@@ -31,7 +31,7 @@ pub(super) struct ClientThreads {
 
 /// An action of the server's thread on the clients' threads.
 pub(super) enum Step {
-    Update(Update),
+    Update(PublishedUpdate),
     Deliver(ConnectionId, BytesMut, Option<ReadPermit>),
     HangUp(ConnectionId),
 }

@@ -2,10 +2,14 @@
 
 use keyspace::{Change, Revision, SharedMap};
 
+/// At most so many durable changes stay. Small ones are cheap to read from the file: many share a cached page.
+const CHANGES_KEPT: usize = 10_000;
+
 /// A run of changes without gaps, up to the newest. A clone costs nothing, and stays as it is.
 #[derive(Clone, Default)]
 pub(super) struct RecentChanges {
     changes: SharedMap<Revision, Change>,
+    count: usize,
     bytes: usize,
     /// Everything after this is here.
     floor: Revision,
@@ -32,7 +36,7 @@ impl RecentChanges {
     pub(super) fn push(&mut self, at: Revision, change: Change) -> usize {
         assert!(self.last < at, "changes go forward: {at} after {}", self.last);
         let bytes = size(&change);
-        (self.bytes, self.last) = (self.bytes + bytes, at);
+        (self.count, self.bytes, self.last) = (self.count + 1, self.bytes + bytes, at);
         self.changes.insert(&at, change);
         bytes
     }
@@ -44,7 +48,7 @@ impl RecentChanges {
 
     pub(super) fn remove(&mut self, at: Revision) {
         if let Some((_, change)) = self.changes.edit(&at, |leaf| leaf.has_key.then(|| leaf.entries.remove(leaf.at))) {
-            self.bytes -= size(&change);
+            (self.count, self.bytes) = (self.count - 1, self.bytes - size(&change));
         }
     }
 
@@ -53,16 +57,20 @@ impl RecentChanges {
         self.changes.from(&from)
     }
 
-    /// Lets the oldest go, up to `durable`, until no more than `keep` bytes are left.
+    /// Lets the oldest go, up to `durable`, until no more than `keep` bytes and [`CHANGES_KEPT`] changes are left.
     pub(super) fn shrink(&mut self, durable: Revision, keep: usize) {
+        let is_too_much = |count, bytes| count > CHANGES_KEPT || bytes > keep;
         while let Some(&(first, _)) = self.changes.first()
             && first <= durable
-            && self.bytes > keep
+            && is_too_much(self.count, self.bytes)
         {
             self.changes.edit(&first, |leaf| {
                 let mut count = 0;
-                while let Some((at, change)) = leaf.entries.get(count).filter(|(at, _)| *at <= durable && self.bytes > keep) {
+                while let Some((at, change)) =
+                    leaf.entries.get(count).filter(|(at, _)| *at <= durable && is_too_much(self.count, self.bytes))
+                {
                     (self.floor, self.bytes, count) = (*at, self.bytes - size(change), count + 1);
+                    self.count -= 1;
                 }
                 leaf.entries.drain(..count);
             });
@@ -78,6 +86,18 @@ fn size(change: &Change) -> usize {
 mod tests {
     use super::*;
     use bytes::Bytes;
+
+    #[test]
+    fn of_many_small_changes_only_the_newest_stay() {
+        let mut memory = RecentChanges::default();
+        let at = |main: usize| Revision::new(main as i64, 0);
+        for main in 1..=CHANGES_KEPT + 100 {
+            memory.push(at(main), Change::Delete(Bytes::from_static(b"key")));
+        }
+        memory.remove(at(500));
+        memory.shrink(memory.last(), usize::MAX);
+        assert_eq!((memory.floor(), memory.range(at(0)).count()), (at(99), CHANGES_KEPT));
+    }
 
     #[test]
     fn what_is_not_durable_stays_however_much_it_is() {

@@ -6,7 +6,7 @@ use super::stream::LAST;
 use keyspace::{Change, LeaseTerms, Revision, SnapshotHead, row};
 
 /// A point-in-time view of a data file, while the member continues. As long as this is held, the file keeps what it refers to.
-pub struct DataMoment {
+pub struct PinnedSnapshot {
     view: FileView,
     head: SnapshotHead,
     changes: Rows,
@@ -14,15 +14,15 @@ pub struct DataMoment {
 
 impl DataFile {
     /// What the file holds now.
-    pub fn moment(&self) -> Result<DataMoment, DataError> {
+    pub fn moment(&self) -> Result<PinnedSnapshot, DataError> {
         let view = self.view()?;
         let (_, head) = view.head()?;
         let changes = view.rows(Revision::default(), LAST)?;
-        Ok(DataMoment { view, head, changes })
+        Ok(PinnedSnapshot { view, head, changes })
     }
 }
 
-impl DataMoment {
+impl PinnedSnapshot {
     /// Everything small.
     pub fn head(&self) -> &SnapshotHead {
         &self.head

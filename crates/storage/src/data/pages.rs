@@ -23,7 +23,7 @@ mod filler;
 use crate::disk::File;
 use crate::fault::DiskOperation;
 use crate::identity::Identity;
-use filler::Filler;
+use filler::ElidedZeroBlocks;
 use redb::StorageBackend;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -70,7 +70,7 @@ struct State {
     batched: BTreeMap<u64, usize>,
     failure: Option<Failure>,
     /// While free pages are looked for.
-    filler: Option<Filler>,
+    filler: Option<ElidedZeroBlocks>,
 }
 
 /// The first failure. Nothing is done after it.

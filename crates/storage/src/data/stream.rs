@@ -11,7 +11,7 @@ use keyspace::{Revision, SnapshotHead, row};
 pub(super) const LAST: Revision = Revision::new(i64::MAX, i64::MAX);
 
 /// A snapshot that is being streamed.
-pub struct DataStream {
+pub struct SnapshotStream {
     view: FileView,
     head: SnapshotHead,
     bytes: u64,
@@ -29,17 +29,17 @@ enum Stage {
 
 impl DataFile {
     /// A snapshot of what the file holds now.
-    pub fn stream(&self) -> Result<DataStream, DataError> {
+    pub fn stream(&self) -> Result<SnapshotStream, DataError> {
         let view = self.view()?;
         let (bytes, head) = view.head()?;
         let total = bytes.len() as u64 + view.sums()?.bytes + row::SNAPSHOT_END_BYTES;
         let mut small = bytes.to_vec();
         view.leases(|id, row| row::lease_frame(id, row, &mut small))?;
-        Ok(DataStream { view, head, bytes: total, checksum: 0, stage: Stage::Small(small) })
+        Ok(SnapshotStream { view, head, bytes: total, checksum: 0, stage: Stage::Small(small) })
     }
 }
 
-impl DataStream {
+impl SnapshotStream {
     /// What it stands for.
     pub fn head(&self) -> &SnapshotHead {
         &self.head

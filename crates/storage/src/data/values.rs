@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 /// What one removal takes in memory, about.
 const REMOVAL: usize = 32;
+/// A file that is being made is written in parts of at most this size. Their pages fit into redb's cache.
+const SPILL_BYTES: usize = 2 << 20;
 
 /// The changes of a machine. What it has put is in memory until a flush of it is durable, and then for as long as there is room.
 ///
@@ -131,7 +133,7 @@ impl Values for DataValues {
             return;
         }
         self.waiting += self.now.memory.push(at, change);
-        if self.filling && self.waiting > self.keep {
+        if self.filling && self.waiting > self.keep.min(SPILL_BYTES) {
             self.spill();
         }
     }

@@ -90,7 +90,7 @@ impl RecordHead {
 
 /// The location and sequence numbers of a record, for encoding.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RecordPlace {
+pub(super) struct RecordContext {
     /// The segment's seed.
     pub(super) seed: ChecksumSeed,
     /// The record's offset in the segment.
@@ -102,7 +102,12 @@ pub(super) struct RecordPlace {
 }
 
 /// Appends a record to `buffer`.
-pub(super) fn encode(buffer: &mut Vec<u8>, place: RecordPlace, promise: Option<&Promise>, append: Option<(Position, &[Entry])>) {
+pub(super) fn encode(
+    buffer: &mut Vec<u8>,
+    place: RecordContext,
+    promise: Option<&Promise>,
+    append: Option<(Position, &[Entry])>,
+) {
     frame(buffer, place, |buffer| {
         let voted = promise.is_some_and(|promise| promise.vote.is_some());
         let flags = [(promise.is_some(), PROMISE), (voted, VOTED), (append.is_some(), APPEND)];
@@ -131,11 +136,11 @@ pub(super) fn encode(buffer: &mut Vec<u8>, place: RecordPlace, promise: Option<&
 }
 
 /// Appends a mark to `buffer`.
-pub(super) fn encode_mark(buffer: &mut Vec<u8>, place: RecordPlace) {
+pub(super) fn encode_mark(buffer: &mut Vec<u8>, place: RecordContext) {
     frame(buffer, place, |_| {});
 }
 
-fn frame(buffer: &mut Vec<u8>, place: RecordPlace, payload: impl FnOnce(&mut Vec<u8>)) {
+fn frame(buffer: &mut Vec<u8>, place: RecordContext, payload: impl FnOnce(&mut Vec<u8>)) {
     let start = buffer.len();
     buffer.put_bytes(0, 8);
     buffer.put_u64_le(place.number);
@@ -248,8 +253,8 @@ impl<'a> EntryBytes<'a> {
 mod tests {
     use super::*;
 
-    fn place(offset: u64) -> RecordPlace {
-        RecordPlace { seed: ChecksumSeed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
+    fn place(offset: u64) -> RecordContext {
+        RecordContext { seed: ChecksumSeed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
     }
 
     #[test]

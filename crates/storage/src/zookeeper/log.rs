@@ -27,7 +27,7 @@ mod set_aside;
 
 pub use reader::LogReader;
 pub(super) use recovery::any;
-pub use set_aside::SetAside;
+pub use set_aside::SetAsideData;
 
 use super::epochs::Epochs;
 use super::folder::{self, FOLDER, log_path, sync_folder};
@@ -121,7 +121,7 @@ pub struct Log {
     /// Snapshots that cannot be read.
     pub(super) damaged: Vec<Position>,
     current: Option<Appender>,
-    set_aside: Vec<SetAside>,
+    set_aside: Vec<SetAsideData>,
     failed: bool,
 }
 

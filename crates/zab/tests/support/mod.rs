@@ -278,9 +278,9 @@ impl World {
             Output::Explain(decision) => {
                 if let Decision::IsBroughtUpToDate { sync, .. } = &decision {
                     let name = match sync {
-                        zab::Sync::Diff { .. } => "diff",
-                        zab::Sync::Truncate { .. } => "trunc",
-                        zab::Sync::Snapshot { .. } => "snap",
+                        zab::SyncMode::Diff { .. } => "diff",
+                        zab::SyncMode::Truncate { .. } => "trunc",
+                        zab::SyncMode::Snapshot { .. } => "snap",
                     };
                     *self.syncs.entry(name).or_default() += 1;
                 }

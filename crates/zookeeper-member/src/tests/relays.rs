@@ -34,7 +34,7 @@ impl Sockets for Relays {
         self.relays.entry(id).or_default().deliver(output, permit)
     }
 
-    fn update(&mut self, update: Update) {
+    fn update(&mut self, update: PublishedUpdate) {
         self.published.apply(update);
     }
 
@@ -217,7 +217,7 @@ fn no_more_than_so_many_nodes_stay_published() {
     let node = world.tree.share("/a").expect("it is there");
     let named = |number| PublishedNode { node: SharedNode { path: format!("/{number}").into(), ..node.clone() }, children: None };
     let (nodes, until) = ((0..NODES_MAX).map(named).collect(), Instant::NEVER);
-    world.relays.as_mut().expect("there are relays").update(Update(UpdateKind::Publish { nodes, zxid: 0, until }));
+    world.relays.as_mut().expect("there are relays").update(PublishedUpdate(UpdateKind::Publish { nodes, zxid: 0, until }));
     assert!(!world.is_relayed(client, "/a"));
     assert!(world.is_relayed(client, "/a"), "what is still read comes back");
 }

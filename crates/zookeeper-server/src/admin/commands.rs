@@ -16,7 +16,7 @@ use zookeeper_member::{ConnectionSummary, PacketSizes};
 
 /// The HTTP method of the request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum CommandRequest {
+pub(super) enum HttpMethod {
     Get,
     Post,
 }
@@ -108,8 +108,8 @@ pub(super) fn links(base: &str) -> String {
 }
 
 /// Runs the command `name`.
-pub(super) fn run(clients: &Clients, asked: CommandRequest, name: &str, query: &str) -> (StatusCode, TextWithList) {
-    let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| asked == CommandRequest::Get);
+pub(super) fn run(clients: &Clients, asked: HttpMethod, name: &str, query: &str) -> (StatusCode, TextWithList) {
+    let found = COMMANDS.iter().find(|command| command.names.contains(&name)).filter(|_| asked == HttpMethod::Get);
     let list = found.and_then(|command| command.list).map(|(field, list)| (field, list()));
     // The status is 200 whatever the command says, as people's scripts expect.
     let text = match found {

@@ -19,7 +19,7 @@ use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tls::ShownCertificate;
+use tls::PeerCertificate;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
@@ -203,7 +203,7 @@ async fn admit(
     address: SocketAddr,
     tls: ClientTls,
     is_optional: bool,
-) -> io::Result<((Reader, Writer), Option<ShownCertificate>)> {
+) -> io::Result<((Reader, Writer), Option<PeerCertificate>)> {
     let Some(threads) = &clients.threads else {
         let (stream, shown) = tls.admit(socket, address, is_optional).await?;
         return Ok((halves::of_stream(stream), shown));

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
-use tls::ShownCertificate;
+use tls::PeerCertificate;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::task::yield_now;
 use zookeeper_member::{ConnectionId, ReadPermit, RelayedReads, SendResult};
@@ -132,11 +132,11 @@ impl SocketWriter {
 }
 
 /// Serves a client until one of the two has had enough.
-pub(super) async fn serve(clients: Rc<Clients>, halves: (Reader, Writer), address: SocketAddr, shown: Option<ShownCertificate>) {
+pub(super) async fn serve(clients: Rc<Clients>, halves: (Reader, Writer), address: SocketAddr, shown: Option<PeerCertificate>) {
     let (mut reader, writer) = halves;
     let line = Rc::new(SocketWriter::new(writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &line, shown) else { return };
-    while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == NextOutput::Turn {
+    while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == TaskStep::Turn {
         // Waking up at once would starve the tasks that wait for a socket or a timer.
         yield_now().await;
     }
@@ -159,7 +159,7 @@ pub(super) async fn serve(clients: Rc<Clients>, halves: (Reader, Writer), addres
 
 /// The next step of a client's socket task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum NextOutput {
+enum TaskStep {
     /// More, when others had their turn.
     Turn,
     /// Nothing.
@@ -172,13 +172,13 @@ fn poll(
     line: &SocketWriter,
     reader: &mut Reader,
     context: &mut Context<'_>,
-) -> Poll<NextOutput> {
+) -> Poll<TaskStep> {
     // It is awake: who winks now is heard before it sleeps again.
     line.task.take();
     let next = poll_once(clients, id, line, reader, context);
     if next.is_pending() {
         if line.has_more.get() {
-            return Poll::Ready(NextOutput::Turn);
+            return Poll::Ready(TaskStep::Turn);
         }
         line.sleep(context.waker());
     }
@@ -191,14 +191,14 @@ fn poll_once(
     line: &SocketWriter,
     reader: &mut Reader,
     context: &mut Context<'_>,
-) -> Poll<NextOutput> {
+) -> Poll<TaskStep> {
     let has_room = line.is_full.get() && line.poll_room(context).is_ready();
     if line.has_more.take() || has_room {
         clients.resume(id);
     }
     for _ in 0..READS_PER_TURN {
         if line.is_over() {
-            return Poll::Ready(NextOutput::End);
+            return Poll::Ready(TaskStep::End);
         }
         // Code that changes this calls `may_listen`.
         line.is_deaf.set(!clients.is_listening_to(id));
@@ -216,10 +216,10 @@ fn poll_once(
             // The client is gone, or as good as gone.
             Ok(0) | Err(_) => {
                 clients.lost(id);
-                return Poll::Ready(NextOutput::End);
+                return Poll::Ready(TaskStep::End);
             }
             Ok(_) => {}
         }
     }
-    Poll::Ready(NextOutput::Turn)
+    Poll::Ready(TaskStep::Turn)
 }

@@ -4,7 +4,7 @@ use super::socket_task::SocketWriter;
 use bytes::BytesMut;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError, RwLock};
-use zookeeper_member::{ConnectionId, PublishedNodes, ReadPermit, SendResult, Sockets, Update};
+use zookeeper_member::{ConnectionId, PublishedNodes, PublishedUpdate, ReadPermit, SendResult, Sockets};
 
 /// The sockets of all connections, indexed by the connection's slot.
 pub(super) struct ClientSockets {
@@ -42,7 +42,7 @@ impl Sockets for ClientSockets {
         self.get(id).map_or(SendResult::Broken, |line| line.send(output, permit))
     }
 
-    fn update(&mut self, update: Update) {
+    fn update(&mut self, update: PublishedUpdate) {
         if let Some(published) = &self.published {
             published.write().unwrap_or_else(PoisonError::into_inner).apply(update);
         }

@@ -7,7 +7,7 @@ use consensus::{Persist, Position};
 use server::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
-use storage::zookeeper::{DurableSnapshot, Lock, Log, SealedSnapshot, SetAside};
+use storage::zookeeper::{DurableSnapshot, Lock, Log, SealedSnapshot, SetAsideData};
 use storage::{DiskOperation, Fault};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
@@ -31,7 +31,7 @@ pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) ->
     let failed = failed(events.clone());
     DiskThread::start("log".to_owned(), failed, move |commands| {
         let _lock = lock;
-        let mut writer = Writer { log, events, purges: false };
+        let mut writer = LogWorker { log, events, purges: false };
         write_log(&mut writer, commands).map_err(StopError::from)?;
         if let Err(fault) = writer.log.close() {
             error!(%fault, "the log could not be closed");
@@ -47,14 +47,14 @@ pub(crate) async fn purge_each(commands: Sender<LogCommand>, interval: Duration)
     }
 }
 
-struct Writer {
+struct LogWorker {
     log: Log,
     events: UnboundedSender<DiskEvent>,
     /// There may be files that nobody needs.
     purges: bool,
 }
 
-impl LogWriter for Writer {
+impl LogWriter for LogWorker {
     type Command = LogCommand;
     type Fault = Fault;
 
@@ -108,10 +108,10 @@ impl LogWriter for Writer {
     }
 }
 
-impl Writer {
+impl LogWorker {
     /// Nobody's transactions go without a word.
     fn tell_set_aside(&mut self) {
-        for SetAside { folder, last, after } in self.log.take_set_aside() {
+        for SetAsideData { folder, last, after } in self.log.take_set_aside() {
             let last = format_args!("{:x}", last.zxid());
             if after == Position::ZERO {
                 warn!(

@@ -3,7 +3,7 @@
 use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
 use super::super::lists::ServerLists;
 use super::super::socket::Socket;
-use super::{Election, node};
+use super::{ElectionTransport, node};
 use bytes::{Bytes, BytesMut};
 use consensus::Link;
 use std::io::{self, ErrorKind};
@@ -15,7 +15,7 @@ use zookeeper::election::{ReceivedNotification, frame, notification};
 
 /// Reads and writes until the connection ends.
 pub(crate) async fn converse(
-    election: Rc<Election>,
+    election: Rc<ElectionTransport>,
     sid: i64,
     stranger: bool,
     connection: ConnectionId,
@@ -30,7 +30,7 @@ pub(crate) async fn converse(
     election.on_end(sid, connection, &why);
 }
 
-async fn write(election: &Election, sid: i64, mut stream: &Socket, wake: &Notify) -> io::Error {
+async fn write(election: &ElectionTransport, sid: i64, mut stream: &Socket, wake: &Notify) -> io::Error {
     loop {
         while let Some(notification) = election.take_waiting(sid) {
             if let Err(error) = stream.write_all(&notification).await {
@@ -42,7 +42,7 @@ async fn write(election: &Election, sid: i64, mut stream: &Socket, wake: &Notify
 }
 
 async fn read(
-    election: &Election,
+    election: &ElectionTransport,
     sid: i64,
     stranger: bool,
     connection: ConnectionId,

@@ -2,7 +2,7 @@
 
 use super::super::address::connect;
 use super::super::socket::Socket;
-use super::Election;
+use super::ElectionTransport;
 use bytes::BytesMut;
 use consensus::LinkLoss;
 use server::cuts;
@@ -16,7 +16,7 @@ use zookeeper::config::HostPort;
 use zookeeper::election::InitialMessage;
 
 /// Greets a server. The connection stays if this server has the larger id; else the other one opens its own.
-pub(crate) async fn dial(election: Rc<Election>, sid: i64, places: Vec<HostPort>) {
+pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<HostPort>) {
     let stream = match connect(&places, election.connect_timeout).await {
         Ok(stream) => stream,
         Err(how) => return election.on_unreachable(sid, how),
@@ -44,7 +44,7 @@ pub(crate) async fn dial(election: Rc<Election>, sid: i64, places: Vec<HostPort>
 }
 
 /// Encrypts a connection, says who calls, and logs in, as far as it is asked for (Java: `QuorumCnxManager.initiateConnection`).
-async fn greet(election: &Election, stream: TcpStream, places: &[HostPort]) -> io::Result<Socket> {
+async fn greet(election: &ElectionTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<Socket> {
     let socket = match &election.tls {
         Some(tls) => tls.call(stream, places).await?,
         None => Socket::Plain(stream),

@@ -2,7 +2,7 @@
 
 use super::super::address::accept;
 use super::super::socket::Socket;
-use super::{Election, UNGREETED_MAX};
+use super::{ElectionTransport, UNGREETED_MAX};
 use bytes::BytesMut;
 use server::task::spawn_local;
 use std::io::{self, ErrorKind};
@@ -21,7 +21,7 @@ use zookeeper::election::InitialMessage;
 const NOBODY: i64 = -1;
 
 /// Accepts connections for as long as the server runs.
-pub(crate) async fn listen(election: Rc<Election>, listener: TcpListener) {
+pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListener) {
     let ungreeted = Arc::new(Semaphore::new(UNGREETED_MAX));
     loop {
         let Ok(place) = ungreeted.clone().acquire_owned().await else { return };
@@ -41,7 +41,7 @@ pub(crate) async fn listen(election: Rc<Election>, listener: TcpListener) {
     }
 }
 
-async fn greet(election: &Rc<Election>, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
+async fn greet(election: &Rc<ElectionTransport>, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
     let socket = match &election.tls {
         Some(tls) => tls.admit(stream, from).await?,
         None => Socket::Plain(stream),

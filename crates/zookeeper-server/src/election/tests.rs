@@ -4,7 +4,7 @@ use super::super::address::{listen, take};
 use super::super::config::Config;
 use super::super::inbox::{Inbox, PeerEvent};
 use super::super::lists::ServerLists;
-use super::Election;
+use super::ElectionTransport;
 use bytes::BytesMut;
 use consensus::{Link, LinkLoss, NodeId};
 use server::panic_watch::PanicWatch;
@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Server 2 of three, and listeners that stand in for the other two election ports.
 struct World {
-    election: Rc<Election>,
+    election: Rc<ElectionTransport>,
     port: u16,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     others: [TcpListener; 2],
@@ -49,7 +49,8 @@ fn in_a_world<F: Future<Output = ()>>(story: impl FnOnce(World) -> F) {
         let port = own.local_addr().expect("its address").port();
         drop(own);
         let place = HostPort { host: "127.0.0.1".to_owned(), port };
-        let election = Election::new(&config, &ServerLists::only(&config.ensemble), Inbox::new(tell), PanicWatch::default());
+        let election =
+            ElectionTransport::new(&config, &ServerLists::only(&config.ensemble), Inbox::new(tell), PanicWatch::default());
         election.open(listen(take(&[place], false).await.expect("the port is free again")).expect("nobody took it"));
         story(World { election, port, events, others: [one, three] }).await;
     });

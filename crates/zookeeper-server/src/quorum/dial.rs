@@ -2,7 +2,7 @@
 
 use super::super::address::connect;
 use super::super::socket::Socket;
-use super::Quorum;
+use super::QuorumTransport;
 use super::wire::QuorumSocket;
 use consensus::{LinkLoss, NodeId};
 use std::io::{self, ErrorKind};
@@ -13,7 +13,7 @@ use tracing::warn;
 use zookeeper::config::HostPort;
 
 /// Connects to the leader, or says that it cannot. Whether to try again is for the protocol to say.
-pub(crate) async fn dial(quorum: Rc<Quorum>, peer: NodeId, places: Vec<HostPort>) {
+pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, places: Vec<HostPort>) {
     let stream = match connect(&places, quorum.connect_timeout).await {
         Ok(stream) => stream,
         Err(how) => return quorum.on_unreachable(peer, how),
@@ -29,7 +29,7 @@ pub(crate) async fn dial(quorum: Rc<Quorum>, peer: NodeId, places: Vec<HostPort>
 }
 
 /// Encrypts a connection and logs in, as far as it is asked for (Java: `Learner.connectToLeader`).
-async fn make_known(quorum: &Quorum, stream: TcpStream, places: &[HostPort]) -> io::Result<Socket> {
+async fn make_known(quorum: &QuorumTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<Socket> {
     let socket = match &quorum.tls {
         Some(tls) => tls.call(stream, places).await?,
         None => Socket::Plain(stream),

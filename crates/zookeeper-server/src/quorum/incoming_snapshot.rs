@@ -1,7 +1,7 @@
 //! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is read from the link meanwhile.
 
 use super::super::inbox::{ConnectionId, PeerEvent};
-use super::Quorum;
+use super::QuorumTransport;
 use super::link::fill;
 use super::wire::QuorumSocket;
 use bytes::{Bytes, BytesMut};
@@ -28,7 +28,7 @@ pub(crate) type BeginSnapshot = Box<dyn Fn(NodeId, Position) -> IncomingSnapshot
 
 /// Receives a whole snapshot. What `buffer` holds afterwards is what follows it.
 pub(crate) async fn receive(
-    quorum: &Quorum,
+    quorum: &QuorumTransport,
     (peer, connection): (NodeId, ConnectionId),
     position: Position,
     stream: &QuorumSocket,

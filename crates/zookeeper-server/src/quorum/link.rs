@@ -1,9 +1,9 @@
 //! Reads and writes packets on an established link.
 
 use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
-use super::outbox::{Outbox, OutgoingSnapshot, QueueHead};
+use super::outbox::{Outbox, OutboxWriteResult, OutgoingSnapshot};
 use super::wire::QuorumSocket;
-use super::{Quorum, incoming_snapshot};
+use super::{QuorumTransport, incoming_snapshot};
 use bytes::{Bytes, BytesMut};
 use consensus::{Link as LinkKind, LinkLoss, NodeId};
 use std::cell::{Cell, RefCell};
@@ -100,10 +100,10 @@ impl Link {
         if !self.writing.get() {
             let written = self.outbox.borrow_mut().write(&self.stream);
             match written {
-                Ok(QueueHead::All) => {}
+                Ok(OutboxWriteResult::All) => {}
                 // An error comes up again when the writer tries.
-                Ok(QueueHead::Blocked) | Err(_) => self.leave_to_writer(),
-                Ok(QueueHead::Snapshot(leaving)) => {
+                Ok(OutboxWriteResult::Blocked) | Err(_) => self.leave_to_writer(),
+                Ok(OutboxWriteResult::Snapshot(leaving)) => {
                     self.outbox.borrow_mut().resume(Bytes::new(), leaving);
                     self.leave_to_writer();
                 }
@@ -120,7 +120,7 @@ impl Link {
 
 /// Reads and writes until the link ends. `unread` was read already, and `first` is what a learner began with; a leader says nothing
 /// before it is spoken to.
-pub(crate) async fn live(quorum: Rc<Quorum>, peer: NodeId, link: Rc<Link>, unread: BytesMut, first: Option<Message>) {
+pub(crate) async fn live(quorum: Rc<QuorumTransport>, peer: NodeId, link: Rc<Link>, unread: BytesMut, first: Option<Message>) {
     let why = tokio::select! {
         why = read(&quorum, peer, &link, unread, first) => why,
         why = write(&quorum, peer, &link) => why,
@@ -133,7 +133,7 @@ pub(crate) async fn live(quorum: Rc<Quorum>, peer: NodeId, link: Rc<Link>, unrea
     quorum.on_end(peer, link.id, LinkLoss::Lost);
 }
 
-async fn write(quorum: &Quorum, peer: NodeId, link: &Link) -> io::Error {
+async fn write(quorum: &QuorumTransport, peer: NodeId, link: &Link) -> io::Error {
     loop {
         link.writing.set(false);
         link.wake.notified().await;
@@ -145,16 +145,16 @@ async fn write(quorum: &Quorum, peer: NodeId, link: &Link) -> io::Error {
 }
 
 /// Writes until nothing waits.
-async fn write_all(quorum: &Quorum, peer: NodeId, link: &Link) -> io::Result<()> {
+async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &Link) -> io::Result<()> {
     loop {
         let written = link.outbox.borrow_mut().write(&link.stream)?;
         if link.tells_drained() {
             quorum.inbox.put(PeerEvent::Drained { peer, connection: link.id });
         }
         match written {
-            QueueHead::All => return Ok(()),
-            QueueHead::Blocked => link.stream.writable().await?,
-            QueueHead::Snapshot(mut leaving) => match leaving.pieces.recv().await {
+            OutboxWriteResult::All => return Ok(()),
+            OutboxWriteResult::Blocked => link.stream.writable().await?,
+            OutboxWriteResult::Snapshot(mut leaving) => match leaving.pieces.recv().await {
                 Some(Ok(piece)) => link.outbox.borrow_mut().resume(piece, leaving),
                 ended => {
                     let (to, connection, delivered) = (peer, link.id, ended.is_none());
@@ -169,7 +169,7 @@ async fn write_all(quorum: &Quorum, peer: NodeId, link: &Link) -> io::Result<()>
     }
 }
 
-async fn read(quorum: &Quorum, peer: NodeId, link: &Link, mut buffer: BytesMut, first: Option<Message>) -> io::Error {
+async fn read(quorum: &QuorumTransport, peer: NodeId, link: &Link, mut buffer: BytesMut, first: Option<Message>) -> io::Error {
     let unread = UnreadLimit::new();
     let decode = if first.is_some() { decode } else { decode_from_leader };
     let mut messages: Vec<Message> = first.into_iter().collect();

@@ -4,7 +4,7 @@ use super::super::address::accept;
 use super::super::socket::Socket;
 use super::link::fill;
 use super::wire::QuorumSocket;
-use super::{FIRST_PACKET, Quorum, UNKNOWN_MAX};
+use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
 use bytes::BytesMut;
 use consensus::NodeId;
 use server::task::spawn_local;
@@ -31,7 +31,7 @@ pub(super) enum PortKind {
 }
 
 /// Accepts connections until its task ends.
-pub(super) async fn listen(quorum: Rc<Quorum>, listener: TcpListener, door: PortKind) {
+pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, door: PortKind) {
     let unknown = Arc::new(Semaphore::new(UNKNOWN_MAX));
     loop {
         let Ok(place) = unknown.clone().acquire_owned().await else { return };
@@ -51,7 +51,7 @@ pub(super) async fn listen(quorum: Rc<Quorum>, listener: TcpListener, door: Port
     }
 }
 
-async fn first_packet(quorum: &Rc<Quorum>, stream: TcpStream, from: SocketAddr, door: PortKind) -> io::Result<()> {
+async fn first_packet(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: SocketAddr, door: PortKind) -> io::Result<()> {
     let socket = match &quorum.tls {
         Some(tls) => tls.admit(stream, from).await?,
         None => Socket::Plain(stream),

@@ -5,7 +5,7 @@
 
 use super::super::address::{listen, take};
 use super::super::config::Config;
-use super::Quorum;
+use super::QuorumTransport;
 use super::listen::{self as learners, PortKind};
 use consensus::NodeId;
 use server::task::spawn_local;
@@ -42,9 +42,9 @@ impl ObserverPort {
     }
 }
 
-impl Quorum {
+impl QuorumTransport {
     /// Opens the port for observers, or closes it. Links that stand are the protocol's to close.
-    pub(crate) fn serve_observers(self: &Rc<Quorum>, serves: bool) {
+    pub(crate) fn serve_observers(self: &Rc<QuorumTransport>, serves: bool) {
         let Some(port) = &self.observer_port else { return };
         let mut task = port.task.borrow_mut();
         if serves && task.is_none() {
@@ -55,7 +55,7 @@ impl Quorum {
     }
 
     /// Opens this observer's link to a follower.
-    pub(crate) fn connect_to_master(self: &Rc<Quorum>, peer: NodeId) {
+    pub(crate) fn connect_to_master(self: &Rc<QuorumTransport>, peer: NodeId) {
         self.dial(peer, self.observer_port.as_ref().map(|port| port.number));
     }
 
@@ -67,7 +67,7 @@ impl Quorum {
 }
 
 /// Takes the port and listens there. A follower that cannot have it follows all the same.
-async fn keep_open(quorum: Rc<Quorum>) {
+async fn keep_open(quorum: Rc<QuorumTransport>) {
     let Some(port) = &quorum.observer_port else { return };
     let mut has_warned = false;
     let listeners = loop {

@@ -24,20 +24,20 @@ pub(crate) struct OutgoingSnapshot {
 /// The queue of one link.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    queue: VecDeque<SnapshotChunk>,
+    queue: VecDeque<OutboxItem>,
     /// The queue's end, of what is small.
     tail: BytesMut,
     bytes: usize,
 }
 
 #[derive(Debug)]
-enum SnapshotChunk {
+enum OutboxItem {
     Bytes(Bytes),
     Snapshot(OutgoingSnapshot),
 }
 
 /// The item at the head of the queue.
-pub(crate) enum QueueHead {
+pub(crate) enum OutboxWriteResult {
     /// Nothing: all was written.
     All,
     /// Bytes that the socket does not take now.
@@ -53,7 +53,7 @@ impl Outbox {
             self.tail.extend_from_slice(&bytes);
         } else {
             self.seal();
-            self.queue.push_back(SnapshotChunk::Bytes(bytes));
+            self.queue.push_back(OutboxItem::Bytes(bytes));
         }
     }
 
@@ -66,15 +66,15 @@ impl Outbox {
 
     pub(crate) fn push_snapshot(&mut self, leaving: OutgoingSnapshot) {
         self.seal();
-        self.queue.push_back(SnapshotChunk::Snapshot(leaving));
+        self.queue.push_back(OutboxItem::Snapshot(leaving));
     }
 
     /// More of the snapshot that was last taken from the beginning; `leaving` is the rest of it.
     pub(crate) fn resume(&mut self, piece: Bytes, leaving: OutgoingSnapshot) {
         self.bytes += piece.len();
-        self.queue.push_front(SnapshotChunk::Snapshot(leaving));
+        self.queue.push_front(OutboxItem::Snapshot(leaving));
         if !piece.is_empty() {
-            self.queue.push_front(SnapshotChunk::Bytes(piece));
+            self.queue.push_front(OutboxItem::Bytes(piece));
         }
     }
 
@@ -92,18 +92,18 @@ impl Outbox {
     }
 
     /// Writes what the socket takes.
-    pub(crate) fn write(&mut self, stream: &QuorumSocket) -> io::Result<QueueHead> {
+    pub(crate) fn write(&mut self, stream: &QuorumSocket) -> io::Result<OutboxWriteResult> {
         self.seal();
         loop {
             match self.queue.pop_front() {
-                None => return Ok(QueueHead::All),
-                Some(SnapshotChunk::Snapshot(leaving)) => return Ok(QueueHead::Snapshot(leaving)),
+                None => return Ok(OutboxWriteResult::All),
+                Some(OutboxItem::Snapshot(leaving)) => return Ok(OutboxWriteResult::Snapshot(leaving)),
                 Some(piece) => self.queue.push_front(piece),
             }
             let slices: Vec<IoSlice<'_>> = self.slices().collect();
             let written = match stream.try_write_vectored(&slices) {
                 Ok(written) => written,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(QueueHead::Blocked),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(OutboxWriteResult::Blocked),
                 Err(error) => return Err(error),
             };
             drop(slices);
@@ -113,14 +113,14 @@ impl Outbox {
 
     fn slices(&self) -> impl Iterator<Item = IoSlice<'_>> {
         self.queue.iter().take(SLICES).map_while(|piece| match piece {
-            SnapshotChunk::Bytes(bytes) => Some(IoSlice::new(bytes)),
-            SnapshotChunk::Snapshot(_) => None,
+            OutboxItem::Bytes(bytes) => Some(IoSlice::new(bytes)),
+            OutboxItem::Snapshot(_) => None,
         })
     }
 
     fn advance(&mut self, mut written: usize) {
         self.bytes -= written;
-        while let Some(SnapshotChunk::Bytes(first)) = self.queue.front_mut() {
+        while let Some(OutboxItem::Bytes(first)) = self.queue.front_mut() {
             let step = written.min(first.len());
             first.advance(step);
             written -= step;
@@ -133,7 +133,7 @@ impl Outbox {
 
     fn seal(&mut self) {
         if !self.tail.is_empty() {
-            self.queue.push_back(SnapshotChunk::Bytes(self.tail.split().freeze()));
+            self.queue.push_back(OutboxItem::Bytes(self.tail.split().freeze()));
         }
     }
 }

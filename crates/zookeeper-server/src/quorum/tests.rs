@@ -4,7 +4,7 @@ use super::super::address::{listen, take};
 use super::super::config::Config;
 use super::super::inbox::{ConnectionId, Inbox, PeerEvent};
 use super::super::lists::ServerLists;
-use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, Quorum};
+use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
 use server::panic_watch::PanicWatch;
@@ -31,7 +31,7 @@ const END: u8 = 0xee;
 
 /// One server's quorum port.
 struct Port {
-    quorum: Rc<Quorum>,
+    quorum: Rc<QuorumTransport>,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     port: u16,
     /// The snapshots that arrived.
@@ -65,8 +65,14 @@ async fn open(config: &Config, id: u64, port: u16) -> Port {
     let keep = arrived.clone();
     let begin: BeginSnapshot = Box::new(move |_, _| receive(keep.clone()));
     let speaker = SenderInfo { sid: id as i64, configuration: Bytes::from_static(b"version=0") };
-    let quorum =
-        Quorum::new(&config, &ServerLists::only(&config.ensemble), speaker, begin, Inbox::new(tell), PanicWatch::default());
+    let quorum = QuorumTransport::new(
+        &config,
+        &ServerLists::only(&config.ensemble),
+        speaker,
+        begin,
+        Inbox::new(tell),
+        PanicWatch::default(),
+    );
     let place = HostPort { host: "127.0.0.1".to_owned(), port };
     quorum.open(listen(take(&[place], false).await.expect("the port is free")).expect("nobody took it"));
     Port { quorum, events, port, arrived }

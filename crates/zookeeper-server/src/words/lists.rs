@@ -133,7 +133,7 @@ pub(crate) struct RemainingOutput {
 impl RemainingOutput {
     /// The next page of it, and whether there are more.
     pub(crate) fn next(&mut self, clients: &Clients) -> (String, bool) {
-        let mut page = NameList { text: String::new(), colon: self.colon };
+        let mut page = TextListWriter { text: String::new(), colon: self.colon };
         let goes_on = self.roll.tell(clients, &mut page);
         if !goes_on {
             page.text += &(self.end)(clients);
@@ -143,12 +143,12 @@ impl RemainingOutput {
 }
 
 /// Writes names, one per line.
-struct NameList {
+struct TextListWriter {
     text: String,
     colon: &'static str,
 }
 
-impl NameList {
+impl TextListWriter {
     fn write(&mut self, name: Name<'_>) {
         match name {
             Name::Session(id) => self.text += &format!("0x{id:x}"),
@@ -157,7 +157,7 @@ impl NameList {
     }
 }
 
-impl ListWriter for NameList {
+impl ListWriter for TextListWriter {
     fn heading(&mut self, name: Name<'_>) {
         self.write(name);
         self.text += self.colon;

@@ -2,7 +2,7 @@
 
 use crate::bench::moving;
 use crate::cli::{ZooKeeperBench, ZooKeeperWorkload};
-use crate::zk::{ClientError, Connection, Encryption};
+use crate::zk::{ClientError, Connection, ZkTlsArgs};
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use load::RequestStats;
@@ -21,7 +21,7 @@ pub(super) fn root() -> String {
 }
 
 /// The clients, one after the other on the servers.
-pub(super) async fn connect(servers: &[String], encryption: &Encryption, count: u32) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(servers: &[String], encryption: &ZkTlsArgs, count: u32) -> Result<Vec<Connection>, String> {
     let mut clients = Vec::new();
     for index in 0..count as usize {
         let client =

@@ -4,7 +4,7 @@ use super::super::member::{Member, peer};
 use crate::certificates::Certificates;
 use crate::cli::ZooKeeperServer;
 use crate::processes::{free_ports, this_program};
-use crate::zk::{Encryption, srvr};
+use crate::zk::{ZkTlsArgs, srvr};
 use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 pub(crate) struct Ensemble {
     members: Vec<Member>,
     /// With TLS: the addresses at which it is spoken, and how.
-    secure: Option<(Vec<String>, Encryption)>,
+    secure: Option<(Vec<String>, ZkTlsArgs)>,
     folder: PathBuf,
 }
 
@@ -68,7 +68,7 @@ impl Ensemble {
             members.push(Member::new(name, client, program.clone(), arguments, &folder));
         }
         let secure_addresses = secure_ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let secure = tls.then(|| (secure_addresses, Encryption::with(certificates.files())));
+        let secure = tls.then(|| (secure_addresses, ZkTlsArgs::with(certificates.files())));
         let mut ensemble = Ensemble { members, secure, folder };
         for index in 0..count {
             ensemble.spawn(index)?;
@@ -83,8 +83,8 @@ impl Ensemble {
     }
 
     /// The addresses at which the servers are measured, and whether TLS is spoken there.
-    pub(crate) fn measured(&self) -> (Vec<String>, Encryption) {
-        self.secure.clone().unwrap_or_else(|| (self.servers(), Encryption::default()))
+    pub(crate) fn measured(&self) -> (Vec<String>, ZkTlsArgs) {
+        self.secure.clone().unwrap_or_else(|| (self.servers(), ZkTlsArgs::default()))
     }
 
     /// Starts a server's process.

@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn votes_are_known_by_the_sentences_of_both_protocols() {
         let (candidate, term) = (NodeId(0x8e9e_05c5), 3);
-        let (real, pre) = (raft::Ballot::Real, raft::Ballot::Pre);
+        let (real, pre) = (raft::VoteKind::Real, raft::VoteKind::Pre);
         let refused = |ballot| raft::Decision::RefusedVote { candidate, ballot, term, because: raft::Refusal::Leads };
         for (decision, yes) in [
             (raft::Decision::Voted { candidate, ballot: real, term }, true),

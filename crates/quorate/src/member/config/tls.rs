@@ -3,7 +3,7 @@
 use super::{ConfigFault, FlagValues, rule};
 use std::path::PathBuf;
 use std::time::Duration;
-use tls::{AllowedNames, KeyPair, Protocol, Settings};
+use tls::{AllowedNames, KeyPair, ProtocolSettings, Settings};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -61,8 +61,12 @@ pub(super) struct TlsConfig {
 
 /// Reads all of it.
 pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<TlsConfig, ConfigFault> {
-    let protocol =
-        Protocol::new(given.text("tls-min-version"), given.text("tls-max-version"), &given.words("cipher-suites"), warnings);
+    let protocol = ProtocolSettings::new(
+        given.text("tls-min-version"),
+        given.text("tls-max-version"),
+        &given.words("cipher-suites"),
+        warnings,
+    );
     let protocol = protocol.map_err(|error| ConfigFault::Rule(error.to_string()))?;
     let (clients, client_auto) = side(given, &CLIENTS, &protocol, warnings)?;
     let (mut peers, peer_auto) = side(given, &PEERS, &protocol, warnings)?;
@@ -78,7 +82,7 @@ pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Tls
 fn side(
     given: &FlagValues,
     flags: &TlsFlagNames,
-    protocol: &Protocol,
+    protocol: &ProtocolSettings,
     warnings: &mut Vec<String>,
 ) -> Result<(Settings, Option<Duration>), ConfigFault> {
     let TlsFlagNames { certificate, key, authorities, require, revoked, common_names, hosts, auto, .. } = *flags;

@@ -3,7 +3,7 @@
 use super::{CompareMode, Copier};
 use crate::zk::access;
 use crate::zk::calls::STRANGE;
-use crate::zk::tree::{Refusal, ServerReply, Tree};
+use crate::zk::tree::{Refusal, ServerReply, TreeClient};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;
@@ -261,7 +261,7 @@ fn size(pair: &NodePair) -> i64 {
     i64::from(pair.source.data_length) + pair.target.map_or(0, |target| i64::from(target.data_length))
 }
 
-fn read(tree: &Tree, path: &str) -> [Call; 2] {
+fn read(tree: &TreeClient, path: &str) -> [Call; 2] {
     let path = tree.at(path);
     [ReadOp::GetData { path: path.clone() }, ReadOp::GetAcl { path }].map(|op| Call::read(0, op, false))
 }

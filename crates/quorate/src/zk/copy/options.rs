@@ -31,12 +31,12 @@ pub(crate) struct CopyArgs {
     pub(crate) dry_run: bool,
     /// Speak no TLS to this side, only to the other one
     #[arg(long, value_name = "SIDE", help_heading = "TLS")]
-    pub(crate) plain: Option<EnsembleArgs>,
+    pub(crate) plain: Option<CopySide>,
 }
 
 /// One of the two ensembles.
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum EnsembleArgs {
+pub(crate) enum CopySide {
     From,
     To,
 }

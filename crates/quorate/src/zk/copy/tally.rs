@@ -45,7 +45,7 @@ fn shown(path: &str) -> &str {
     if path.is_empty() { "/" } else { path }
 }
 
-pub(super) struct CopyCounts {
+pub(super) struct CopyProgress {
     json: bool,
     began: Instant,
     pass_began: Instant,
@@ -72,13 +72,13 @@ pub(super) struct CopyCounts {
     failed: NodeList,
 }
 
-impl CopyCounts {
-    pub(super) fn new(json: bool) -> CopyCounts {
+impl CopyProgress {
+    pub(super) fn new(json: bool) -> CopyProgress {
         let progress = ProgressBar::new_spinner();
         if json || !std::io::stderr().is_terminal() {
             progress.set_draw_target(ProgressDrawTarget::hidden());
         }
-        CopyCounts {
+        CopyProgress {
             json,
             began: Instant::now(),
             pass_began: Instant::now(),
@@ -206,7 +206,7 @@ impl CopyCounts {
         if self.json {
             return format!("{}\n", self.object(rehearsed));
         }
-        let CopyCounts { changed, deleted, compared, .. } = self;
+        let CopyProgress { changed, deleted, compared, .. } = self;
         let nodes = |count: u64| format!("{count} {}", if count == 1 { "node" } else { "nodes" });
         let created = nodes(self.created);
         let mut text = if rehearsed {

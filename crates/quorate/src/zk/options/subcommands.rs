@@ -4,7 +4,7 @@ use super::{CreateArgs, path};
 use crate::zk::{access, script};
 use clap::{ArgGroup, Args, Parser, Subcommand};
 use std::path::PathBuf;
-use znodes::{Acl, QuotaUsage};
+use znodes::{Acl, QuotaValues};
 
 /// An ACL, given as one argument.
 #[derive(Clone, Debug)]
@@ -93,8 +93,8 @@ pub(crate) struct QuotaLimits {
 }
 
 impl QuotaLimits {
-    pub(crate) fn usage(&self) -> QuotaUsage {
-        let mut usage = QuotaUsage::default();
+    pub(crate) fn usage(&self) -> QuotaValues {
+        let mut usage = QuotaValues::default();
         let limits = [self.count, self.bytes, self.hard_count, self.hard_bytes];
         for ((_, key), limit) in crate::zk::quota::KEYS.into_iter().zip(limits) {
             usage.set(key, limit.unwrap_or(-1));
@@ -104,7 +104,7 @@ impl QuotaLimits {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Config {
+pub(crate) struct ConfigArgs {
     /// Only what clients need: the version and the servers' addresses
     #[arg(short, long)]
     pub(crate) clients: bool,
@@ -118,7 +118,7 @@ pub(crate) struct Config {
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["add", "remove", "members", "file"]))]
-pub(crate) struct Reconfig {
+pub(crate) struct ReconfigArgs {
     /// Servers that join, or have new addresses: server.ID=HOST:PORT:PORT;CLIENT_PORT
     #[arg(long, value_name = "SERVER,...", conflicts_with_all = ["members", "file"])]
     pub(crate) add: Vec<String>,

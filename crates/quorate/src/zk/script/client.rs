@@ -4,7 +4,7 @@ use super::watches::Watches;
 use super::{Failure, say, show};
 use crate::zk::connect_string::ConnectString;
 use crate::zk::connection::{ClientError, Connection, Session, WatchNotification};
-use crate::zk::encryption::Encryption;
+use crate::zk::encryption::ZkTlsArgs;
 use crate::zk::options::{ConnectionArgs, Identity};
 use crate::zk::{SESSION, connect, connect_after};
 use std::future::pending;
@@ -40,7 +40,7 @@ impl Client {
                 auth: Vec::new(),
                 json: false,
                 timeout: PATIENCE,
-                encryption: Encryption::default(),
+                encryption: ZkTlsArgs::default(),
             },
             connection: None,
             session: Session::default(),

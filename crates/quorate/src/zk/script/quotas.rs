@@ -5,7 +5,7 @@ use super::client::Client;
 use super::command::Command;
 use super::perform::CommandOutput;
 use crate::zk::quota::{self, KEYS};
-use znodes::{QuotaUsage, limits_of};
+use znodes::{QuotaValues, limits_of};
 
 pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<CommandOutput, Failure> {
     let shown = command.path();
@@ -50,7 +50,7 @@ async fn set(client: &mut Client, command: &Command, path: &str) -> Result<Comma
         Ok(limit) if limit < 0 => return aside("the bytes quota must be greater than or equal to zero"),
         Ok(limit) => limit,
     };
-    let mut wanted = QuotaUsage::default();
+    let mut wanted = QuotaValues::default();
     wanted.set(key, limit);
     let (limits, used) = match quota::set(client.connection(shown).await?, path, &wanted).await {
         Ok(quota) => quota,

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 /// The blocks that were noted.
 #[derive(Default)]
-pub(in super::super) struct Filler {
+pub(in super::super) struct ElidedZeroBlocks {
     /// By where redb has put them: length and beginning. redb may read one again.
     blocks: HashMap<u64, (usize, [u8; BLOCK_HEAD])>,
     /// Where the last small one is.
@@ -23,7 +23,7 @@ impl CheckedPages {
 
     /// From now on blocks of zeros are noted.
     pub(in super::super) fn note_filler(&self) {
-        self.state().filler = Some(Filler::default());
+        self.state().filler = Some(ElidedZeroBlocks::default());
     }
 
     /// Where the last small block is that redb has written.
@@ -32,7 +32,7 @@ impl CheckedPages {
     }
 
     /// From now on everything is written again.
-    pub(in super::super) fn take_filler(&self) -> Filler {
+    pub(in super::super) fn take_filler(&self) -> ElidedZeroBlocks {
         self.state().filler.take().unwrap_or_default()
     }
 
@@ -61,7 +61,7 @@ impl CheckedPages {
     }
 
     /// Punches holes where blocks were noted, and returns how many bytes of the file they have.
-    pub(in super::super) fn punch(&self, filler: Filler) -> io::Result<u64> {
+    pub(in super::super) fn punch(&self, filler: ElidedZeroBlocks) -> io::Result<u64> {
         let mut blocks: Vec<u64> = filler.blocks.keys().copied().collect();
         blocks.sort_unstable();
         let mut holes: Vec<Range<u64>> = Vec::new();

@@ -36,7 +36,7 @@ const UNREAD: &str = "Here is the last file of this server's log as it was found
 
 /// Data that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SetAside {
+pub struct SetAsideData {
     /// Where it is.
     pub folder: String,
     /// What it ends with.
@@ -47,7 +47,7 @@ pub struct SetAside {
 
 impl Log {
     /// All that was set aside since this was last asked.
-    pub fn take_set_aside(&mut self) -> Vec<SetAside> {
+    pub fn take_set_aside(&mut self) -> Vec<SetAsideData> {
         std::mem::take(&mut self.set_aside)
     }
 
@@ -87,7 +87,7 @@ impl Log {
     }
 
     fn note(&mut self, disk: &Disk, folder: &str, after: Position) {
-        self.set_aside.push(SetAside { folder: disk.describe(folder), last: self.last, after });
+        self.set_aside.push(SetAsideData { folder: disk.describe(folder), last: self.last, after });
     }
 }
 

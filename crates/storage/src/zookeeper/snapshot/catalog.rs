@@ -1,8 +1,8 @@
 //! The snapshot folder, and the life cycle of snapshots in it.
 //!
 //! ```text
-//!   take     ─▶ SnapshotWriter ┐ finish                     publish
-//!   receive  ─▶ Receiving      ┴────────▶ SealedSnapshot ──────────────▶ DurableSnapshot
+//!   take     ─▶ SnapshotWriter   ┐ finish                   publish
+//!   receive  ─▶ SnapshotReceiver ┴──────▶ SealedSnapshot ──────────────▶ DurableSnapshot
 //!               quorate-….tmp             quorate-….tmp, synced          snapshot.<zxid>, found by a start
 //! ```
 
