@@ -1,9 +1,9 @@
 //! Lowers the priority of background threads.
 
-/// How far they stand back.
-const NICENESS: i32 = 4;
+/// On busy cores such a thread gets a third of the time of a normal one. With less, long lists starve beside many writes.
+const NICENESS: i32 = 5;
 
-/// Lets all other threads go first, for as long as this one lives. On Linux that is for this thread alone; where it would be for the process,
+/// Gives other threads more processor time than this one, for as long as this one lives. On Linux that is for this thread alone; where it would be for the process,
 /// nothing changes.
 pub(crate) fn give_way() {
     #[cfg(target_os = "linux")]

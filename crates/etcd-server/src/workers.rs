@@ -16,7 +16,7 @@ type Job = Box<dyn FnOnce() + Send>;
 pub(crate) struct Workers {
     /// For reads that are not quick.
     pub(crate) readers: Pool,
-    /// For checksums and the rest of long ranges. They let all other threads go first.
+    /// For checksums and the rest of long ranges. They have a lower priority.
     pub(crate) background: Pool,
 }
 

@@ -1,5 +1,5 @@
 //! Code shared by the servers of both products: a clock, the disk's threads and the journal, log messages about slow work, tasks
-//! that must not panic, threads for clients (only etcd's side has them), process resource usage, the page that shows a cluster, and
+//! that must not panic, threads for clients, process resource usage, the page that shows a cluster, and
 //! links that can be cut for it.
 
 #![forbid(unsafe_code)]

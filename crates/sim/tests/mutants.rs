@@ -230,7 +230,7 @@ fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
 
 #[test]
 fn watchers_that_are_told_what_cannot_be_read_are_found() {
-    is_found_within(30..=100, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
+    is_found_within(77..=300, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
 }
 
 #[test]

@@ -123,7 +123,7 @@ fn a_machine_over_a_file_answers_as_one_in_memory() {
 fn what_was_flushed_survives_a_power_failure_between_any_two_operations() {
     let mut chance = Chance::new(7);
     let mut images = 0;
-    for operations in (0..).step_by(3) {
+    for operations in 0.. {
         let disk = MemoryDisk::new();
         let mut store = found(&disk).unwrap();
         let mut model = Model::new(11);

@@ -92,7 +92,7 @@ mod tests {
         let mut memory = RecentChanges::default();
         let at = |main: usize| Revision::new(main as i64, 0);
         for main in 1..=CHANGES_KEPT + 100 {
-            memory.push(at(main), Change::Delete(Bytes::from_static(b"key")));
+            memory.push(at(main), Change::Delete { key: Bytes::from_static(b"key") });
         }
         memory.remove(at(500));
         memory.shrink(memory.last(), usize::MAX);
