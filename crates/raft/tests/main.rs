@@ -4,6 +4,7 @@ mod changes;
 mod chaos;
 mod cluster;
 mod flow;
+mod former_names;
 mod hostile;
 #[cfg(feature = "mutants")]
 mod mutants;

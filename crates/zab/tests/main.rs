@@ -2,6 +2,7 @@
 
 mod chaos;
 mod election;
+mod former_names;
 mod leader;
 mod learner;
 mod masters;

@@ -78,4 +78,4 @@ pub use text::text;
 pub use tracker::SessionTracker;
 pub use tree::Tree;
 pub use txn::{Change, Header, Kind, TreeDigest, Txn};
-pub use watches::{AddMode, FiredWatch, SetWatches, WatchEvent, WatchSummary, WatcherType, Watches};
+pub use watches::{AddMode, FiredWatch, SetWatches, WatchEventKind, WatchSummary, WatcherType, Watches};

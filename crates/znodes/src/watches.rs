@@ -7,7 +7,7 @@
 mod fire;
 mod table;
 
-pub use fire::{FiredWatch, SetWatches, WatchEvent};
+pub use fire::{FiredWatch, SetWatches, WatchEventKind};
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::support::{Leader, create, delete, entry, ephemeral, id, set};
 use znodes::{
-    AddMode, CreateMode, Event, Id, Op, Permissions, SetWatches, Settings, WatchEvent, WatchSummary, WatcherType, Watches,
+    AddMode, CreateMode, Event, Id, Op, Permissions, SetWatches, Settings, WatchEventKind, WatchSummary, WatcherType, Watches,
 };
 
 struct Room {
@@ -18,7 +18,7 @@ impl Room {
     }
 
     /// Who hears what of a write: (watcher, event, path).
-    fn after(&mut self, op: Op) -> Vec<(u32, WatchEvent, String)> {
+    fn after(&mut self, op: Op) -> Vec<(u32, WatchEventKind, String)> {
         self.leader.events.clear();
         let ids = [id("super", "")];
         self.leader.ask_as(crate::support::SESSION, &ids, op).unwrap();
@@ -32,7 +32,7 @@ impl Room {
     }
 }
 
-fn heard(watcher: u32, event: WatchEvent, path: &str) -> (u32, WatchEvent, String) {
+fn heard(watcher: u32, event: WatchEventKind, path: &str) -> (u32, WatchEventKind, String) {
     (watcher, event, path.into())
 }
 
@@ -40,13 +40,13 @@ fn heard(watcher: u32, event: WatchEvent, path: &str) -> (u32, WatchEvent, Strin
 fn a_standard_watch_fires_once() {
     let mut room = Room::new();
     room.watches.watch_data("/a", 1);
-    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEvent::Created, "/a")]);
+    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEventKind::Created, "/a")]);
     assert_eq!(room.after(set("/a", "x", -1)), []);
     room.watches.watch_data("/a", 1);
     room.watches.watch_data("/a", 1);
-    assert_eq!(room.after(set("/a", "x", -1)), [heard(1, WatchEvent::DataChanged, "/a")]);
+    assert_eq!(room.after(set("/a", "x", -1)), [heard(1, WatchEventKind::DataChanged, "/a")]);
     room.watches.watch_data("/a", 1);
-    assert_eq!(room.after(delete("/a", -1)), [heard(1, WatchEvent::Deleted, "/a")]);
+    assert_eq!(room.after(delete("/a", -1)), [heard(1, WatchEventKind::Deleted, "/a")]);
     assert!(room.watches.is_empty());
 }
 
@@ -54,14 +54,14 @@ fn a_standard_watch_fires_once() {
 fn children_are_watched_at_their_parent() {
     let mut room = Room::new();
     room.watches.watch_children("/", 1);
-    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEvent::ChildrenChanged, "/")]);
+    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEventKind::ChildrenChanged, "/")]);
     room.watches.watch_children("/a", 1);
     assert_eq!(room.after(set("/a", "x", -1)), []);
-    assert_eq!(room.after(create("/a/b", "")), [heard(1, WatchEvent::ChildrenChanged, "/a")]);
+    assert_eq!(room.after(create("/a/b", "")), [heard(1, WatchEventKind::ChildrenChanged, "/a")]);
     room.watches.watch_children("/a", 1);
-    assert_eq!(room.after(delete("/a/b", -1)), [heard(1, WatchEvent::ChildrenChanged, "/a")]);
+    assert_eq!(room.after(delete("/a/b", -1)), [heard(1, WatchEventKind::ChildrenChanged, "/a")]);
     room.watches.watch_children("/a", 1);
-    assert_eq!(room.after(delete("/a", -1)), [heard(1, WatchEvent::Deleted, "/a")]);
+    assert_eq!(room.after(delete("/a", -1)), [heard(1, WatchEventKind::Deleted, "/a")]);
 }
 
 #[test]
@@ -72,8 +72,11 @@ fn who_watches_in_both_ways_hears_of_a_deletion_once() {
     room.watches.watch_children("/a", 2);
     room.watches.watch_children("/a", 1);
     room.watches.watch_children("/", 2);
-    let expected =
-        [heard(2, WatchEvent::Deleted, "/a"), heard(1, WatchEvent::Deleted, "/a"), heard(2, WatchEvent::ChildrenChanged, "/")];
+    let expected = [
+        heard(2, WatchEventKind::Deleted, "/a"),
+        heard(1, WatchEventKind::Deleted, "/a"),
+        heard(2, WatchEventKind::ChildrenChanged, "/"),
+    ];
     assert_eq!(room.after(delete("/a", -1)), expected);
     assert!(room.watches.is_empty());
 }
@@ -82,12 +85,12 @@ fn who_watches_in_both_ways_hears_of_a_deletion_once() {
 fn persistent_watches_stay() {
     let mut room = Room::new();
     room.watches.add("/a", 1, AddMode::Persistent);
-    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEvent::Created, "/a")]);
-    assert_eq!(room.after(set("/a", "", -1)), [heard(1, WatchEvent::DataChanged, "/a")]);
-    assert_eq!(room.after(create("/a/b", "")), [heard(1, WatchEvent::ChildrenChanged, "/a")]);
+    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEventKind::Created, "/a")]);
+    assert_eq!(room.after(set("/a", "", -1)), [heard(1, WatchEventKind::DataChanged, "/a")]);
+    assert_eq!(room.after(create("/a/b", "")), [heard(1, WatchEventKind::ChildrenChanged, "/a")]);
     assert_eq!(room.after(set("/a/b", "", -1)), []);
-    assert_eq!(room.after(delete("/a/b", -1)), [heard(1, WatchEvent::ChildrenChanged, "/a")]);
-    assert_eq!(room.after(delete("/a", -1)), [heard(1, WatchEvent::Deleted, "/a")]);
+    assert_eq!(room.after(delete("/a/b", -1)), [heard(1, WatchEventKind::ChildrenChanged, "/a")]);
+    assert_eq!(room.after(delete("/a", -1)), [heard(1, WatchEventKind::Deleted, "/a")]);
     assert_eq!(room.watches.len(), 2);
 }
 
@@ -97,12 +100,12 @@ fn recursive_watches_hear_of_everything_below_but_not_of_children() {
     room.watches.add("/a", 1, AddMode::PersistentRecursive);
     room.watches.add("/", 2, AddMode::PersistentRecursive);
     let both = |event, path| [heard(1, event, path), heard(2, event, path)];
-    assert_eq!(room.after(create("/a", "")), both(WatchEvent::Created, "/a"));
-    assert_eq!(room.after(create("/a/b", "")), both(WatchEvent::Created, "/a/b"));
-    assert_eq!(room.after(create("/a/b/c", "")), both(WatchEvent::Created, "/a/b/c"));
-    assert_eq!(room.after(set("/a/b", "", -1)), both(WatchEvent::DataChanged, "/a/b"));
-    assert_eq!(room.after(create("/ab", "")), [heard(2, WatchEvent::Created, "/ab")]);
-    assert_eq!(room.after(delete("/a/b/c", -1)), both(WatchEvent::Deleted, "/a/b/c"));
+    assert_eq!(room.after(create("/a", "")), both(WatchEventKind::Created, "/a"));
+    assert_eq!(room.after(create("/a/b", "")), both(WatchEventKind::Created, "/a/b"));
+    assert_eq!(room.after(create("/a/b/c", "")), both(WatchEventKind::Created, "/a/b/c"));
+    assert_eq!(room.after(set("/a/b", "", -1)), both(WatchEventKind::DataChanged, "/a/b"));
+    assert_eq!(room.after(create("/ab", "")), [heard(2, WatchEventKind::Created, "/ab")]);
+    assert_eq!(room.after(delete("/a/b/c", -1)), both(WatchEventKind::Deleted, "/a/b/c"));
     assert_eq!(room.watches.forget(2, 10), 1);
     assert!(room.watches.remove("/a", 1, WatcherType::PersistentRecursive));
     assert_eq!(room.after(delete("/a/b", -1)), []);
@@ -114,7 +117,7 @@ fn a_standard_watch_goes_from_beside_a_persistent_one() {
     room.watches.watch_data("/a", 1);
     room.watches.add("/a", 1, AddMode::Persistent);
     assert!(room.watches.contains("/a", 1, WatcherType::Data));
-    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEvent::Created, "/a")]);
+    assert_eq!(room.after(create("/a", "")), [heard(1, WatchEventKind::Created, "/a")]);
     assert!(!room.watches.contains("/a", 1, WatcherType::Data));
     assert!(room.watches.contains("/a", 1, WatcherType::Persistent));
     assert!(room.watches.contains("/a", 1, WatcherType::Any));
@@ -149,12 +152,12 @@ fn who_may_not_read_does_not_hear() {
     room.watches.watch_children("/", 1);
     let op = Op::Create { path: "/s".into(), data: None, acl: secret, mode, op: 1 };
     // The root is open: that it has a child now is no secret.
-    assert_eq!(room.after(op), [heard(1, WatchEvent::ChildrenChanged, "/")]);
+    assert_eq!(room.after(op), [heard(1, WatchEventKind::ChildrenChanged, "/")]);
     room.watches.watch_data("/s", 1);
     assert_eq!(room.after(set("/s", "", -1)), []);
     assert!(!room.watches.contains("/s", 1, WatcherType::Data), "it is used up all the same");
     room.ids = vec![id("digest", "bob:x")];
-    assert_eq!(room.after(delete("/s", -1)), [heard(1, WatchEvent::Deleted, "/s")]);
+    assert_eq!(room.after(delete("/s", -1)), [heard(1, WatchEventKind::Deleted, "/s")]);
 }
 
 #[test]
@@ -162,7 +165,7 @@ fn the_end_of_a_session_is_heard_by_nobody_who_watches() {
     let mut room = Room::new();
     room.after(ephemeral("/e"));
     room.watches.watch_data("/e", 1);
-    assert_eq!(room.after(Op::CloseSession), [heard(1, WatchEvent::Deleted, "/e")]);
+    assert_eq!(room.after(Op::CloseSession), [heard(1, WatchEventKind::Deleted, "/e")]);
     assert_eq!(room.watches.fire(&Event::SessionClosed(5), |_, _, _| true), []);
 }
 
@@ -193,11 +196,11 @@ fn a_client_that_comes_back_hears_what_it_missed() {
     }
     let fired: Vec<_> = fired.into_iter().map(|fired| heard(fired.watcher, fired.event, &fired.path)).collect();
     let expected = [
-        heard(1, WatchEvent::DataChanged, "/changed"),
-        heard(1, WatchEvent::Deleted, "/gone"),
-        heard(1, WatchEvent::Created, "/same"),
-        heard(1, WatchEvent::ChildrenChanged, "/grown"),
-        heard(1, WatchEvent::Deleted, "/gone"),
+        heard(1, WatchEventKind::DataChanged, "/changed"),
+        heard(1, WatchEventKind::Deleted, "/gone"),
+        heard(1, WatchEventKind::Created, "/same"),
+        heard(1, WatchEventKind::ChildrenChanged, "/grown"),
+        heard(1, WatchEventKind::Deleted, "/gone"),
     ];
     assert_eq!(fired, expected);
     for (path, which) in [

@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position};
-use znodes::{Acl, AddMode, ErrorCode, Event, FiredWatch, Permissions, SetWatches, WatchEvent, WatcherType, Watches};
+use znodes::{Acl, AddMode, ErrorCode, Event, FiredWatch, Permissions, SetWatches, WatchEventKind, WatcherType, Watches};
 use zookeeper::client::{Call, ClientRequest, encode_added_watch, encode_event, encode_header};
 use zookeeper::opcode;
 
@@ -69,7 +69,7 @@ impl Connections {
     /// Events leave before the answer to anything that is asked from now on.
     fn tell_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
         // All watchers of one change get the same bytes.
-        let mut last: Option<(WatchEvent, Arc<str>, Bytes)> = None;
+        let mut last: Option<(WatchEventKind, Arc<str>, Bytes)> = None;
         for FiredWatch { watcher, event, path } in fired {
             let frame = match &last {
                 Some((kind, of, frame)) if kind == event && Arc::ptr_eq(of, path) => frame.clone(),

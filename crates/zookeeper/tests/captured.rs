@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use zab::{Packet, State};
-use znodes::{Change, Kind, Op, ReadOp, WatchEvent};
+use znodes::{Change, Kind, Op, ReadOp, WatchEventKind};
 use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, ConnectResponse, Incoming, Reply};
 use zookeeper::config::Ensemble;
 use zookeeper::election::{self, InitialMessage};
@@ -199,6 +199,6 @@ fn a_clients_session() {
     }
     assert!(heard.is_empty());
     events.sort();
-    assert_eq!(events, [WatchEvent::Created, WatchEvent::DataChanged, WatchEvent::ChildrenChanged]);
+    assert_eq!(events, [WatchEventKind::Created, WatchEventKind::DataChanged, WatchEventKind::ChildrenChanged]);
     assert!(operations.values().any(|call| call.op == opcode::MULTI));
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use zab::Packet;
 use znodes::{
     Acl, Answer, Change, CreateMode, Header, Id, Kind, Op, OpAnswer, Permissions, ReadOp, SetWatches, Stat, TreeDigest, Txn,
-    WatchEvent,
+    WatchEventKind,
 };
 use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, Incoming, Reconfig, Reply};
 use zookeeper::jute::DEFAULT_LIMIT;
@@ -137,10 +137,10 @@ fn replies() {
 #[test]
 fn an_event() {
     let record = java("reply_event");
-    let expected = Incoming::Event { zxid: 0x2_0000_0001, event: WatchEvent::ChildrenChanged, path: "/a".into() };
+    let expected = Incoming::Event { zxid: 0x2_0000_0001, event: WatchEventKind::ChildrenChanged, path: "/a".into() };
     assert_eq!(client::decode(&record, |_| None).unwrap(), expected);
     let mut out = BytesMut::new();
-    client::encode_event(0x2_0000_0001, WatchEvent::ChildrenChanged, "/a", &mut out);
+    client::encode_event(0x2_0000_0001, WatchEventKind::ChildrenChanged, "/a", &mut out);
     assert_eq!(out, framed(&record));
 }
 

@@ -15,7 +15,7 @@ use super::super::status::StatusBoard;
 use super::caller;
 use super::identity::incarnation;
 use super::stream::StreamBody;
-use super::watchdog::{TimedOutFlag, WatchdogStream};
+use super::watchdog::{WatchdogStream, WriteTimedOutFlag};
 use super::{Transport, body, hash, lease, snapshot};
 use bytes::Bytes;
 use consensus::NodeId;
@@ -126,19 +126,19 @@ pub(crate) async fn serve(listener: Listener, speech: Schemes, entrance: PortAcc
 }
 
 async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Schemes, PortAcceptor), gate: Arc<StartGate>) {
-    let mut verdict = TimedOutFlag::default();
+    let mut timed_out = WriteTimedOutFlag::default();
     let watch = |socket| {
         let watched = WatchdogStream::new(socket);
-        verdict = watched.verdict();
+        timed_out = watched.timed_out_flag();
         watched
     };
     let Some((stream, _)) = entrance.enter((socket, from), speech, IDLE, watch).await else { return };
     let service = service_fn(move |request| {
-        let (gate, verdict) = (gate.clone(), verdict.clone());
+        let (gate, timed_out) = (gate.clone(), timed_out.clone());
         async move {
             let unborn = gate.unborn.load(Ordering::Relaxed);
             Ok::<_, Infallible>(match gate.port.get() {
-                Some(port) => answer_member(request, from, port, verdict).await,
+                Some(port) => answer_member(request, from, port, timed_out).await,
                 None if unborn && request.uri().path() == MEMBERS => in_json("[]\n".to_owned()),
                 // Members that start together ask each other at once whether they are known: silence would cost them a second.
                 None => text(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned()),
@@ -153,11 +153,16 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
 }
 
 /// Answers a request, unless the caller claims to be a member and fails the identity check.
-async fn answer_member(request: Request<Incoming>, from: SocketAddr, port: &PeerPort, verdict: TimedOutFlag) -> PeerResponse {
+async fn answer_member(
+    request: Request<Incoming>,
+    from: SocketAddr,
+    port: &PeerPort,
+    timed_out: WriteTimedOutFlag,
+) -> PeerResponse {
     let shared = &port.transport.shared;
     shared.look_at_caller(request.headers(), from);
     let mut answer = match caller::admit(&port.transport, request.headers(), from).await {
-        Ok(()) => answer(request, port, verdict).await,
+        Ok(()) => answer(request, port, timed_out).await,
         Err(stranger) => {
             let mut answer = text(stranger.status(), format!("{stranger}\n"));
             shared.identity.put_on_answer(answer.headers_mut(), true);
@@ -168,7 +173,7 @@ async fn answer_member(request: Request<Incoming>, from: SocketAddr, port: &Peer
     answer
 }
 
-async fn answer(request: Request<Incoming>, port: &PeerPort, verdict: TimedOutFlag) -> PeerResponse {
+async fn answer(request: Request<Incoming>, port: &PeerPort, timed_out: WriteTimedOutFlag) -> PeerResponse {
     let identity = &port.transport.shared.identity;
     let (path, method) = (request.uri().path(), request.method());
     match (path, method) {
@@ -189,7 +194,7 @@ async fn answer(request: Request<Incoming>, port: &PeerPort, verdict: TimedOutFl
         (MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _) => wrong_method("GET"),
         _ if path.starts_with("/raft/stream/") => match *method {
             Method::GET => {
-                let answer = stream(&request, port, verdict).await;
+                let answer = stream(&request, port, timed_out).await;
                 let mut answer = answer.map_or_else(refuse, |body| Response::new(Either::Right(body)));
                 identity.put_on_answer(answer.headers_mut(), true);
                 answer
@@ -237,7 +242,7 @@ async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Re
 }
 
 /// A stream that the peer opens, to read from it.
-async fn stream(request: &Request<Incoming>, port: &PeerPort, verdict: TimedOutFlag) -> Result<StreamBody, Refusal> {
+async fn stream(request: &Request<Incoming>, port: &PeerPort, timed_out: WriteTimedOutFlag) -> Result<StreamBody, Refusal> {
     let shared = &port.transport.shared;
     shared.identity.check(request.headers())?;
     let (stream, from) = Stream::parse(request.uri().path())?;
@@ -249,7 +254,7 @@ async fn stream(request: &Request<Incoming>, port: &PeerPort, verdict: TimedOutF
         return Err(Refusal::ToMismatch);
     }
     debug!(peer = %from, ?stream, "a peer opened a stream");
-    Ok(StreamBody::new(shared.clone(), peer, stream, incarnation(request.headers()), verdict))
+    Ok(StreamBody::new(shared.clone(), peer, stream, incarnation(request.headers()), timed_out))
 }
 
 async fn snapshot_post(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {

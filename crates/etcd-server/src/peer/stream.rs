@@ -3,7 +3,7 @@
 use super::framing::Encoder;
 use super::link::{OpenStream, StreamEnd};
 use super::outbox::QueueReader;
-use super::watchdog::TimedOutFlag;
+use super::watchdog::WriteTimedOutFlag;
 use super::{Peer, TransportState};
 use bytes::{Bytes, BytesMut};
 use etcd::peer::Envelope;
@@ -30,7 +30,7 @@ pub(crate) struct StreamBody {
     encoder: Encoder,
     standing: OpenStream,
     heartbeat: Pin<Box<Sleep>>,
-    verdict: TimedOutFlag,
+    timed_out: WriteTimedOutFlag,
     /// Bytes sent to this peer.
     sent: Counter,
 }
@@ -42,13 +42,13 @@ impl StreamBody {
         peer: Arc<Peer>,
         kind: Stream,
         incarnation: u64,
-        verdict: TimedOutFlag,
+        timed_out: WriteTimedOutFlag,
     ) -> StreamBody {
         let attachment = peer.outbox(kind).attach();
         let standing = peer.link.stand(incarnation);
         let heartbeat = Box::pin(sleep(HEARTBEAT));
         let sent = shared.metrics.peer_sent(peer.id);
-        StreamBody { shared, peer, attachment, encoder: Encoder::new(kind), standing, heartbeat, verdict, sent }
+        StreamBody { shared, peer, attachment, encoder: Encoder::new(kind), standing, heartbeat, timed_out, sent }
     }
 }
 
@@ -92,7 +92,7 @@ impl Body for StreamBody {
 impl Drop for StreamBody {
     fn drop(&mut self) {
         // The peer did not close the connection, it stopped reading.
-        if self.verdict.timed_out() {
+        if self.timed_out.is_set() {
             self.standing.set_end(StreamEnd::Abandoned);
         }
     }

@@ -18,26 +18,26 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(crate) struct WatchdogStream {
     socket: TcpStream,
     stuck: Option<Pin<Box<Sleep>>>,
-    verdict: TimedOutFlag,
+    timed_out: WriteTimedOutFlag,
 }
 
 /// Whether the connection timed out. The flag is shared with the code that reports why the connection ended.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct TimedOutFlag(Arc<AtomicBool>);
+pub(crate) struct WriteTimedOutFlag(Arc<AtomicBool>);
 
-impl TimedOutFlag {
-    pub(crate) fn timed_out(&self) -> bool {
+impl WriteTimedOutFlag {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
 
 impl WatchdogStream {
     pub(crate) fn new(socket: TcpStream) -> WatchdogStream {
-        WatchdogStream { socket, stuck: None, verdict: TimedOutFlag::default() }
+        WatchdogStream { socket, stuck: None, timed_out: WriteTimedOutFlag::default() }
     }
 
-    pub(crate) fn verdict(&self) -> TimedOutFlag {
-        self.verdict.clone()
+    pub(crate) fn timed_out_flag(&self) -> WriteTimedOutFlag {
+        self.timed_out.clone()
     }
 
     fn watch<T>(&mut self, cx: &mut Context<'_>, written: Poll<Result<T>>) -> Poll<Result<T>> {
@@ -47,7 +47,7 @@ impl WatchdogStream {
         }
         let stuck = self.stuck.get_or_insert_with(|| Box::pin(sleep(PATIENCE)));
         if stuck.as_mut().poll(cx).is_ready() {
-            self.verdict.0.store(true, Ordering::Relaxed);
+            self.timed_out.0.store(true, Ordering::Relaxed);
             return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "the peer has read nothing for five seconds")));
         }
         Poll::Pending

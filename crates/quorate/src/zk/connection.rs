@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use znodes::{Op, ReadOp, WatchEvent};
+use znodes::{Op, ReadOp, WatchEventKind};
 use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, ConnectResponse, Incoming, Reply};
 
 /// Replies may be as long as a server likes to make them: nodes of many children.
@@ -38,7 +38,7 @@ pub(crate) struct Session {
 pub(crate) struct WatchNotification {
     /// The transaction; −1 from servers before 3.9.
     pub(crate) zxid: i64,
-    pub(crate) event: WatchEvent,
+    pub(crate) event: WatchEventKind,
     pub(crate) path: String,
 }
 

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::{Value, json};
-use znodes::{Acl, ClientInfo, ErrorCode, QuotaValues, Stat, WatchEvent};
+use znodes::{Acl, ClientInfo, ErrorCode, QuotaValues, Stat, WatchEventKind};
 
 /// An error in a sentence.
 pub(super) fn error(code: i32) -> String {
@@ -87,12 +87,12 @@ pub(super) fn stat(path: &str, stat: &Stat, json: bool) -> String {
     )
 }
 
-pub(super) fn event(event: WatchEvent, path: &str, json: bool) -> String {
+pub(super) fn event(event: WatchEventKind, path: &str, json: bool) -> String {
     let what = match event {
-        WatchEvent::Created => "created",
-        WatchEvent::Deleted => "deleted",
-        WatchEvent::DataChanged => "changed",
-        WatchEvent::ChildrenChanged => "children",
+        WatchEventKind::Created => "created",
+        WatchEventKind::Deleted => "deleted",
+        WatchEventKind::DataChanged => "changed",
+        WatchEventKind::ChildrenChanged => "children",
     };
     if json { format!("{}\n", json!({ "event": what, "path": path })) } else { format!("{what:9} {path}\n") }
 }

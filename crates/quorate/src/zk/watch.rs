@@ -8,7 +8,7 @@ use super::connection::{ClientError, Connection, Session};
 use super::options::ConnectionArgs;
 use super::{SESSION, connect, connect_after, show};
 use std::collections::VecDeque;
-use znodes::{AddMode, Answer, ReadOp, Stat, WatchEvent};
+use znodes::{AddMode, Answer, ReadOp, Stat, WatchEventKind};
 use zookeeper::client::{Call, ClientRequest, Reply};
 use zookeeper::opcode;
 
@@ -44,12 +44,12 @@ async fn begin(connection: &mut Connection, path: &str, recursive: bool) -> Resu
     Ok((since, connection.exists(path, false).await?))
 }
 
-fn tell(reach: &ConnectionArgs, top: &str, is_there: &mut bool, event: WatchEvent, path: &str) -> Result<(), Failure> {
+fn tell(reach: &ConnectionArgs, top: &str, is_there: &mut bool, event: WatchEventKind, path: &str) -> Result<(), Failure> {
     if path == top {
         match event {
-            WatchEvent::Created => *is_there = true,
-            WatchEvent::Deleted => *is_there = false,
-            WatchEvent::DataChanged | WatchEvent::ChildrenChanged => {}
+            WatchEventKind::Created => *is_there = true,
+            WatchEventKind::Deleted => *is_there = false,
+            WatchEventKind::DataChanged | WatchEventKind::ChildrenChanged => {}
         }
     }
     print(&show::event(event, path, reach.json))
@@ -71,12 +71,12 @@ async fn go_on(
             Err(trouble) => return Err(Failure::Trouble(trouble, path.to_owned())),
         };
         let found = match begin(&mut connection, path, recursive).await {
-            Ok((_, None)) => Ok(if *is_there { vec![(WatchEvent::Deleted, path.to_owned())] } else { Vec::new() }),
+            Ok((_, None)) => Ok(if *is_there { vec![(WatchEventKind::Deleted, path.to_owned())] } else { Vec::new() }),
             Ok((since, Some(stat))) => {
                 let meanwhile = UnwatchedTxns { after: seen, until: since };
                 let mut changes = Vec::new();
                 if *is_there && meanwhile.has(stat.czxid) {
-                    changes.push((WatchEvent::Deleted, path.to_owned()));
+                    changes.push((WatchEventKind::Deleted, path.to_owned()));
                 }
                 changed(&mut connection, path, stat, recursive, &meanwhile).await.map(|later| [changes, later].concat())
             }
@@ -114,7 +114,7 @@ async fn changed(
     stat: Stat,
     recursive: bool,
     meanwhile: &UnwatchedTxns,
-) -> Result<Vec<(WatchEvent, String)>, ClientError> {
+) -> Result<Vec<(WatchEventKind, String)>, ClientError> {
     let mut changes = Vec::new();
     let mut found = VecDeque::from([(top.to_owned(), stat)]);
     let mut names: Vec<String> = Vec::new();
@@ -137,12 +137,12 @@ async fn changed(
     Ok(changes)
 }
 
-fn changes_of(path: &str, stat: &Stat, meanwhile: &UnwatchedTxns) -> Vec<(WatchEvent, String)> {
+fn changes_of(path: &str, stat: &Stat, meanwhile: &UnwatchedTxns) -> Vec<(WatchEventKind, String)> {
     let changes = [
-        (WatchEvent::Created, meanwhile.has(stat.czxid)),
-        (WatchEvent::DataChanged, meanwhile.has(stat.mzxid) && stat.mzxid != stat.czxid),
+        (WatchEventKind::Created, meanwhile.has(stat.czxid)),
+        (WatchEventKind::DataChanged, meanwhile.has(stat.mzxid) && stat.mzxid != stat.czxid),
         // Which children are gone nobody can tell.
-        (WatchEvent::ChildrenChanged, meanwhile.has(stat.pzxid) && stat.pzxid != stat.czxid),
+        (WatchEventKind::ChildrenChanged, meanwhile.has(stat.pzxid) && stat.pzxid != stat.czxid),
     ];
     changes.into_iter().filter(|(_, has_happened)| *has_happened).map(|(event, _)| (event, path.to_owned())).collect()
 }

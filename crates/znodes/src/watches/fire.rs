@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 /// The type of a watch event, with its number on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum WatchEvent {
+pub enum WatchEventKind {
     /// The node is there.
     Created = 1,
     /// The node is gone.
@@ -20,7 +20,7 @@ pub enum WatchEvent {
     ChildrenChanged = 4,
 }
 
-impl WatchEvent {
+impl WatchEventKind {
     /// The wire's number.
     pub fn number(self) -> i32 {
         self as i32
@@ -33,7 +33,7 @@ pub struct FiredWatch<W> {
     /// Who.
     pub watcher: W,
     /// What.
-    pub event: WatchEvent,
+    pub event: WatchEventKind,
     /// Of which node.
     pub path: Arc<str>,
 }
@@ -78,20 +78,20 @@ impl<W: Ord + Copy> Watches<W> {
     pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<FiredWatch<W>> {
         let Event::Node { path, what, acl, parent_acl } = event else { return Vec::new() };
         let mut fired = Vec::new();
-        let mut tell = |watchers: BTreeSet<W>, event: WatchEvent, path: &Arc<str>, acl: &[Acl]| {
+        let mut tell = |watchers: BTreeSet<W>, event: WatchEventKind, path: &Arc<str>, acl: &[Acl]| {
             let readers = watchers.into_iter().filter(|&watcher| may_read(watcher, path, acl));
             fired.extend(readers.map(|watcher| FiredWatch { watcher, event, path: path.clone() }));
         };
         match what {
-            NodeEvent::DataChanged => tell(self.data.trigger(path), WatchEvent::DataChanged, path, acl),
-            NodeEvent::Created => tell(self.data.trigger(path), WatchEvent::Created, path, acl),
+            NodeEvent::DataChanged => tell(self.data.trigger(path), WatchEventKind::DataChanged, path, acl),
+            NodeEvent::Created => tell(self.data.trigger(path), WatchEventKind::Created, path, acl),
             NodeEvent::Deleted => {
                 let of_data = self.data.trigger(path);
                 let mut of_children = self.children.trigger(path);
                 // Who watches a node in both ways hears once that it is gone.
                 of_children.retain(|watcher| !of_data.contains(watcher));
-                tell(of_data, WatchEvent::Deleted, path, acl);
-                tell(of_children, WatchEvent::Deleted, path, acl);
+                tell(of_data, WatchEventKind::Deleted, path, acl);
+                tell(of_children, WatchEventKind::Deleted, path, acl);
             }
         }
         if *what != NodeEvent::DataChanged
@@ -99,7 +99,7 @@ impl<W: Ord + Copy> Watches<W> {
         {
             let watchers = self.children.trigger(parent);
             if !watchers.is_empty() {
-                tell(watchers, WatchEvent::ChildrenChanged, &parent.into(), parent_acl);
+                tell(watchers, WatchEventKind::ChildrenChanged, &parent.into(), parent_acl);
             }
         }
         fired
@@ -120,21 +120,21 @@ impl<W: Ord + Copy> Watches<W> {
         };
         for path in next(&mut renewal.data) {
             match tree.stat(&path) {
-                None => tell(WatchEvent::Deleted, &path),
-                Some(stat) if stat.mzxid > relative_zxid => tell(WatchEvent::DataChanged, &path),
+                None => tell(WatchEventKind::Deleted, &path),
+                Some(stat) if stat.mzxid > relative_zxid => tell(WatchEventKind::DataChanged, &path),
                 Some(_) => self.watch_data(&path, watcher),
             }
         }
         for path in next(&mut renewal.exist) {
             match tree.stat(&path) {
-                Some(_) => tell(WatchEvent::Created, &path),
+                Some(_) => tell(WatchEventKind::Created, &path),
                 None => self.watch_data(&path, watcher),
             }
         }
         for path in next(&mut renewal.child) {
             match tree.stat(&path) {
-                None => tell(WatchEvent::Deleted, &path),
-                Some(stat) if stat.pzxid > relative_zxid => tell(WatchEvent::ChildrenChanged, &path),
+                None => tell(WatchEventKind::Deleted, &path),
+                Some(stat) if stat.pzxid > relative_zxid => tell(WatchEventKind::ChildrenChanged, &path),
                 Some(_) => self.watch_children(&path, watcher),
             }
         }

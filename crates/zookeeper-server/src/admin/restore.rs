@@ -109,7 +109,7 @@ async fn choose_zxid(core: &ServerState, latest: Position) -> Result<(u64, Posit
     Ok((led, if core.config().is_standalone() { own.max(latest) } else { own }))
 }
 
-/// Asks for the leader's place until this server has it, or its patience is over.
+/// Asks for the leadership until this server leads, or `initLimit` has passed.
 async fn lead(core: &ServerState) {
     let leads = || core.serving() && core.protocol().established().is_some();
     let (begun, mut asked) = (Instant::now(), SmallSet::new());

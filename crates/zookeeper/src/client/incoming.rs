@@ -5,7 +5,7 @@ use crate::jute::Reader;
 use crate::operation::MultiHeader;
 use crate::{Malformed, opcode};
 use bytes::Bytes;
-use znodes::{Answer, ClientInfo, OpAnswer, Stat, WatchEvent};
+use znodes::{Answer, ClientInfo, OpAnswer, Stat, WatchEventKind};
 
 /// A frame from the server, after its first.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,7 +15,7 @@ pub enum Incoming {
         /// The transaction; −1 from servers before 3.9.
         zxid: i64,
         /// What happened.
-        event: WatchEvent,
+        event: WatchEventKind,
         /// To which node.
         path: String,
     },
@@ -61,10 +61,10 @@ pub fn decode(frame: &Bytes, operation: impl FnOnce(i32) -> Option<i32>) -> Resu
 
 fn event(zxid: i64, reader: &mut Reader<'_>) -> Result<Incoming, Malformed> {
     let event = match reader.int()? {
-        1 => WatchEvent::Created,
-        2 => WatchEvent::Deleted,
-        3 => WatchEvent::DataChanged,
-        4 => WatchEvent::ChildrenChanged,
+        1 => WatchEventKind::Created,
+        2 => WatchEventKind::Deleted,
+        3 => WatchEventKind::DataChanged,
+        4 => WatchEventKind::ChildrenChanged,
         _ => return reader.refuse("a kind of event, 1 to 4, before this"),
     };
     let _state = reader.int()?;

@@ -5,7 +5,7 @@ use crate::jute::Writer;
 use crate::opcode;
 use crate::operation::MultiHeader;
 use bytes::BytesMut;
-use znodes::{Answer, OpAnswer, Response, Stat, WatchEvent};
+use znodes::{Answer, OpAnswer, Response, Stat, WatchEventKind};
 
 /// The state of a connection that events name: SyncConnected (Java: `KeeperState`).
 const CONNECTED: i32 = 3;
@@ -58,7 +58,7 @@ pub fn encode_sasl_failure(xid: i32, err: i32, out: &mut BytesMut) {
 }
 
 /// A watch event. `zxid` is the transaction's (before 3.9: −1).
-pub fn encode_event(zxid: i64, event: WatchEvent, path: &str, out: &mut BytesMut) {
+pub fn encode_event(zxid: i64, event: WatchEventKind, path: &str, out: &mut BytesMut) {
     reply(xid::EVENT, zxid, 0, out, |writer| {
         writer.int(event.number());
         writer.int(CONNECTED);

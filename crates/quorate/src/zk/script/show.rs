@@ -3,7 +3,7 @@
 use crate::zk::access;
 use jiff::{Timestamp, tz::TimeZone};
 use std::fmt::Write;
-use znodes::{Acl, ErrorCode, Stat, WatchEvent};
+use znodes::{Acl, ErrorCode, Stat, WatchEventKind};
 
 pub(super) fn names(names: &[String]) -> String {
     format!("[{}]\n", names.join(", "))
@@ -38,12 +38,12 @@ fn time(milliseconds: i64) -> String {
 }
 
 /// An event as Java prints it (Java: `WatchedEvent.toString`).
-pub(super) fn event(event: WatchEvent, path: &str, zxid: i64) -> String {
+pub(super) fn event(event: WatchEventKind, path: &str, zxid: i64) -> String {
     let kind = match event {
-        WatchEvent::Created => "NodeCreated",
-        WatchEvent::Deleted => "NodeDeleted",
-        WatchEvent::DataChanged => "NodeDataChanged",
-        WatchEvent::ChildrenChanged => "NodeChildrenChanged",
+        WatchEventKind::Created => "NodeCreated",
+        WatchEventKind::Deleted => "NodeDeleted",
+        WatchEventKind::DataChanged => "NodeDataChanged",
+        WatchEventKind::ChildrenChanged => "NodeChildrenChanged",
     };
     happened(kind, path, zxid)
 }

@@ -1,7 +1,7 @@
 //! The watches of this client (Java: `ZKWatchManager`).
 
 use std::collections::BTreeSet;
-use znodes::{AddMode, SetWatches, WatchEvent, WatcherType};
+use znodes::{AddMode, SetWatches, WatchEventKind, WatcherType};
 
 #[derive(Default)]
 pub(super) struct Watches {
@@ -36,11 +36,11 @@ impl Watches {
     }
 
     /// All but persistent watches tell of one event.
-    pub(super) fn fire(&mut self, event: WatchEvent, path: &str) {
+    pub(super) fn fire(&mut self, event: WatchEventKind, path: &str) {
         let spent: &mut [&mut BTreeSet<String>] = match event {
-            WatchEvent::Created | WatchEvent::DataChanged => &mut [&mut self.data, &mut self.exist],
-            WatchEvent::Deleted => &mut [&mut self.data, &mut self.exist, &mut self.child],
-            WatchEvent::ChildrenChanged => &mut [&mut self.child],
+            WatchEventKind::Created | WatchEventKind::DataChanged => &mut [&mut self.data, &mut self.exist],
+            WatchEventKind::Deleted => &mut [&mut self.data, &mut self.exist, &mut self.child],
+            WatchEventKind::ChildrenChanged => &mut [&mut self.child],
         };
         for paths in spent {
             paths.remove(path);
@@ -89,7 +89,7 @@ mod tests {
         watches.add_data("/a");
         watches.add_child("/a");
         watches.add("/a", AddMode::Persistent);
-        watches.fire(WatchEvent::DataChanged, "/a");
+        watches.fire(WatchEventKind::DataChanged, "/a");
         assert_eq!(watches.remove("/a", WatcherType::Data), Vec::<&str>::new());
         assert_eq!(watches.remove("/a", WatcherType::Any), ["ChildWatchRemoved", "PersistentWatchRemoved"]);
         assert_eq!(watches.renewal(7), None);

@@ -1,0 +1,20 @@
+//! Programs that were written against earlier names of public types still compile.
+
+#![allow(deprecated)]
+
+use std::any::TypeId;
+
+#[test]
+fn former_names_are_the_same_types() {
+    assert_eq!(TypeId::of::<consensus::Home>(), TypeId::of::<consensus::AddressProbe>());
+    assert_eq!(TypeId::of::<consensus::Difference>(), TypeId::of::<consensus::BirthMismatch>());
+    assert_eq!(TypeId::of::<consensus::How>(), TypeId::of::<consensus::LinkLoss>());
+    assert_eq!(TypeId::of::<consensus::Note>(), TypeId::of::<consensus::SideMessage>());
+    assert_eq!(TypeId::of::<consensus::Tally>(), TypeId::of::<consensus::VoteResult>());
+    assert_eq!(TypeId::of::<consensus::Wall>(), TypeId::of::<consensus::WallTime>());
+    assert_eq!(TypeId::of::<raft::Why>(), TypeId::of::<raft::CampaignReason>());
+    assert_eq!(TypeId::of::<raft::Unfit>(), TypeId::of::<raft::Ineligibility>());
+    assert_eq!(TypeId::of::<raft::Pace>(), TypeId::of::<raft::ReplicationMode>());
+    assert_eq!(TypeId::of::<raft::Downfall>(), TypeId::of::<raft::StepDownReason>());
+    assert_eq!(TypeId::of::<raft::Ballot>(), TypeId::of::<raft::VoteKind>());
+}
