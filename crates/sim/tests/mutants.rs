@@ -1,4 +1,4 @@
-//! Tests that the invariants find known bugs. Each bug is put back alone, and must be found within a hundred seeds.
+//! Tests that the invariants find known bugs. Each bug is put back alone, and must be found within a hundred seeds, or in the range that its test names.
 //!
 //! `cargo test -p sim --profile proof mutants::`
 

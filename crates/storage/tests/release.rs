@@ -110,3 +110,24 @@ fn a_hole_that_is_refused_is_reported_and_stops_nothing() {
     assert_eq!(everything(&store.machine), everything(&counted.machine));
     fill(&mut store, &mut Chance::new(4), 10);
 }
+
+#[test]
+fn a_failed_write_during_a_release_is_never_taken_for_a_refused_hole() {
+    let mut faults = 0;
+    for operations in 0.. {
+        let disk = MemoryDisk::new();
+        let mut store = open(&disk.disk());
+        fill(&mut store, &mut Chance::new(3), 100);
+        compact(&mut store);
+        disk.die_after(operations);
+        let released = store.machine.values().file().release_space(&mut || false);
+        disk.die_after(u64::MAX);
+        match released {
+            Err(_) => faults += 1,
+            // The file must still take writes.
+            Ok(Err(_)) => fill(&mut store, &mut Chance::new(4), 10),
+            Ok(Ok(_)) => break,
+        }
+    }
+    assert!(faults > 0);
+}

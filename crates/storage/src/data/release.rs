@@ -58,6 +58,8 @@ impl DataFile {
         if !is_late() {
             self.forget_removed_bytes();
         }
-        Ok(pages.punch(free))
+        let punched = pages.punch(free);
+        // Pages that waited were written first. A failure of that write is a fault of the file.
+        pages.failure().map_or(Ok(punched), |failure| Err(DataError::of(self.describe(), failure)))
     }
 }
