@@ -12,8 +12,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
-use znodes::{Acl, Answer, CreateMode, ErrorCode, Id, Op, Permissions, ReadOp};
-use zookeeper::client::{Call, ClientRequest, ConnectRequest, Incoming, Reply, decode, frame, xid};
+use znodes::{Acl, CreateMode, ErrorCode, Id, Op, OpResponse, Permissions, QueryOp};
+use zookeeper::client::{ConnectRequest, Incoming, Reply, RequestBody, RequestWithHeader, decode, frame, xid};
 use zookeeper::opcode;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -60,7 +60,7 @@ impl Client {
         let _ = self.runtime.block_on(async { self.stream.write_all(bytes).await.and(self.stream.flush().await) });
     }
 
-    fn send(&mut self, calls: &[Call]) {
+    fn send(&mut self, calls: &[RequestWithHeader]) {
         let mut bytes = BytesMut::new();
         calls.iter().for_each(|call| call.encode(&mut bytes));
         self.send_bytes(&bytes);
@@ -78,25 +78,25 @@ impl Client {
         }
     }
 
-    fn hear(&mut self, call: &Call) -> Option<Incoming> {
+    fn hear(&mut self, call: &RequestWithHeader) -> Option<Incoming> {
         Some(decode(&self.frame()?, |_| Some(call.op)).expect("a reply or an event"))
     }
 
     /// What comes next must be the answer to `call`.
-    fn answer(&mut self, call: &Call) -> Option<Result<Reply, i32>> {
+    fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<Reply, i32>> {
         match self.hear(call)? {
             Incoming::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
             other => panic!("{other:?} in place of the answer to {call:?}"),
         }
     }
 
-    fn ask(&mut self, call: Call) -> Option<Result<Reply, i32>> {
+    fn ask(&mut self, call: RequestWithHeader) -> Option<Result<Reply, i32>> {
         self.send(std::slice::from_ref(&call));
         self.answer(&call)
     }
 
     fn write(&mut self, op: Op) {
-        self.ask(Call::write(1, op)).expect("an answer").expect("a write that is done");
+        self.ask(RequestWithHeader::write(1, op)).expect("an answer").expect("a write that is done");
     }
 
     fn version(&mut self, path: &str) -> Option<i32> {
@@ -118,13 +118,13 @@ fn set(path: &str) -> Op {
     Op::SetData { path: path.to_owned(), data: None, version: -1 }
 }
 
-fn get(xid: i32, path: &str) -> Call {
-    Call::read(xid, ReadOp::GetData { path: path.to_owned() }, false)
+fn get(xid: i32, path: &str) -> RequestWithHeader {
+    RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false)
 }
 
 fn version(reply: Result<Reply, i32>) -> i32 {
     match reply {
-        Ok(Reply::Answer(Answer::Data { stat, .. } | Answer::Stat(stat))) => stat.version,
+        Ok(Reply::Answer(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
         other => panic!("no version in {other:?}"),
     }
 }
@@ -134,7 +134,7 @@ fn assert_order(client: &mut Client, path: &str) {
     client.write(create(path, 10, PERSISTENT));
     for round in 0..30 {
         assert_eq!(client.version(path), Some(round));
-        let calls = [get(3, path), Call::write(4, set(path)), get(5, path), get(6, path)];
+        let calls = [get(3, path), RequestWithHeader::write(4, set(path)), get(5, path), get(6, path)];
         calls.chunks(1 + round as usize % 4).for_each(|calls| client.send(calls));
         let versions = calls.map(|call| version(client.answer(&call).expect("an answer")));
         assert_eq!(versions, [round, round + 1, round + 1, round + 1]);
@@ -145,7 +145,7 @@ fn assert_order(client: &mut Client, path: &str) {
 fn assert_late_reader_gets_all(client: &mut Client, meanwhile: impl FnOnce()) {
     client.write(create("/large", 30_000, PERSISTENT));
     client.version("/large");
-    let calls: Vec<Call> = (0..500).map(|xid| get(xid, "/large")).collect();
+    let calls: Vec<RequestWithHeader> = (0..500).map(|xid| get(xid, "/large")).collect();
     calls.chunks(2).for_each(|calls| client.send(calls));
     meanwhile();
     for call in &calls {
@@ -182,9 +182,12 @@ fn a_watch_tells_of_a_change_before_any_read_shows_it() {
     let ensemble = start(1, &[]);
     let [mut writer, mut watcher] = [(); 2].map(|()| Client::new(&ensemble.servers[0]));
     writer.write(create("/a", 10, PERSISTENT));
-    let (write, read) = (Call::write(1, set("/a")), get(2, "/a"));
+    let (write, read) = (RequestWithHeader::write(1, set("/a")), get(2, "/a"));
     for round in 0..100 {
-        assert_eq!(watcher.ask(Call::read(1, ReadOp::GetData { path: "/a".to_owned() }, true)).map(version), Some(round));
+        assert_eq!(
+            watcher.ask(RequestWithHeader::read(1, QueryOp::GetData { path: "/a".to_owned() }, true)).map(version),
+            Some(round)
+        );
         // The writer's read publishes the new version.
         writer.send(std::slice::from_ref(&write));
         std::thread::scope(|scope| {
@@ -217,7 +220,8 @@ fn reads_alone_keep_a_session_alive_and_silence_ends_it() {
             scope.spawn(move || {
                 let (path, mut last) = (format!("/of{at}"), Instant::now());
                 let mut client = Client::connect(port, None, TIMEOUT);
-                let created = client.ask(Call::write(1, create(&path, 10, CreateMode::Ephemeral { sequential: false })));
+                let created =
+                    client.ask(RequestWithHeader::write(1, create(&path, 10, CreateMode::Ephemeral { sequential: false })));
                 let (mut lives, mut longest, begin) = (matches!(created, Some(Ok(_))), Duration::ZERO, Instant::now());
                 while lives && begin.elapsed() < 3 * TIMEOUT {
                     std::thread::sleep(Duration::from_millis(20));
@@ -268,8 +272,8 @@ fn sessions_that_spoke_in_time_outlive_a_pause_of_their_server() {
 fn access_lists_count_for_nodes_that_others_have_read() {
     let ensemble = start(1, &[]);
     let [mut owner, mut other] = [(); 2].map(|()| Client::new(&ensemble.servers[0]));
-    let request = ClientRequest::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"ann:secret")) };
-    let log_in = Call { xid: xid::AUTH, op: opcode::AUTH, request };
+    let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"ann:secret")) };
+    let log_in = RequestWithHeader { xid: xid::AUTH, op: opcode::AUTH, request };
     owner.ask(log_in.clone());
     owner.write(create("/a", 10, PERSISTENT));
     assert_eq!([other.version("/a"), other.version("/a")], [Some(0); 2]);

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use znodes::Op;
-use zookeeper::client::{Call, ClientRequest, ConnectRequest, decode};
+use zookeeper::client::{ConnectRequest, RequestBody, RequestWithHeader, decode};
 
 const LIMIT: usize = 1 << 16;
 
@@ -13,14 +13,14 @@ pub(crate) fn run(data: &[u8]) {
         request.encode(&mut again);
         assert_eq!(ConnectRequest::decode(&again.freeze().slice(4..)), Ok(request));
     }
-    let Ok(call) = Call::decode(&frame, LIMIT) else { return };
+    let Ok(call) = RequestWithHeader::decode(&frame, LIMIT) else { return };
     // The other side: what a server might answer.
     let _ = decode(&frame, |_| Some(call.op));
-    if matches!(call.request, ClientRequest::Refused(_) | ClientRequest::Write(Op::Refused { .. })) {
+    if matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(Op::Refused { .. })) {
         return;
     }
     let mut again = BytesMut::new();
     call.encode(&mut again);
     // Characters that are none grow when they are replaced.
-    assert_eq!(Call::decode(&again.freeze().slice(4..), 3 * LIMIT), Ok(call));
+    assert_eq!(RequestWithHeader::decode(&again.freeze().slice(4..), 3 * LIMIT), Ok(call));
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use consensus::Position;
 use etcd::backend::{BackendMetadata, KEYS, key_row};
 use etcd::v2_store::membership;
-use etcd::wal::{Record, Segment, WalReader};
+use etcd::wal::{Record, SegmentReader, WalReader};
 use prost::encoding::{bytes as data_field, uint32 as checksum_field};
 
 pub(crate) fn run(data: &[u8]) {
@@ -20,7 +20,7 @@ pub(crate) fn run(data: &[u8]) {
 /// A segment is read to its end, or damage is found; either way, it ends.
 fn read(bytes: &[u8]) {
     for is_last in [false, true] {
-        let (mut reader, mut segment) = (WalReader::default(), Segment::new(bytes, bytes.len() as u64, is_last));
+        let (mut reader, mut segment) = (WalReader::default(), SegmentReader::new(bytes, bytes.len() as u64, is_last));
         let mut records = 0;
         while let Ok(Some(record)) = reader.next(&mut segment) {
             records += 1;

@@ -6,7 +6,7 @@ use etcd::kv::Header;
 use etcd::pb::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use etcd::watch::{fragments, watch_request, watch_response};
 use keyspace::{
-    Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId, WatchOptions, Watches,
+    Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId, WatchServerSettings, Watches,
 };
 use prost::Message;
 use std::sync::LazyLock;
@@ -41,7 +41,8 @@ fn check(response: pb::WatchResponse, limit: usize) {
 
 pub(crate) fn run(data: &[u8]) {
     let mut machine = Keyspace::<MemoryValues>::new();
-    let options = WatchOptions { room_max: 300, room_min: 100, room_total: 300, page_bytes: 100, ..WatchOptions::default() };
+    let options =
+        WatchServerSettings { room_max: 300, room_min: 100, room_total: 300, page_bytes: 100, ..WatchServerSettings::default() };
     let mut watches = Watches::new(machine.revision(), options, 1);
     watches.open(Instant::ZERO, STREAM);
     let mut commands = COMMANDS.iter();

@@ -35,7 +35,7 @@ pub use mutant::Mutant;
 pub use options::Options;
 pub use peers::PeerKinds;
 pub use publisher::Publisher;
-pub use sweeper::{ChecksumRequest, HashJob};
+pub use sweeper::{ChecksumScope, HashJob};
 pub use watchers::WatchStreamRequest;
 
 use alloc::vec::Vec;
@@ -47,7 +47,7 @@ use sweeper::Sweeper;
 use watchers::Watchers;
 
 /// A state machine that is etcd's keyspace, or has one inside.
-pub trait Machine: StateMachine {
+pub trait HasKeyspace: StateMachine {
     /// The store for the keyspace's values.
     type Values: Values;
 
@@ -57,7 +57,7 @@ pub trait Machine: StateMachine {
     fn keyspace_mut(&mut self) -> &mut Keyspace<Self::Values>;
 }
 
-impl<V: Values> Machine for Keyspace<V> {
+impl<V: Values> HasKeyspace for Keyspace<V> {
     type Values = V;
 
     fn keyspace(&self) -> &Keyspace<V> {
@@ -135,7 +135,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Does the housekeeping after a turn of the replica, once its effects were carried out. `busy`: a client or peer was served in it.
-    pub fn turn<C: Consensus, M: Machine, K: Codec<Machine = M>>(
+    pub fn turn<C: Consensus, M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
         busy: bool,
@@ -165,7 +165,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Hands over what the machine changed, when it is time, and answers who waited for that.
-    fn flush<C: Consensus, M: Machine, K: Codec<Machine = M>>(
+    fn flush<C: Consensus, M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
         replica: &mut Replica<C, M, K>,
@@ -262,7 +262,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Answers with a checksum. False: too many are waited for.
-    pub fn checksum(&mut self, of: ChecksumRequest, token: Token) -> bool {
+    pub fn checksum(&mut self, of: ChecksumScope, token: Token) -> bool {
         self.sweeper.checksum(of, token)
     }
 
@@ -288,13 +288,13 @@ mod tests {
     use crate::testing::{IdleProtocol, LimitedDriver, Machine, NoLog, put};
     use alloc::vec;
     use consensus::{Configuration, NodeId};
-    use keyspace::WatchRequest;
+    use keyspace::CreateWatchRequest;
 
     type Member = Replica<IdleProtocol, Machine, NoLog>;
 
     fn member() -> (Member, Housekeeping<u32>) {
         let options = Options { patience: core::time::Duration::ZERO, ..Options::default() };
-        let watches = Watches::new(1, keyspace::WatchOptions::default(), 1);
+        let watches = Watches::new(1, keyspace::WatchServerSettings::default(), 1);
         let replica = Replica::new(
             NodeId(1),
             IdleProtocol,
@@ -316,7 +316,7 @@ mod tests {
         let (mut member, mut housekeeping) = member();
         put(member.machine_mut(), b"key", 1);
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Open);
-        let request = WatchRequest { key: b"key"[..].into(), start_revision: 2, ..WatchRequest::default() };
+        let request = CreateWatchRequest { key: b"key"[..].into(), start_revision: 2, ..CreateWatchRequest::default() };
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Create(request));
         member.machine_mut().values_mut().unreadable = true;
         assert_eq!(turn(&mut member, &mut housekeeping).unwrap_err(), UnreadableDataFile);

@@ -28,7 +28,7 @@ const CHECKSUMS_MAX: usize = 64;
 
 /// The data that a checksum should cover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ChecksumRequest {
+pub enum ChecksumScope {
     /// The history up to a revision, as etcd's HashKV has it; 0: now.
     History(i64),
     /// Everything that etcd has in its file, as its Hash has it.
@@ -52,7 +52,7 @@ pub(crate) struct Sweeper {
     /// Steps that may be taken although the disk does not keep up.
     share: usize,
     /// Who waits for a checksum.
-    checksums: VecDeque<(ChecksumRequest, Token)>,
+    checksums: VecDeque<(ChecksumScope, Token)>,
     /// Whether the first of those is being taken.
     is_hashing: bool,
     /// Checksums that were begun in this turn …
@@ -85,7 +85,7 @@ impl Sweeper {
         self.sweeping.push(token);
     }
 
-    pub(crate) fn checksum(&mut self, of: ChecksumRequest, token: Token) -> bool {
+    pub(crate) fn checksum(&mut self, of: ChecksumScope, token: Token) -> bool {
         let room = self.checksums.len() < CHECKSUMS_MAX;
         if room {
             self.checksums.push_back((of, token));
@@ -188,8 +188,8 @@ impl Sweeper {
         while let Some(&(of, token)) = self.checksums.front().filter(|_| !self.is_hashing) {
             let begun = match of {
                 _ if !driver.is_waited_for(token) => Err(Ok(Answer::Done)),
-                ChecksumRequest::History(revision) => machine.begin_hash(revision).map_err(Err),
-                ChecksumRequest::Everything => everything(machine).map_err(Err),
+                ChecksumScope::History(revision) => machine.begin_hash(revision).map_err(Err),
+                ChecksumScope::Everything => everything(machine).map_err(Err),
             };
             match begun {
                 Ok(hashing) => {
@@ -252,7 +252,7 @@ mod tests {
         let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
         put(&mut machine, b"key", 1);
         let wanted = machine.read(Query::HashKv { revision: 0 });
-        for (token, of) in (1..).zip([ChecksumRequest::History(0), ChecksumRequest::History(7), ChecksumRequest::Everything]) {
+        for (token, of) in (1..).zip([ChecksumScope::History(0), ChecksumScope::History(7), ChecksumScope::Everything]) {
             assert!(sweeper.checksum(of, Token(token)));
         }
         let jobs = turn(&mut sweeper, &mut machine, &mut driver);
@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn a_checksum_of_a_machine_that_was_replaced_is_begun_anew() {
         let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
-        sweeper.checksum(ChecksumRequest::History(0), Token(1));
+        sweeper.checksum(ChecksumScope::History(0), Token(1));
         assert_eq!(turn(&mut sweeper, &mut machine, &mut driver).len(), 1);
         sweeper.begin_anew();
         assert_eq!(turn(&mut sweeper, &mut Machine::new(), &mut driver).len(), 1);
@@ -279,15 +279,15 @@ mod tests {
     #[test]
     fn nobody_takes_a_checksum_for_a_client_that_is_gone() {
         let (mut sweeper, mut driver) = (Sweeper::new(64), LimitedDriver { gone: true, ..LimitedDriver::default() });
-        sweeper.checksum(ChecksumRequest::History(0), Token(1));
+        sweeper.checksum(ChecksumScope::History(0), Token(1));
         assert!(turn(&mut sweeper, &mut Machine::new(), &mut driver).is_empty() && sweeper.checksums.is_empty());
     }
 
     #[test]
     fn many_checksums_are_not_waited_for() {
         let mut sweeper = Sweeper::new(64);
-        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(ChecksumRequest::Everything, Token(token))));
-        assert!(!sweeper.checksum(ChecksumRequest::Everything, Token(99)));
+        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(ChecksumScope::Everything, Token(token))));
+        assert!(!sweeper.checksum(ChecksumScope::Everything, Token(99)));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use crate::{DataFileId, Driver, HousekeepingTask};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
-use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchRefusal, WatchRequest, Watches};
+use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, Values, WatchRefusal, Watches};
 
 /// A request from a client's watch stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -12,7 +12,7 @@ pub enum WatchStreamRequest {
     /// It is opened.
     Open,
     /// A watch is to begin; answered by one [`HousekeepingTask::Reply`].
-    Create(WatchRequest),
+    Create(CreateWatchRequest),
     /// The same for a client, who may not be permitted to read those keys.
     CreateFor {
         /// Who; empty: he did not say.
@@ -20,7 +20,7 @@ pub enum WatchStreamRequest {
         /// See [`keyspace::Query::By`].
         revision: Option<u64>,
         /// What.
-        request: WatchRequest,
+        request: CreateWatchRequest,
     },
     /// A watch that will not begin; answered likewise, with the reason.
     Refuse(WatchRefusal),

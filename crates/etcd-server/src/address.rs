@@ -44,17 +44,17 @@ const THIS_MACHINE: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 #[derive(Debug)]
 pub(crate) enum Listener {
     Tcp(TcpListener),
-    Unix(SocketFile),
+    Unix(UnixSocketListener),
 }
 
 /// A Unix socket. Its file is removed when it is dropped.
 #[derive(Debug)]
-pub(crate) struct SocketFile {
+pub(crate) struct UnixSocketListener {
     listener: UnixListener,
     path: PathBuf,
 }
 
-impl Drop for SocketFile {
+impl Drop for UnixSocketListener {
     fn drop(&mut self) {
         let _ = remove_file(&self.path);
     }
@@ -148,12 +148,12 @@ pub(crate) async fn listen(url: &Url) -> std::result::Result<Vec<Listener>, Star
 }
 
 /// A socket that a process left when it ended is replaced, as by etcd. One that is in use is not.
-async fn bind_file(path: &Path) -> Result<SocketFile> {
+async fn bind_file(path: &Path) -> Result<UnixSocketListener> {
     let is_left = UnixStream::connect(path).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
     if is_left && symlink_metadata(path)?.file_type().is_socket() {
         remove_file(path)?;
     }
-    Ok(SocketFile { listener: UnixListener::bind(path)?, path: path.to_owned() })
+    Ok(UnixSocketListener { listener: UnixListener::bind(path)?, path: path.to_owned() })
 }
 
 fn bind(address: SocketAddr) -> Result<TcpListener> {

@@ -3,7 +3,7 @@
 use super::codec::EtcdCodec;
 use super::config::Config;
 use super::engine::{Machine, Protocol, Replica};
-use super::error::StopError;
+use super::error::FatalError;
 use consensus::{Configuration, EntryKind, NodeId, SmallMap, StateMachine};
 use etcd::conf_change::ConfChange;
 use etcd::url::Url;
@@ -60,7 +60,7 @@ impl StoredCluster {
 }
 
 /// Who is in the cluster.
-pub(crate) fn recover(store: &KeyspaceStore) -> Result<StoredCluster, StopError> {
+pub(crate) fn recover(store: &KeyspaceStore) -> Result<StoredCluster, FatalError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     if members.is_empty() {
         members = founders(store)?;
@@ -69,7 +69,7 @@ pub(crate) fn recover(store: &KeyspaceStore) -> Result<StoredCluster, StopError>
 }
 
 /// Before anything is applied the log is whole, and begins with an entry for each founder.
-fn founders(store: &KeyspaceStore) -> Result<SmallMap<u64, Member>, StopError> {
+fn founders(store: &KeyspaceStore) -> Result<SmallMap<u64, Member>, FatalError> {
     let mut members = SmallMap::new();
     let reader = store.log.reader();
     let mut first = store.recovered.base.index + 1;
@@ -83,7 +83,7 @@ fn founders(store: &KeyspaceStore) -> Result<SmallMap<u64, Member>, StopError> {
             if entry.kind != EntryKind::Configuration {
                 return Ok(members);
             }
-            let why = |error| StopError::Log(format!("the log's entry {} cannot be understood: {error}", entry.position));
+            let why = |error| FatalError::Log(format!("the log's entry {} cannot be understood: {error}", entry.position));
             let (_, change) = ConfChange::decode(&entry.data).map_err(why)?;
             if let Some(MemberChange::Add(member)) = change {
                 members.insert(member.id, member);

@@ -12,6 +12,6 @@ mod passwords;
 mod tokens;
 
 pub use jwt::JwtKeys;
-pub use options::{TokenError, TokenKind};
+pub use options::{TokenKind, TokenOptionError};
 pub(crate) use passwords::{PasswordError, PasswordWorkers};
-pub(crate) use tokens::{AuthState, TokenLookup};
+pub(crate) use tokens::{Authenticator, TokenLookup};

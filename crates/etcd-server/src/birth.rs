@@ -1,7 +1,7 @@
 //! A member's first start: founding a cluster together with the others.
 
 use super::config::Config;
-use super::error::{StartError, StopError};
+use super::error::{FatalError, StartError};
 use super::peer::http::HttpClient;
 use super::peer::known_members;
 use super::peer::{HAS_DATA, STARTING};
@@ -29,7 +29,7 @@ pub(crate) async fn found(blank: BlankFolder, config: &Config, client: &HttpClie
     refuse_if_known(config, identity, client).await?;
     info!(%identity, members = bootstrap.entries.len(), "founding a cluster");
     let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataOptions::default());
-    Ok(created.map_err(StopError::from)?)
+    Ok(created.map_err(FatalError::from)?)
 }
 
 /// Which of the initial cluster this member is: the one of its name, and with the peer URLs that it advertises.

@@ -8,7 +8,7 @@ use super::status::StatusBoard;
 use consensus::NodeId;
 use raft::{CampaignReason, Decision};
 use server::clock::wall;
-use server::journal_queue::{JournalNote, JournalQueue};
+use server::journal_queue::{JournalLimiter, JournalNote};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
@@ -19,7 +19,7 @@ use tracing::info;
 #[derive(Clone)]
 pub(crate) struct DecisionLog {
     me: NodeId,
-    notes: Arc<JournalQueue>,
+    notes: Arc<JournalLimiter>,
     board: StatusBoard,
     transport: Arc<Transport>,
     data: Sender<DataCommand>,
@@ -29,7 +29,7 @@ pub(crate) struct DecisionLog {
 
 impl DecisionLog {
     pub(crate) fn new(me: NodeId, board: StatusBoard, transport: Arc<Transport>, data: Sender<DataCommand>) -> DecisionLog {
-        DecisionLog { me, notes: Arc::new(JournalQueue::new()), board, transport, data, belongs: Arc::default() }
+        DecisionLog { me, notes: Arc::new(JournalLimiter::new()), board, transport, data, belongs: Arc::default() }
     }
 
     /// What each file of the journal is to begin with: of which cluster it tells.

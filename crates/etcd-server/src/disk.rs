@@ -18,14 +18,14 @@ pub(crate) mod reads;
 mod transfer;
 
 pub use bolt_snapshot::ExportError;
-pub(crate) use bolt_snapshot::{BoltSnapshot, cluster, write_moment};
+pub(crate) use bolt_snapshot::{BoltSnapshotStream, cluster, write_moment};
 pub(crate) use data::DataCommand;
 pub(crate) use log::LogCommand;
 pub(crate) use reads::ReadCommand;
 pub(crate) use transfer::SnapshotTransfers;
 
 use super::engine::Machine;
-use super::error::StopError;
+use super::error::FatalError;
 use consensus::{Entry, Reader, Snapshot, Ticket};
 use etcd_member::{DataFileId, HashJob};
 use keyspace::{HashKv, Page};
@@ -47,12 +47,12 @@ pub(crate) enum DiskEvent {
     /// The snapshot that arrived is in force, and this is the machine that it holds.
     Installed { snapshot: Snapshot, machine: Box<Machine> },
     /// The disk failed, or holds what cannot be understood: the member stops.
-    Failed(StopError),
+    Failed(FatalError),
 }
 
 /// Tells the loop why a thread of the disk ended before its time.
-fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<StopError>) + Send {
+fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
-        let _ = events.send(DiskEvent::Failed(why.unwrap_or(StopError::Panicked)));
+        let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));
     }
 }

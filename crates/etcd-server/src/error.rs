@@ -42,7 +42,7 @@ pub enum StartError {
     Fault(#[from] Fault),
     /// What the disk holds cannot be understood.
     #[error(transparent)]
-    Recover(#[from] StopError),
+    Recover(#[from] FatalError),
     /// A member that lost its disk must not vote under its old id (DESIGN 11).
     #[error(
         "member {id} has already been bootstrapped: {peer} knows it, but {folder} holds nothing of it. A member that lost its data may \
@@ -92,14 +92,14 @@ impl StartError {
             | StartError::Tls(_)
             | StartError::AlreadyBootstrapped { .. }
             | StartError::CannotPart { .. }
-            | StartError::Recover(StopError::Log(_)) => true,
+            | StartError::Recover(FatalError::Log(_)) => true,
             // What a taken port is waiting for may come, and an address that this machine does not have yet.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
             StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_lasting(error),
             StartError::Import(error) => {
                 !matches!(error, ImportError::Running(_) | ImportError::Receive(_) | ImportError::Disk { .. })
             }
-            StartError::Fault(fault) | StartError::Recover(StopError::Fault(fault)) => fault.is_lasting(),
+            StartError::Fault(fault) | StartError::Recover(FatalError::Fault(fault)) => fault.is_lasting(),
             StartError::Joining(_) | StartError::Recover(_) | StartError::Corrupt { .. } | StartError::Thread(_) => false,
         }
     }
@@ -115,7 +115,7 @@ fn is_lasting(error: &OpenError) -> bool {
 
 /// An error that stopped a running member.
 #[derive(Debug, thiserror::Error)]
-pub enum StopError {
+pub enum FatalError {
     /// The disk failed: nothing that follows could be trusted.
     #[error(transparent)]
     Fault(#[from] Fault),
@@ -135,11 +135,11 @@ pub enum StopError {
 
 /// A start error or a stop error.
 #[derive(Debug, thiserror::Error)]
-pub enum RunError {
+pub enum StartOrFatalError {
     /// It did not start.
     #[error(transparent)]
     Start(#[from] StartError),
     /// It stopped by itself.
     #[error(transparent)]
-    Stop(#[from] StopError),
+    Stop(#[from] FatalError),
 }

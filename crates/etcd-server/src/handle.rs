@@ -6,7 +6,7 @@
 use super::budget::{BudgetShare, ByteBudget};
 use super::unread::AnswerReservation;
 use consensus::{NodeId, StateMachine};
-use etcd_member::ChecksumRequest;
+use etcd_member::ChecksumScope;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use keyspace::{Answer, Command, HashKv, Keyspace, KeyspaceError, MembersAnswer, Query, Response};
@@ -54,7 +54,7 @@ pub(crate) enum Operation {
     /// Say when nothing is left here of what compactions made unreadable, in memory and in the data file.
     Swept,
     /// A checksum. It may take long; nobody else waits for it.
-    Checksum(ChecksumRequest),
+    Checksum(ChecksumScope),
 }
 
 /// The reason why the state machine gave no answer.
@@ -168,7 +168,7 @@ impl ReplicaHandle {
 
     /// The checksum of the history here up to a revision; 0: now.
     pub(crate) async fn hash_kv(&self, revision: i64) -> Option<Result<HashKv, KeyspaceError>> {
-        match self.ask(Operation::Checksum(ChecksumRequest::History(revision))).await {
+        match self.ask(Operation::Checksum(ChecksumScope::History(revision))).await {
             Ok(Ok(Answer::HashKv(hash))) => Some(Ok(hash)),
             Ok(Err(error)) => Some(Err(error)),
             _ => None,

@@ -23,7 +23,7 @@ use super::config::Config;
 use super::restore::go_file::{GoFile, GoFileError};
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
 use etcd::codec;
-use go_log::GoLog;
+use go_log::GoLogSummary;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -178,7 +178,7 @@ fn remove(path: &Path) -> Result<(), ImportError> {
 fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
     let go = folder.join(GO);
-    let log = GoLog::read(&go.join("wal"))?;
+    let log = GoLogSummary::read(&go.join("wal"))?;
     let mut keys = GoFile::open(&go.join("snap/db"))?;
     let contents = &mut keys.contents;
     if contents.downgrades {
@@ -251,7 +251,7 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
 
 /// After which entry the log says all that happened. Where a snapshot was restored, keys were there before the first command: the log begins
 /// with the members, and then names a snapshot. Who joins later has to get the keys, too.
-fn beginning(log: &GoLog) -> Result<Position, ImportError> {
+fn beginning(log: &GoLogSummary) -> Result<Position, ImportError> {
     let first = log.snapshots.first().copied().filter(|first| log.position(first.index) == Some(*first));
     match first {
         Some(restored) if holds_only_members(log, restored.index)? => Ok(restored),
@@ -261,7 +261,7 @@ fn beginning(log: &GoLog) -> Result<Position, ImportError> {
 
 /// Whether a log has come no further than what a cluster begins with. So it is where etcdctl 3.4 has restored a snapshot: it leaves the term in the
 /// keys that etcd 3.5 had written there.
-fn holds_only_members(log: &GoLog, index: u64) -> Result<bool, ImportError> {
+fn holds_only_members(log: &GoLogSummary, index: u64) -> Result<bool, ImportError> {
     if log.base() != Position::ZERO {
         return Ok(false);
     }

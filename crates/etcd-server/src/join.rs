@@ -5,7 +5,7 @@
 use super::assemble::StoredCluster;
 use super::birth::already_bootstrapped;
 use super::config::Config;
-use super::error::{StartError, StopError};
+use super::error::{FatalError, StartError};
 use super::peer::http::HttpClient;
 use super::peer::known_members;
 use super::same_urls::are_same;
@@ -43,7 +43,7 @@ pub(crate) async fn join(
         is_learner: member.is_learner,
         becomes_voter: false,
     });
-    Ok((created.map_err(StopError::from)?, StoredCluster::of(members)))
+    Ok((created.map_err(FatalError::from)?, StoredCluster::of(members)))
 }
 
 /// A peer's description of the cluster.

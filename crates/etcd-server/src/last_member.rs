@@ -9,8 +9,8 @@
 //! birth ([`consensus::Births`]), so if the others come back they belong to another history, and neither takes anything from the other.
 
 use super::assemble::READ_BYTES;
-use super::error::{StartError, StopError};
-use super::stopped::{self, StoppedError};
+use super::error::{FatalError, StartError};
+use super::stopped::{self, OpenStoppedMemberError};
 use consensus::{Append, Birth, Entry, EntryKind, Persist, Position, Promise, SmallMap, StateMachine, Ticket};
 use etcd::conf_change::ConfChange;
 use keyspace::{Member, MemberChange};
@@ -45,7 +45,7 @@ pub struct LastMember {
 pub enum RecoverError {
     /// The folder cannot be opened.
     #[error(transparent)]
-    Stopped(#[from] StoppedError),
+    Stopped(#[from] OpenStoppedMemberError),
     /// Its cluster has removed it, or it has not heard of its cluster yet.
     #[error("{0} is not among the members of its cluster, as far as its log says: there is nothing with which it could go on")]
     Stranger(Identity),
@@ -92,7 +92,7 @@ pub(crate) fn go_on_alone(store: &mut KeyspaceStore, disk: &Disk) -> Result<(), 
     let found = match look(store) {
         Ok(found) => found,
         Err(RecoverError::Folder(error)) => return Err(error),
-        Err(why) => return Err(StopError::Log(why.to_string()).into()),
+        Err(why) => return Err(FatalError::Log(why.to_string()).into()),
     };
     if found.is_alone() {
         info!("--force-new-cluster: this is the only member already");
@@ -153,7 +153,7 @@ fn look(store: &KeyspaceStore) -> Result<LastMember, RecoverError> {
 }
 
 /// The changes that the machine has not applied yet.
-fn each_change(store: &KeyspaceStore, mut take: impl FnMut(u64, MemberChange)) -> Result<(), StopError> {
+fn each_change(store: &KeyspaceStore, mut take: impl FnMut(u64, MemberChange)) -> Result<(), FatalError> {
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = store.machine.applied().index + 1;
     while next <= last {
@@ -161,7 +161,7 @@ fn each_change(store: &KeyspaceStore, mut take: impl FnMut(u64, MemberChange)) -
         assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
         next += entries.len() as u64;
         for entry in entries.into_iter().filter(|entry| entry.kind == EntryKind::Configuration) {
-            let unclear = |why| StopError::Log(format!("the log's entry {} cannot be understood: {why}", entry.position));
+            let unclear = |why| FatalError::Log(format!("the log's entry {} cannot be understood: {why}", entry.position));
             if let (_, Some(change)) = ConfChange::decode(&entry.data).map_err(unclear)? {
                 take(entry.position.index, change);
             }

@@ -12,7 +12,7 @@ use super::handle::{NoAnswer, Operation, ReplicaHandle, RequestOutcome};
 use super::peer::{Transport, lease};
 use super::status::{Leadership, StatusBoard};
 use consensus::{NodeId, Position};
-use keyspace::{Answer, Command, KeyspaceError, LeaseAnswer, LeaseCheckpoint, Query, Renewal, Response};
+use keyspace::{Answer, Command, KeyspaceError, LeaseCheckpoint, Query, Renewal, Response, TimeToLiveAnswer};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -63,7 +63,7 @@ pub(crate) enum LeaderReply {
     /// The lease has expired but is not revoked yet. A lagging leader gives the same reply. The caller should retry.
     Expired,
     /// It is like this; how long it has left is known.
-    Lease(LeaseAnswer),
+    Lease(TimeToLiveAnswer),
 }
 
 /// The reason why this member cannot answer a lease query.

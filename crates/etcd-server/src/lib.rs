@@ -43,18 +43,19 @@ mod waiting;
 mod watch;
 mod workers;
 
-pub use auth::{JwtKeys, TokenError, TokenKind};
+pub use auth::{JwtKeys, TokenKind, TokenOptionError};
 pub use compactor::Retention;
 pub use config::{ClusterState, Config};
 pub use disk::ExportError;
-pub use error::{RunError, StartError, StopError};
+pub use error::{FatalError, StartError, StartOrFatalError};
 pub use import::ImportError;
 pub use last_member::{LastMember, RecoverError, look_at_last_member, recover_last_member};
 pub use member::Member;
 pub use restore::{
-    CopyInfo, GoFileError, RestoreFault, RestoreOptions, RestoreReport, RestoredFrom, SnapshotStatus, restore, snapshot_status,
+    FolderCopySummary, GoFileError, RestoreFault, RestoreOptions, RestoreReport, RestoredFrom, SnapshotStatus, restore,
+    snapshot_status,
 };
 pub use same_urls::{are_same, unknown_host};
 pub use server::{cuts, page};
-pub use stopped::StoppedError;
-pub use to_etcd::{ToEtcdError, give_to_etcd};
+pub use stopped::OpenStoppedMemberError;
+pub use to_etcd::{FolderConversionError, give_to_etcd};

@@ -40,13 +40,13 @@ mod rpcs;
 mod unary;
 mod watch;
 
-pub(crate) use context::{ClientBackend, ClientPort};
+pub(crate) use context::{ClientBackend, ClientServiceContext};
 
 use super::address::{Listener, listen};
 use super::config::Config;
 use super::error::StartError;
 use super::peer::{self, PeerPort, StartGate};
-use acceptor::{PortAcceptor, Schemes, TlsEndpoints};
+use acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
 use descriptors::ConnectionSlots;
 use etcd::url::Url;
 use grpc::Services;
@@ -121,7 +121,8 @@ impl Listeners {
             let listeners = listen_all(urls).await?;
             clients.extend(listeners.into_iter().map(|(listener, speech)| Port { listener, offer, speech }));
         }
-        let TlsEndpoints { clients: entrance, peers: peer_entrance, connector } = TlsEndpoints::open(config)?;
+        let TlsAcceptorsAndConnector { clients: entrance, peers: peer_entrance, connector } =
+            TlsAcceptorsAndConnector::open(config)?;
         for (urls, _) in offers {
             check_certificate(urls, &entrance, "--cert-file, --key-file")?;
         }
@@ -166,7 +167,7 @@ impl Listeners {
     }
 
     /// Serves.
-    pub(crate) fn open(&self, peers: PeerPort, clients: ClientPort) {
+    pub(crate) fn open(&self, peers: PeerPort, clients: ClientServiceContext) {
         self.gate.open(peers);
         let listeners = std::mem::take(&mut *self.clients.lock().expect("nobody panics while holding it"));
         let Some(reception) = self.reception.lock().expect("nobody panics while holding it").clone() else { return };

@@ -7,7 +7,7 @@
 
 use super::announce::{keep_cluster_version, publish};
 use super::assemble::{self, StoredCluster};
-use super::auth::AuthState;
+use super::auth::Authenticator;
 use super::birth::found;
 use super::codec::EtcdCodec;
 use super::compactor;
@@ -16,14 +16,14 @@ use super::corruption::{self, CheckSchedule};
 use super::decision_log::DecisionLog;
 use super::disk::{self, SnapshotTransfers};
 use super::engine::Replica;
-use super::error::{StartError, StopError};
+use super::error::{FatalError, StartError};
 use super::go_guard;
 use super::handle::{NoAnswer, ReplicaHandle};
 use super::import;
 use super::join::join;
 use super::last_member;
 use super::lessor::Lessor;
-use super::listen::{ClientBackend, ClientPort, Listeners};
+use super::listen::{ClientBackend, ClientServiceContext, Listeners};
 use super::membership::{Membership, keep_promoting};
 use super::metrics::Metrics;
 use super::peer::http::HttpClient;
@@ -42,7 +42,7 @@ use consensus::{Birth, NodeId, Role, StateMachine};
 use etcd::bootstrap::FIRST_TERM;
 use etcd::url::Url;
 use etcd_member::{Housekeeping, Publisher};
-use keyspace::{WatchOptions, Watches};
+use keyspace::{WatchServerSettings, Watches};
 use replica::Refusal;
 use server::busy::busy;
 use server::clock::{Clock, moment, unforeseen, wall};
@@ -73,7 +73,7 @@ const FLUSHING: Duration = Duration::from_secs(5);
 pub struct Member {
     orders: mpsc::UnboundedSender<MemberCommand>,
     ready: watch::Receiver<bool>,
-    ended: Option<oneshot::Receiver<Result<(), StopError>>>,
+    ended: Option<oneshot::Receiver<Result<(), FatalError>>>,
     thread: Option<JoinHandle<()>>,
     id: u64,
     cluster: u64,
@@ -99,7 +99,7 @@ impl Member {
         let (ready_tell, ready) = watch::channel(false);
         let (ended_tell, ended) = oneshot::channel();
         let (started_tell, started) = oneshot::channel();
-        let life = MemberThread { config: Arc::new(config), started: started_tell, ready: ready_tell, orders: received };
+        let life = MemberRunner { config: Arc::new(config), started: started_tell, ready: ready_tell, orders: received };
         let thread = life.spawn(ended_tell).map_err(StartError::Thread)?;
         match started.await {
             Ok(Ok(MemberIds { id, cluster })) => {
@@ -111,7 +111,7 @@ impl Member {
             }
             Err(_) => {
                 let _ = thread.join();
-                Err(StopError::Panicked.into())
+                Err(FatalError::Panicked.into())
             }
         }
     }
@@ -132,9 +132,9 @@ impl Member {
     }
 
     /// Returns when the member ended.
-    pub async fn ended(&mut self) -> Result<(), StopError> {
+    pub async fn ended(&mut self) -> Result<(), FatalError> {
         let ended = match &mut self.ended {
-            Some(ended) => ended.await.unwrap_or(Err(StopError::Panicked)),
+            Some(ended) => ended.await.unwrap_or(Err(FatalError::Panicked)),
             None => Ok(()),
         };
         self.ended = None;
@@ -143,7 +143,7 @@ impl Member {
     }
 
     /// Hands leadership over, then stops.
-    pub async fn stop(mut self) -> Result<(), StopError> {
+    pub async fn stop(mut self) -> Result<(), FatalError> {
         let _ = self.orders.send(MemberCommand::Stop);
         self.ended().await
     }
@@ -170,7 +170,7 @@ impl Drop for Member {
 }
 
 /// Runs a member from start to stop, on its own thread.
-struct MemberThread {
+struct MemberRunner {
     config: Arc<Config>,
     started: oneshot::Sender<Result<MemberIds, StartError>>,
     ready: watch::Sender<bool>,
@@ -180,9 +180,9 @@ struct MemberThread {
 /// The join handles of the disk threads.
 type DiskThreads = Vec<JoinHandle<()>>;
 
-impl MemberThread {
+impl MemberRunner {
     /// Runs the member on its own thread. This is not an `async fn`, because that is compiled in the calling crate, with all that it calls.
-    fn spawn(self, ended: oneshot::Sender<Result<(), StopError>>) -> io::Result<JoinHandle<()>> {
+    fn spawn(self, ended: oneshot::Sender<Result<(), FatalError>>) -> io::Result<JoinHandle<()>> {
         std::thread::Builder::new().name(self.config.name.clone()).spawn(move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(8).build() {
                 Ok(runtime) => runtime,
@@ -195,12 +195,12 @@ impl MemberThread {
             // Closes every socket at once; then nobody sends to the disk's threads any more, and they end.
             runtime.shutdown_background();
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
-            let _ = ended.send(if panicked { Err(StopError::Panicked) } else { stopped });
+            let _ = ended.send(if panicked { Err(FatalError::Panicked) } else { stopped });
         })
     }
 
-    async fn live(self) -> (Result<(), StopError>, DiskThreads) {
-        let MemberThread { config, mut started, ready, orders } = self;
+    async fn live(self) -> (Result<(), FatalError>, DiskThreads) {
+        let MemberRunner { config, mut started, ready, orders } = self;
         let begun = tokio::select! {
             begun = begin(&config) => begun,
             // Nobody waits for it any more.
@@ -315,7 +315,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
         let members: Vec<_> = machine.members().cloned().collect();
         let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
         // A file that cannot be read looks like another history, too.
-        machine.values_mut().take_fault().map_or(Ok(()), |fault| Err(StopError::from(fault)))?;
+        machine.values_mut().take_fault().map_or(Ok(()), |fault| Err(FatalError::from(fault)))?;
         checked?;
     }
     let codec = EtcdCodec::new(me, wall().0);
@@ -381,7 +381,7 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
         metrics.quota(bytes);
     }
     let unsent = UnreadAnswers::new(config.unsent_bytes_max);
-    let logins = Arc::new(AuthState::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
+    let logins = Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
     let views = Arc::<PublishedView>::default();
     let workers = Arc::new(Workers::new(&config.name).map_err(StartError::Thread)?);
     let inside = ClientBackend {
@@ -399,11 +399,12 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
         strangers: transport.shared.strangers.clone(),
         logins: logins.clone(),
     };
-    let client_port = ClientPort::new(config.clone(), me, cluster_id, inside);
+    let client_port = ClientServiceContext::new(config.clone(), me, cluster_id, inside);
     listeners.open(peer_port, client_port);
 
     let all_watches = {
-        let options = WatchOptions { progress_interval: config.watch_progress_notify_interval, ..WatchOptions::default() };
+        let options =
+            WatchServerSettings { progress_interval: config.watch_progress_notify_interval, ..WatchServerSettings::default() };
         Watches::new(replica.machine().revision(), options, unforeseen())
     };
     let diary = DecisionLog::new(me, board.clone(), transport.clone(), data.commands.clone());
@@ -454,7 +455,7 @@ impl RunningMember {
         config: Arc<Config>,
         ready: watch::Sender<bool>,
         mut orders: mpsc::UnboundedReceiver<MemberCommand>,
-    ) -> (Result<(), StopError>, DiskThreads) {
+    ) -> (Result<(), FatalError>, DiskThreads) {
         let RunningMember { me, cluster, task, transport, board, handle, membership, watches, listeners, threads, quota, diary } =
             self;
         info!(member = %me, cluster = format_args!("{cluster:x}"), name = config.name, "started");
@@ -476,15 +477,15 @@ impl RunningMember {
         spawn(panic_watch.task(corruption::watch(handle.clone(), board.clone(), shared.clone(), pace)));
         let announcing = spawn(panic_watch.task(announce(handle.clone(), me, config.clone(), ready)));
         let stopped = tokio::select! {
-            stopped = &mut replica => Err(stopped.unwrap_or(StopError::Panicked)),
-            () = shared.removed.notified() => Err(StopError::Removed),
-            () = panic_watch.panicked() => Err(StopError::Panicked),
+            stopped = &mut replica => Err(stopped.unwrap_or(FatalError::Panicked)),
+            () = shared.removed.notified() => Err(FatalError::Removed),
+            () = panic_watch.panicked() => Err(FatalError::Panicked),
             order = orders.recv() => match order {
                 Some(MemberCommand::Stop) => {
                     diary.tell("was told to stop".to_owned());
                     announcing.abort();
                     tokio::select! {
-                        stopped = &mut replica => Err(stopped.unwrap_or(StopError::Panicked)),
+                        stopped = &mut replica => Err(stopped.unwrap_or(FatalError::Panicked)),
                         () = farewell(&handle, &watches, &board, &listeners) => Ok(()),
                         _ = killed(&mut orders) => Ok(()),
                     }

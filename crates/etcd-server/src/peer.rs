@@ -43,7 +43,7 @@ use super::metrics::Metrics;
 use super::rejected_peers::RejectedPeers;
 use address_check::AddressCheck;
 use consensus::NodeId;
-use etcd::peer::http::{CLUSTER_ID, Stream};
+use etcd::peer::http::{CLUSTER_ID, StreamType};
 use etcd::peer::{Envelope, msgapp};
 use etcd::url::Url;
 use http::HttpClient;
@@ -136,10 +136,10 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    fn outbox(&self, kind: Stream) -> &Arc<Outbox> {
+    fn outbox(&self, kind: StreamType) -> &Arc<Outbox> {
         match kind {
-            Stream::MsgApp => &self.appends,
-            Stream::Message => &self.messages,
+            StreamType::MsgApp => &self.appends,
+            StreamType::Message => &self.messages,
         }
     }
 
@@ -210,7 +210,7 @@ fn start_peer(shared: &Arc<TransportState>, id: NodeId, at: PeerUrls, events: &m
         posts,
         address_check: AddressCheck::default(),
     });
-    let reading = Stream::ALL.map(|kind| {
+    let reading = StreamType::ALL.map(|kind| {
         let reading = dial::keep_reading(shared.clone(), peer.clone(), kind);
         spawn(shared.panic_watch.task(reading)).abort_handle()
     });

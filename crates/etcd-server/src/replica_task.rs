@@ -4,11 +4,11 @@
 //! goes together.
 
 use super::assemble::StoredCluster;
-use super::auth::AuthState;
+use super::auth::Authenticator;
 use super::decision_log::DecisionLog;
 use super::disk::{DataCommand, DiskEvent, LogCommand, ReadCommand, SnapshotTransfers};
 use super::engine::{Effect, Event, Machine, Replica};
-use super::error::StopError;
+use super::error::FatalError;
 use super::handle::{Operation, ReplicaRequest};
 use super::membership::LearnerProgress;
 use super::metrics::Metrics;
@@ -73,7 +73,7 @@ pub(crate) struct Outputs {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
     pub(crate) unsent: UnreadAnswers,
-    pub(crate) logins: Arc<AuthState>,
+    pub(crate) logins: Arc<Authenticator>,
     pub(crate) diary: DecisionLog,
 }
 
@@ -147,7 +147,7 @@ impl ReplicaTask {
     }
 
     /// Runs until the disk fails or the log holds what cannot be understood.
-    pub(crate) async fn run(mut self) -> StopError {
+    pub(crate) async fn run(mut self) -> FatalError {
         self.note_members();
         self.publish();
         let mut batch = Batch { peers: Vec::new(), disk: Vec::new(), asks: Vec::new(), timeout: false };
@@ -195,7 +195,7 @@ impl ReplicaTask {
         }
     }
 
-    fn take(&mut self, batch: &mut Batch) -> Result<(), StopError> {
+    fn take(&mut self, batch: &mut Batch) -> Result<(), FatalError> {
         // All that was gathered happens at once.
         (self.now, self.wall) = (self.clock.now(), wall());
         if let Some(jump) = self.wall_watch.look(self.now, self.wall) {
@@ -252,7 +252,7 @@ impl ReplicaTask {
     }
 
     /// All that comes after the replica's turn.
-    fn keep_house(&mut self, busy: bool) -> Result<(), StopError> {
+    fn keep_house(&mut self, busy: bool) -> Result<(), FatalError> {
         self.streams.pass_on(&mut self.housekeeping);
         let mut hands = HousekeepingDriver {
             outputs: &self.outputs,
@@ -271,7 +271,7 @@ impl ReplicaTask {
     }
 
     /// What was answered from a data file that cannot be read must not leave this member.
-    fn look_for_fault(&mut self) -> Result<(), StopError> {
+    fn look_for_fault(&mut self) -> Result<(), FatalError> {
         match self.replica.machine_mut().values_mut().take_fault() {
             Some(fault) => Err(fault.into()),
             None => Ok(()),
@@ -282,7 +282,7 @@ impl ReplicaTask {
         self.replica.handle(self.now, self.wall, event, &mut self.effects);
     }
 
-    fn on_disk(&mut self, event: DiskEvent) -> Result<(), StopError> {
+    fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
         match event {
             DiskEvent::Persisted(ticket) => self.handle(Event::Persisted(ticket)),
             DiskEvent::Fetched { reader, entries } => self.handle(Event::Fetched { reader, entries }),
@@ -399,7 +399,7 @@ impl ReplicaTask {
         }
     }
 
-    fn carry_out(&mut self) -> Result<(), StopError> {
+    fn carry_out(&mut self) -> Result<(), FatalError> {
         let mut persists = Vec::new();
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
@@ -435,7 +435,7 @@ impl ReplicaTask {
                     self.tell_of_role(epoch, role);
                 }
                 Effect::Explain(decision) => self.explain(&decision),
-                Effect::Stop(why) => return Err(StopError::Log(why)),
+                Effect::Stop(why) => return Err(FatalError::Log(why)),
             }
         }
         self.effects = effects;
@@ -465,7 +465,7 @@ impl ReplicaTask {
         }));
     }
 
-    fn install(&mut self, snapshot: &Snapshot) -> Result<(), StopError> {
+    fn install(&mut self, snapshot: &Snapshot) -> Result<(), FatalError> {
         match self.outputs.snapshotting.take_arrived() {
             Some((arrived, sealed)) if arrived == *snapshot => {
                 self.housekeeping.on_install();
@@ -474,7 +474,7 @@ impl ReplicaTask {
             }
             // The protocol asks at once or never, and until then no other one is taken in.
             _ => {
-                Err(StopError::Log(format!("the snapshot of entry {} that was to be put into force is gone", snapshot.position)))
+                Err(FatalError::Log(format!("the snapshot of entry {} that was to be put into force is gone", snapshot.position)))
             }
         }
     }

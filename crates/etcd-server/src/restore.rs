@@ -63,7 +63,7 @@ pub struct RestoreOptions {
 
 /// A summary of one copied folder.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct CopyInfo {
+pub struct FolderCopySummary {
     /// Where it is.
     pub copy: PathBuf,
     /// Whose folder it was.
@@ -82,7 +82,7 @@ pub enum RestoredFrom {
     /// Copies of members' folders.
     Copies {
         /// What was found, in the order in which the copies were given.
-        found: Vec<CopyInfo>,
+        found: Vec<FolderCopySummary>,
         /// Which of them was taken.
         taken: usize,
         /// The members that voted in the old cluster.
@@ -149,7 +149,7 @@ pub enum RestoreFault {
     Nobody(PathBuf),
     /// Copies of several clusters.
     #[error("{} is of cluster {:x}, but {} is of cluster {:x}; give copies of one cluster", .0.copy.display(), .0.identity.cluster(), .1.copy.display(), .1.identity.cluster())]
-    Clusters(Box<CopyInfo>, Box<CopyInfo>),
+    Clusters(Box<FolderCopySummary>, Box<FolderCopySummary>),
     /// Copies of two histories of one cluster.
     #[error("{} and {} are of two histories of one cluster, which was founded anew after disks were lost: the disk of member {} is {} as the first knows it, and {} as the second does; give copies of one history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
     Histories(PathBuf, PathBuf, BirthMismatch),
@@ -217,9 +217,9 @@ pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreFault> {
     // Before anything is copied: a wrong name is found at once.
     who_am_i(&order.member, &bootstrap(&order.member.initial_cluster, &order.member.initial_cluster_token))?;
     let scratch = TemporaryFolder::within(&order.member.data_dir)?;
-    let OldCluster { mut machine, origin, from } = match &order.copies[..] {
-        [file] if file.is_file() => OldCluster::of_snapshot(file, order.skip_hash_check, &scratch)?,
-        copies => OldCluster::of_copies(copies, order.without_logs, &scratch)?,
+    let RecoveredState { mut machine, origin, from } = match &order.copies[..] {
+        [file] if file.is_file() => RecoveredState::of_snapshot(file, order.skip_hash_check, &scratch)?,
+        copies => RecoveredState::of_copies(copies, order.without_logs, &scratch)?,
     };
     if let Some(by) = order.skip_revisions {
         machine.skip_revisions(by).map_err(|_| RestoreFault::Revisions(by))?;
@@ -248,15 +248,15 @@ pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreFault> {
 }
 
 /// The state recovered from the old cluster.
-struct OldCluster {
+struct RecoveredState {
     machine: Machine,
     /// What tells it from all others.
     origin: String,
     from: RestoredFrom,
 }
 
-impl OldCluster {
-    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &TemporaryFolder) -> Result<OldCluster, RestoreFault> {
+impl RecoveredState {
+    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &TemporaryFolder) -> Result<RecoveredState, RestoreFault> {
         if let Some(file) = copies.iter().find(|copy| copy.is_file()) {
             return Err(RestoreFault::Mixed(file.clone()));
         }
@@ -264,12 +264,12 @@ impl OldCluster {
         let KeyspaceStore { recovered, log, mut machine, .. } = store;
         catch_up(&mut machine, &log.reader(), recovered.last, &found[taken].copy)?;
         let voters = machine.members().filter(|member| !member.is_learner).map(|member| NodeId(member.id)).collect();
-        let CopyInfo { identity, last, .. } = found[taken];
+        let FolderCopySummary { identity, last, .. } = found[taken];
         let origin = format!("cluster {:x} after entry {last}", identity.cluster());
-        Ok(OldCluster { machine, origin, from: RestoredFrom::Copies { found, taken, voters } })
+        Ok(RecoveredState { machine, origin, from: RestoredFrom::Copies { found, taken, voters } })
     }
 
-    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &TemporaryFolder) -> Result<OldCluster, RestoreFault> {
+    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &TemporaryFolder) -> Result<RecoveredState, RestoreFault> {
         let mut file = GoFile::open(path)?;
         file.keeps_raises = false;
         let sha256 = checksum(path, skip_hash_check)?;
@@ -288,7 +288,7 @@ impl OldCluster {
         };
         let digits: String = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
         let from = RestoredFrom::Snapshot { path: path.to_owned() };
-        Ok(OldCluster { machine, origin: format!("a snapshot with the checksum {digits}"), from })
+        Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {digits}"), from })
     }
 }
 
@@ -301,9 +301,9 @@ fn furthest(
     copies: &[PathBuf],
     without_logs: bool,
     scratch: &TemporaryFolder,
-) -> Result<(Vec<CopyInfo>, usize, KeyspaceStore), RestoreFault> {
+) -> Result<(Vec<FolderCopySummary>, usize, KeyspaceStore), RestoreFault> {
     let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_log_folder(copy));
-    let mut found: Vec<CopyInfo> = Vec::new();
+    let mut found: Vec<FolderCopySummary> = Vec::new();
     let mut best: Option<(usize, KeyspaceStore)> = None;
     for (number, copy) in copies.iter().enumerate() {
         let to = scratch.path(&number.to_string());
@@ -319,7 +319,8 @@ fn furthest(
         let OpenedKeyspace::Member(store) = open(folders).map_err(RestoreFault::Copy)? else {
             return Err(RestoreFault::Nobody(copy.clone()));
         };
-        let this = CopyInfo { copy: copy.clone(), identity: store.identity, last: store.log.last(), births, without_log };
+        let this =
+            FolderCopySummary { copy: copy.clone(), identity: store.identity, last: store.log.last(), births, without_log };
         if let Some(other) = found.iter().find(|other| other.identity.cluster() != this.identity.cluster()) {
             return Err(RestoreFault::Clusters(Box::new(this), Box::new(other.clone())));
         }

@@ -14,7 +14,7 @@ use storage::{
 
 /// An error from opening a stopped member's folder.
 #[derive(Debug, thiserror::Error)]
-pub enum StoppedError {
+pub enum OpenStoppedMemberError {
     /// There is no member.
     #[error("{} holds no member of Quorate; give the folder that is its --data-dir", .0.display())]
     Nobody(PathBuf),
@@ -57,30 +57,30 @@ pub enum StoppedError {
 }
 
 /// Opens it, and keeps the member from starting meanwhile. Leaves the log where it is.
-pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(KeyspaceStore, Disk), StoppedError> {
-    let nobody = || StoppedError::Nobody(data_dir.to_owned());
+pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(KeyspaceStore, Disk), OpenStoppedMemberError> {
+    let nobody = || OpenStoppedMemberError::Nobody(data_dir.to_owned());
     let found = fs::canonicalize(data_dir).and_then(|folder| Ok((fs::metadata(folder.join(MARKER))?.uid(), folder)));
     let (owner, folder) = found.map_err(|source| match source.kind() {
         ErrorKind::NotFound | ErrorKind::NotADirectory => nobody(),
-        _ => StoppedError::Closed { folder: data_dir.to_owned(), source },
+        _ => OpenStoppedMemberError::Closed { folder: data_dir.to_owned(), source },
     })?;
     refuse_others(&folder, owner, geteuid().as_raw())?;
     // A member that starts would begin to keep it there.
     if let Some(log) = wal_dir.filter(|log| !log.join(LOG_MARKER).is_file()) {
-        return Err(StoppedError::NoLog(log.to_owned()));
+        return Err(OpenStoppedMemberError::NoLog(log.to_owned()));
     }
     let data = Disk::private(&folder);
     let log = wal_dir.map(|folder| LogFolder { disk: Disk::private(folder), draw: unforeseen });
     match open_keyspace(Folders { data: data.clone(), log }, LogOptions::default(), DataOptions::default()) {
         Ok(OpenedKeyspace::Member(store)) => Ok((*store, data)),
         Ok(_) => Err(nobody()),
-        Err(OpenError::LogApart { log, .. }) => Err(StoppedError::LogApart { folder, log }),
+        Err(OpenError::LogApart { log, .. }) => Err(OpenStoppedMemberError::LogApart { folder, log }),
         Err(error) => Err(StartError::from(error).into()),
     }
 }
 
-fn refuse_others(folder: &Path, owner: u32, me: u32) -> Result<(), StoppedError> {
-    if owner == me { Ok(()) } else { Err(StoppedError::Owner { folder: folder.to_owned(), owner, me }) }
+fn refuse_others(folder: &Path, owner: u32, me: u32) -> Result<(), OpenStoppedMemberError> {
+    if owner == me { Ok(()) } else { Err(OpenStoppedMemberError::Owner { folder: folder.to_owned(), owner, me }) }
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@
 use super::disk::{ExportError, cluster, write_moment};
 use super::error::StartError;
 use super::go_guard;
-use super::stopped::{self, StoppedError};
+use super::stopped::{self, OpenStoppedMemberError};
 use bolt::Writer;
 use consensus::{Position, Promise};
 use etcd::v2_store;
@@ -37,10 +37,10 @@ const READ_BYTES: usize = 8 << 20;
 
 /// An error from converting a folder for Go etcd.
 #[derive(Debug, thiserror::Error)]
-pub enum ToEtcdError {
+pub enum FolderConversionError {
     /// The folder cannot be opened.
     #[error(transparent)]
-    Stopped(#[from] StoppedError),
+    Stopped(#[from] OpenStoppedMemberError),
     /// Something has the place of what is to come there.
     #[error("{} is in the way; put it aside, or delete it if nobody needs it", .0.display())]
     InTheWay(PathBuf),
@@ -63,14 +63,14 @@ pub enum ToEtcdError {
 }
 
 /// Gives a stopped member's folder to Go etcd. Returns where our own files are.
-pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, ToEtcdError> {
+pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, FolderConversionError> {
     let (go, aside, scratch) = (data_dir.join(GO), data_dir.join(ASIDE), data_dir.join(SCRATCH));
     // It is there until all is done.
     let begun = go.is_dir() && scratch.exists() && !scratch.join(GO).exists();
     if !begun {
         let (store, _) = stopped::open(data_dir, wal_dir)?;
         if let Some(taken) = [(&go, go.is_dir()), (&aside, aside.exists())].into_iter().find(|(_, taken)| *taken) {
-            return Err(ToEtcdError::InTheWay(taken.0.clone()));
+            return Err(FolderConversionError::InTheWay(taken.0.clone()));
         }
         remove(&scratch)?;
         make(&store, &scratch.join(GO)).and_then(|()| sync(&scratch)).and_then(|()| sync(data_dir)).inspect_err(|_| {
@@ -93,7 +93,7 @@ pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, 
 }
 
 /// Makes a Go member's folder, durably.
-fn make(store: &KeyspaceStore, folder: &Path) -> Result<(), ToEtcdError> {
+fn make(store: &KeyspaceStore, folder: &Path) -> Result<(), FolderConversionError> {
     let (snap, wal) = (folder.join("snap"), folder.join("wal"));
     [&snap, &wal].into_iter().try_for_each(|folder| create(folder))?;
 
@@ -115,7 +115,7 @@ fn make(store: &KeyspaceStore, folder: &Path) -> Result<(), ToEtcdError> {
     [&snap, &wal, folder].into_iter().try_for_each(sync)
 }
 
-fn write_log<W: Write>(store: &KeyspaceStore, applied: Position, out: W, path: &Path) -> Result<W, ToEtcdError> {
+fn write_log<W: Write>(store: &KeyspaceStore, applied: Position, out: W, path: &Path) -> Result<W, FolderConversionError> {
     let written = |result: io::Result<_>| result.map_err(disk("write", path));
     let identity: Identity = store.identity;
     let mut log = WalWriter::new(out, identity.member(), identity.cluster()).map_err(disk("write", path))?;
@@ -136,15 +136,15 @@ fn write_log<W: Write>(store: &KeyspaceStore, applied: Position, out: W, path: &
     log.finish().map_err(disk("write", path))
 }
 
-fn new_file(path: &Path) -> Result<File, ToEtcdError> {
+fn new_file(path: &Path) -> Result<File, FolderConversionError> {
     File::options().read(true).write(true).create_new(true).open(path).map_err(disk("create", path))
 }
 
-fn create(folder: &Path) -> Result<(), ToEtcdError> {
+fn create(folder: &Path) -> Result<(), FolderConversionError> {
     DirBuilder::new().mode(0o700).recursive(true).create(folder).map_err(disk("create", folder))
 }
 
-fn remove(path: &Path) -> Result<(), ToEtcdError> {
+fn remove(path: &Path) -> Result<(), FolderConversionError> {
     let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(disk("remove", path)(error)),
@@ -152,17 +152,17 @@ fn remove(path: &Path) -> Result<(), ToEtcdError> {
     }
 }
 
-fn rename(from: &Path, to: &Path) -> Result<(), ToEtcdError> {
+fn rename(from: &Path, to: &Path) -> Result<(), FolderConversionError> {
     fs::rename(from, to).map_err(disk("rename", from))
 }
 
-fn sync(folder: &Path) -> Result<(), ToEtcdError> {
+fn sync(folder: &Path) -> Result<(), FolderConversionError> {
     File::open(folder).and_then(|open| open.sync_all()).map_err(disk("sync", folder))
 }
 
-fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ToEtcdError {
+fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConversionError {
     let path = path.to_owned();
-    move |source| ToEtcdError::Disk { what, path, source }
+    move |source| FolderConversionError::Disk { what, path, source }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use crate::support::{Client, Cluster, local};
 use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd::pb::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest};
-use etcd_server::{Config, StopError};
+use etcd_server::{Config, FatalError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -295,5 +295,5 @@ async fn a_task_that_panics_beside_the_loop_ends_the_member() {
     cluster.run(0).await;
     let ended =
         tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().ended()).await.expect("it ends");
-    assert!(matches!(ended, Err(StopError::Panicked)), "{ended:?}");
+    assert!(matches!(ended, Err(FatalError::Panicked)), "{ended:?}");
 }

@@ -9,7 +9,7 @@ use etcd::pb::etcdserverpb::{
 use etcd::pb::health::HealthCheckRequest;
 use etcd::pb::health::health_client::HealthClient;
 use etcd::url::Url;
-use etcd_server::{ClusterState, Config, StartError, StopError};
+use etcd_server::{ClusterState, Config, FatalError, StartError};
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 
@@ -139,14 +139,14 @@ async fn who_is_removed_hears_of_it_and_stops() {
     // Healthy for long enough.
     until("it cannot be removed", async || remove(&client, id).await.is_ok()).await;
     let ended = cluster.members[leader].as_mut().unwrap().ended().await;
-    assert!(matches!(ended, Err(StopError::Removed)), "{ended:?}");
+    assert!(matches!(ended, Err(FatalError::Removed)), "{ended:?}");
     cluster.members[leader] = None;
     until("nobody leads", async || client.put("after", "1").await.is_ok()).await;
     assert_eq!(list(&client).await.len(), 2);
     assert_eq!(remove(&client, id).await.unwrap_err().message(), "etcdserver: member not found");
     // With its old folder it learns of it again.
     let mut member = etcd_server::Member::start(cluster.configs[leader].clone()).await.unwrap();
-    assert!(matches!(member.ended().await, Err(StopError::Removed)));
+    assert!(matches!(member.ended().await, Err(FatalError::Removed)));
 }
 
 #[tokio::test]

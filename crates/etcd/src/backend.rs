@@ -31,18 +31,18 @@ pub const KEYS: &str = "key";
 
 /// A bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Bucket {
+pub struct BucketContents {
     /// Its name.
     pub name: &'static str,
     /// Keys and values, in order.
     pub rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-impl Bucket {
-    fn new(name: &'static str, rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Bucket {
+impl BucketContents {
+    fn new(name: &'static str, rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> BucketContents {
         let mut rows: Vec<_> = rows.into_iter().collect();
         rows.sort_unstable();
-        Bucket { name, rows }
+        BucketContents { name, rows }
     }
 }
 
@@ -51,15 +51,15 @@ fn big(number: u64) -> Vec<u8> {
 }
 
 /// The buckets before the keys, in order.
-pub fn before_keys(head: &SnapshotHead) -> [Bucket; 5] {
+pub fn before_keys(head: &SnapshotHead) -> [BucketContents; 5] {
     let version = head.cluster_version.iter().map(|version| (b"clusterVersion".to_vec(), version.clone().into_bytes()));
     let [auth, roles, users] = auth::buckets(&head.auth);
-    let alarms = Bucket::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
-    [alarms, auth, roles, users, Bucket::new("cluster", version)]
+    let alarms = BucketContents::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
+    [alarms, auth, roles, users, BucketContents::new("cluster", version)]
 }
 
 /// The buckets behind them, in order.
-pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Bucket; 4] {
+pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [BucketContents; 4] {
     let member = |member: &keyspace::Member| {
         (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
     };
@@ -74,10 +74,13 @@ pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Bucket
         meta.extend([&b"finishedCompactRev"[..], b"scheduledCompactRev"].map(|key| (key.to_vec(), revision.clone())));
     }
     [
-        Bucket::new("lease", leases.iter().map(|&(id, terms)| (big(id.cast_unsigned()), lease(id, terms)))),
-        Bucket::new("members", head.members.iter().map(member)),
-        Bucket::new("members_removed", head.removed.iter().map(|id| (format!("{id:x}").into_bytes(), b"removed".to_vec()))),
-        Bucket::new("meta", meta),
+        BucketContents::new("lease", leases.iter().map(|&(id, terms)| (big(id.cast_unsigned()), lease(id, terms)))),
+        BucketContents::new("members", head.members.iter().map(member)),
+        BucketContents::new(
+            "members_removed",
+            head.removed.iter().map(|id| (format!("{id:x}").into_bytes(), b"removed".to_vec())),
+        ),
+        BucketContents::new("meta", meta),
     ]
 }
 

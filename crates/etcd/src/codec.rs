@@ -20,7 +20,7 @@ use crate::pb::membershippb;
 use crate::{Malformed, v2};
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId};
-use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Caller, Command, Downgrade, LeaseCheckpoint, LeaseGrantRequest};
+use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Caller, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest};
 use prost::Message as _;
 
 /// A decoded log entry.
@@ -79,7 +79,7 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
             request.lease_checkpoint = Some(pb::LeaseCheckpointRequest { checkpoints: checkpoints.collect() });
         }
         Command::Alarm(alarm) => request.alarm = Some(alarm.into()),
-        Command::Downgrade(Downgrade { enabled, version }) => {
+        Command::Downgrade(DowngradeState { enabled, version }) => {
             let info = membershippb::DowngradeInfoSetRequest { enabled: *enabled, ver: version.clone() };
             request.downgrade_info_set = Some(info);
         }
@@ -180,7 +180,7 @@ fn command(mut request: InternalRaftRequest) -> Result<Option<Command>, Malforme
         let membershippb::Attributes { name, client_urls } = set.member_attributes.unwrap_or_default();
         Command::MemberAttributes { id: set.member_id, name, client_urls }
     } else if let Some(membershippb::DowngradeInfoSetRequest { enabled, ver }) = request.downgrade_info_set.take() {
-        Command::Downgrade(Downgrade { enabled, version: ver })
+        Command::Downgrade(DowngradeState { enabled, version: ver })
     } else if let Some(asked) = auth::decode(&mut request)? {
         Command::Auth(asked)
     } else if request.downgrade_version_test.is_some() {

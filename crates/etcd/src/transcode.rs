@@ -13,5 +13,5 @@ mod to_json;
 mod wire;
 
 pub use from_json::from_json;
-pub use schema::{MessageType, MethodType};
+pub use schema::{MessageType, MethodDescriptor};
 pub use to_json::{JsonForm, to_json};

@@ -73,7 +73,7 @@ pub enum WalError {
 }
 
 /// A segment that is read from front to back.
-pub struct Segment<R> {
+pub struct SegmentReader<R> {
     source: R,
     length: u64,
     offset: u64,
@@ -120,10 +120,10 @@ struct SnapshotRecord {
     term: Option<u64>,
 }
 
-impl<R: Read> Segment<R> {
+impl<R: Read> SegmentReader<R> {
     /// A segment of so many bytes. `is_last`: no other follows it.
-    pub fn new(source: R, length: u64, is_last: bool) -> Segment<R> {
-        Segment { source, length, offset: 0, is_last }
+    pub fn new(source: R, length: u64, is_last: bool) -> SegmentReader<R> {
+        SegmentReader { source, length, offset: 0, is_last }
     }
 
     fn damaged(&self, what: impl Into<String>) -> WalError {
@@ -170,7 +170,7 @@ impl<R: Read> Segment<R> {
 
 impl WalReader {
     /// The next record of a segment; `None` after the last, where the next segment has to follow.
-    pub fn next<R: Read>(&mut self, segment: &mut Segment<R>) -> Result<Option<Record>, WalError> {
+    pub fn next<R: Read>(&mut self, segment: &mut SegmentReader<R>) -> Result<Option<Record>, WalError> {
         loop {
             let Some((bytes, length)) = segment.frame()? else { return Ok(None) };
             let record = match self.decode(&bytes[..length]) {
@@ -259,7 +259,7 @@ mod tests {
     fn read(segments: &[&[u8]]) -> Result<Vec<Record>, WalError> {
         let (mut reader, mut found) = (WalReader::default(), Vec::new());
         for (number, bytes) in segments.iter().enumerate() {
-            let mut segment = Segment::new(*bytes, bytes.len() as u64, number + 1 == segments.len());
+            let mut segment = SegmentReader::new(*bytes, bytes.len() as u64, number + 1 == segments.len());
             while let Some(record) = reader.next(&mut segment)? {
                 found.push(record);
             }

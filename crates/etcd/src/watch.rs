@@ -3,14 +3,14 @@
 use crate::kv::Header;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
-use keyspace::{Change, KeyValue, WatchEvent, WatchPayload, WatchRequest, WatchResponse};
+use keyspace::{Change, CreateWatchRequest, KeyValue, WatchEvent, WatchPayload, WatchResponse};
 use pb::watch_create_request::FilterType;
 use prost::Message;
 
 /// What a client asks for. Filters that are none are not heeded (v3rpc's FiltersFromRequest).
-pub fn watch_request(request: pb::WatchCreateRequest) -> WatchRequest {
+pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
     let has = |filter: FilterType| request.filters.contains(&filter.into());
-    WatchRequest {
+    CreateWatchRequest {
         no_put: has(FilterType::Noput),
         no_delete: has(FilterType::Nodelete),
         key: request.key,

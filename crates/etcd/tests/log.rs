@@ -7,7 +7,7 @@ use etcd::codec::{self, DecodedEntry};
 use etcd::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
 use etcd::pb::membershippb;
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Command, CompactRequest, Compare, DeleteRangeRequest, Downgrade, LeaseCheckpoint,
+    AlarmAction, AlarmKind, AlarmRequest, Command, CompactRequest, Compare, DeleteRangeRequest, DowngradeState, LeaseCheckpoint,
     LeaseGrantRequest, Member, MemberChange, Op, Operand, PutRequest, RangeRequest, Relation, SortOrder, SortTarget, TxnRequest,
 };
 use proptest::collection::vec;
@@ -131,8 +131,9 @@ fn command() -> impl Strategy<Value = Command> {
         change.prop_map(Command::Member),
         member().prop_map(|Member { id, name, client_urls, .. }| Command::MemberAttributes { id, name, client_urls }),
         "[0-9]\\.[0-9]\\.0".prop_map(Command::ClusterVersion),
-        (any::<bool>(), option::of("3\\.[0-9]\\.0"))
-            .prop_map(|(enabled, version)| { Command::Downgrade(Downgrade { enabled, version: version.unwrap_or_default() }) }),
+        (any::<bool>(), option::of("3\\.[0-9]\\.0")).prop_map(|(enabled, version)| {
+            Command::Downgrade(DowngradeState { enabled, version: version.unwrap_or_default() })
+        }),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use consensus::Chance;
 use etcd::pb::DESCRIPTORS;
-use etcd::transcode::{JsonForm, MessageType, MethodType, from_json, to_json};
+use etcd::transcode::{JsonForm, MessageType, MethodDescriptor, from_json, to_json};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
 use serde_json::{Map, Value, json};
@@ -67,7 +67,7 @@ fn every_method_reads_and_writes_what_protobufs_rules_say() {
     let (mut chance, mut taken, mut refused) = (Chance::new(1), 0, 0);
     for service in DescriptorPool::decode(DESCRIPTORS).unwrap().services() {
         for method in service.methods() {
-            let ours = MethodType::named(&format!("{}/{}", service.full_name(), method.name())).unwrap();
+            let ours = MethodDescriptor::named(&format!("{}/{}", service.full_name(), method.name())).unwrap();
             assert_eq!((ours.takes_many, ours.answers_many), (method.is_client_streaming(), method.is_server_streaming()));
             for (ours, theirs) in [(ours.input, method.input()), (ours.output, method.output())] {
                 assert_eq!(ours.name(), theirs.full_name());

@@ -36,16 +36,16 @@ thread_local! {
 }
 
 /// The byte stream under a connection.
-pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+pub trait AsyncReadWrite: AsyncRead + AsyncWrite + Unpin + Send {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> AsyncReadWrite for S {}
 
 /// Creates a call for each request.
 pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> Call + Send>;
 
 /// A client's connection. The future ends with it, and drops the calls that are left.
 pub struct Connection {
-    socket: Box<dyn Socket>,
+    socket: Box<dyn AsyncReadWrite>,
     service: Service,
     shared: Arc<SharedConnection>,
     calls: OpenCalls,
@@ -63,7 +63,7 @@ pub struct Connection {
 
 impl Connection {
     /// Serves a client whose [`PREFACE`](crate::PREFACE) has been read from `socket`.
-    pub fn new(socket: Box<dyn Socket>, settings: Settings, service: Service) -> Connection {
+    pub fn new(socket: Box<dyn AsyncReadWrite>, settings: Settings, service: Service) -> Connection {
         let shared = Arc::new(SharedConnection::new(State::new(settings)));
         Connection {
             socket,

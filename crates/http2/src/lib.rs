@@ -24,7 +24,7 @@ mod send;
 mod state;
 
 pub use body::{Cancelled, RequestBody};
-pub use connection::{Connection, Service, Socket};
+pub use connection::{AsyncReadWrite, Connection, Service};
 pub use frame::PREFACE;
 pub use head::Head;
 pub use hpack::HeaderBlock;

@@ -1,7 +1,8 @@
 //! Queries and response types.
 
 use crate::{
-    Alarm, AuthAnswer, Credentials, Downgrade, KeyspaceError, LeaseCounts, Member, Privilege, RangeRequest, Renewal, TxnRequest,
+    Alarm, AuthAnswer, DowngradeState, KeyspaceError, LeaseCounts, Member, Privilege, RangeRequest, Renewal, StoredPasswordHash,
+    TxnRequest,
 };
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -121,8 +122,8 @@ pub enum Answer {
         /// What is said.
         answer: AuthAnswer,
     },
-    /// To `Query::Credentials`.
-    Credentials(Credentials),
+    /// To `Query::StoredPasswordHash`.
+    Credentials(StoredPasswordHash),
     /// To `Query::Status`.
     Status(Status),
     /// To `Query::Lease`. `None`: there is none.
@@ -130,7 +131,7 @@ pub enum Answer {
         /// The revision now.
         revision: i64,
         /// The lease.
-        lease: Option<LeaseAnswer>,
+        lease: Option<TimeToLiveAnswer>,
     },
     /// To `Query::LeaseRenew`; a lease that does not exist is [`KeyspaceError::LeaseNotFound`].
     LeaseRenewal(Renewal),
@@ -239,7 +240,7 @@ pub struct MembersAnswer {
 
 /// The response to a lease query.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct LeaseAnswer {
+pub struct TimeToLiveAnswer {
     /// Its id.
     pub id: i64,
     /// What was granted, in seconds.
@@ -284,7 +285,7 @@ pub struct Status {
     /// The version that all members speak; `None` until it is agreed.
     pub cluster_version: Option<String>,
     /// The allowed downgrade.
-    pub downgrade: Downgrade,
+    pub downgrade: DowngradeState,
     /// Raised alarms, in order.
     pub alarms: Vec<Alarm>,
 }

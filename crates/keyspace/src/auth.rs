@@ -24,7 +24,7 @@ mod reversed_range;
 mod role;
 mod spans;
 
-pub use answer::{AuthAnswer, Credentials};
+pub use answer::{AuthAnswer, StoredPasswordHash};
 pub(crate) use authorize::root;
 pub use error::AuthError;
 pub use login_event::LoginEvent;
@@ -198,7 +198,7 @@ impl AuthStore {
     }
 
     /// What a password is to be compared with.
-    pub(crate) fn credentials(&self, name: &[u8]) -> Result<Credentials, AuthError> {
+    pub(crate) fn credentials(&self, name: &[u8]) -> Result<StoredPasswordHash, AuthError> {
         if !self.is_enabled() {
             return Err(AuthError::NotEnabled);
         }
@@ -206,7 +206,7 @@ impl AuthStore {
         if user.no_password == Some(true) {
             return Err(AuthError::NoPasswordUser);
         }
-        Ok(Credentials { password: user.password.clone(), revision: self.revision })
+        Ok(StoredPasswordHash { password: user.password.clone(), revision: self.revision })
     }
 
     fn add_user(&mut self, name: Bytes, password: Option<PasswordHash>, no_password: bool) -> Result<AuthAnswer, AuthError> {

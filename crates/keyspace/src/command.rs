@@ -46,7 +46,7 @@ pub enum Command {
     /// The version that all members speak, such as `3.5.0`.
     ClusterVersion(String),
     /// A downgrade of the cluster is allowed, or no longer. Kept as data: nothing here depends on it.
-    Downgrade(Downgrade),
+    Downgrade(DowngradeState),
     /// A question or a change about users and roles.
     Auth(AuthRequest),
     /// A command of an authenticated user. Permissions are checked when it is applied. Never nested.
@@ -128,7 +128,7 @@ pub struct Alarm {
 
 /// Whether the cluster may be downgraded, and to what.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Downgrade {
+pub struct DowngradeState {
     /// Whether.
     pub enabled: bool,
     /// To what, such as `3.4.0`.

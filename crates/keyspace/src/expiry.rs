@@ -14,7 +14,7 @@
 //!
 //! What is decided here is a command of this leader in this term: the replica proposes it, or forgets it with the term.
 
-use crate::leases::{LeaseTtl, Leases};
+use crate::leases::{Leases, StoredLeaseTtl};
 use crate::{Command, LeaseCheckpoint};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -169,7 +169,7 @@ impl LeaseExpiry {
     pub(crate) fn lead(&mut self, now: Instant, leases: &Leases) {
         self.now = now;
         let settings = self.settings;
-        let left = |terms: LeaseTtl| if self.begins_whole() { terms.ttl } else { terms.left() };
+        let left = |terms: StoredLeaseTtl| if self.begins_whole() { terms.ttl } else { terms.left() };
         let mut ends: Vec<(Instant, i64)> =
             leases.terms().map(|(id, terms)| (now + seconds(left(terms).max(1)) + settings.extension, id)).collect();
         ends.sort_unstable();
@@ -252,7 +252,7 @@ impl LeaseExpiry {
     }
 
     /// A sign of life, to be asked for only once it is certain that this member leads. `applied` is the last entry applied.
-    pub(crate) fn renew(&mut self, id: i64, terms: LeaseTtl, applied: u64) -> Renewal {
+    pub(crate) fn renew(&mut self, id: i64, terms: StoredLeaseTtl, applied: u64) -> Renewal {
         let Some(clocks) = &mut self.leading else { return Renewal::NotLeader };
         let Some(&clock) = clocks.clocks.get(&id) else { return Renewal::NotLeader };
         // etcd's Renew waits for the end of a lease that has run out, whether that is decided already or about to be.

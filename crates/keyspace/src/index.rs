@@ -1,7 +1,7 @@
 //! The index: every key, and at which revisions it was changed.
 
 use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
-use crate::shared_map::{Counted, Leaf, LiveCount, SharedMap};
+use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
 
@@ -150,22 +150,23 @@ impl Index {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         let (mut next_leaf, mut later) = (None, None);
         loop {
-            next_leaf = self.keys.edit(next_leaf.as_ref().unwrap_or(first), |Leaf { entries, mut at, next, counted, .. }| {
-                while let Some((key, history)) = entries.get_mut(at) {
-                    if is_behind(key, range) {
-                        return None;
-                    }
-                    match visit(key, history, counted) {
-                        ForgetOutcome::Some => at += 1,
-                        ForgetOutcome::Nothing => drop(entries.remove(at)),
-                        ForgetOutcome::More => {
-                            later = Some(key.clone());
+            next_leaf =
+                self.keys.edit(next_leaf.as_ref().unwrap_or(first), |LeafMut { entries, mut at, next, counted, .. }| {
+                    while let Some((key, history)) = entries.get_mut(at) {
+                        if is_behind(key, range) {
                             return None;
                         }
+                        match visit(key, history, counted) {
+                            ForgetOutcome::Some => at += 1,
+                            ForgetOutcome::Nothing => drop(entries.remove(at)),
+                            ForgetOutcome::More => {
+                                later = Some(key.clone());
+                                return None;
+                            }
+                        }
                     }
-                }
-                next.filter(|next| !is_behind(next, range)).cloned()
-            });
+                    next.filter(|next| !is_behind(next, range)).cloned()
+                });
             if next_leaf.is_none() {
                 return later;
             }
@@ -174,7 +175,7 @@ impl Index {
 }
 
 /// Adds a mark to the history of a key, which may be new.
-fn enter(leaf: Leaf<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, lease: i64) -> PutOutcome {
+fn enter(leaf: LeafMut<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, lease: i64) -> PutOutcome {
     let mut was_alive = false;
     if leaf.has_key {
         was_alive = leaf.entries[leaf.at].1.is_alive();

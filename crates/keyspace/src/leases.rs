@@ -1,7 +1,7 @@
 //! Lease data: the granted leases and their attached keys. Their timers are kept elsewhere.
 
 use crate::row::encode_lease;
-use crate::{KeyspaceError, LeaseAnswer};
+use crate::{KeyspaceError, TimeToLiveAnswer};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -13,14 +13,14 @@ const MAX_TTL: i64 = 9_000_000_000;
 
 /// The TTL of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LeaseTtl {
+pub struct StoredLeaseTtl {
     /// What was granted, in seconds.
     pub ttl: i64,
     /// What the last checkpoint left, in seconds; 0: no checkpoint yet.
     pub remaining_ttl: i64,
 }
 
-impl LeaseTtl {
+impl StoredLeaseTtl {
     /// What a leader that begins to lead starts from, in seconds.
     pub(crate) fn left(&self) -> i64 {
         if self.remaining_ttl > 0 { self.remaining_ttl } else { self.ttl }
@@ -29,7 +29,7 @@ impl LeaseTtl {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Lease {
-    terms: LeaseTtl,
+    terms: StoredLeaseTtl,
     keys: BTreeSet<Bytes>,
 }
 
@@ -38,7 +38,7 @@ struct Lease {
 pub(crate) struct Leases {
     leases: BTreeMap<i64, Lease>,
     /// For each snapshot in progress, what the leases that changed since it began were like: `None` if there was none.
-    before: SmallMap<u64, BTreeMap<i64, Option<LeaseTtl>>>,
+    before: SmallMap<u64, BTreeMap<i64, Option<StoredLeaseTtl>>>,
     /// The leases that changed since the last flush; `None` if nobody flushes.
     touched: Option<BTreeSet<i64>>,
     /// The least that is granted, in seconds.
@@ -57,12 +57,12 @@ impl Leases {
         self.leases.contains_key(&id)
     }
 
-    pub(crate) fn get(&self, id: i64) -> Option<LeaseTtl> {
+    pub(crate) fn get(&self, id: i64) -> Option<StoredLeaseTtl> {
         self.leases.get(&id).map(|lease| lease.terms)
     }
 
     /// All leases, in order of id.
-    pub(crate) fn terms(&self) -> impl Iterator<Item = (i64, LeaseTtl)> {
+    pub(crate) fn terms(&self) -> impl Iterator<Item = (i64, StoredLeaseTtl)> {
         self.leases.iter().map(|(&id, lease)| (id, lease.terms))
     }
 
@@ -75,9 +75,9 @@ impl Leases {
         self.leases.get(&id).into_iter().flat_map(|lease| &lease.keys)
     }
 
-    pub(crate) fn answer(&self, id: i64, keys: bool) -> Option<LeaseAnswer> {
+    pub(crate) fn answer(&self, id: i64, keys: bool) -> Option<TimeToLiveAnswer> {
         let lease = self.leases.get(&id)?;
-        Some(LeaseAnswer {
+        Some(TimeToLiveAnswer {
             id,
             granted_ttl: lease.terms.ttl,
             remaining_ttl: lease.terms.remaining_ttl,
@@ -99,7 +99,7 @@ impl Leases {
         }
         let ttl = ttl.max(self.min_ttl);
         self.remember(id);
-        self.restore(id, LeaseTtl { ttl, remaining_ttl: 0 });
+        self.restore(id, StoredLeaseTtl { ttl, remaining_ttl: 0 });
         Ok(ttl)
     }
 
@@ -141,7 +141,7 @@ impl Leases {
     /// The leases that changed since this was last called, as rows; `None` for those that ended.
     pub(crate) fn take_touched(&mut self) -> Vec<(i64, Option<Bytes>)> {
         let touched = self.touched.as_mut().map(core::mem::take).unwrap_or_default();
-        let row = |terms: LeaseTtl| {
+        let row = |terms: StoredLeaseTtl| {
             let mut row = Vec::new();
             encode_lease(terms, &mut row);
             Bytes::from(row)
@@ -150,7 +150,7 @@ impl Leases {
     }
 
     /// Takes in a lease from a snapshot.
-    pub(crate) fn restore(&mut self, id: i64, terms: LeaseTtl) {
+    pub(crate) fn restore(&mut self, id: i64, terms: StoredLeaseTtl) {
         if let Some(touched) = &mut self.touched {
             touched.insert(id);
         }
@@ -167,7 +167,7 @@ impl Leases {
     }
 
     /// The first lease after `after` that existed when `snapshot` began, as it was then.
-    pub(crate) fn next_pinned(&self, snapshot: u64, mut after: Option<i64>) -> Option<(i64, LeaseTtl)> {
+    pub(crate) fn next_pinned(&self, snapshot: u64, mut after: Option<i64>) -> Option<(i64, StoredLeaseTtl)> {
         let before = self.before.get(&snapshot)?;
         loop {
             let bounds = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);

@@ -59,24 +59,24 @@ mod watch;
 mod write;
 
 pub use answer::{
-    Answer, DeleteRangeAnswer, HashKv, KeyValue, LeaseAnswer, MembersAnswer, OpAnswer, OperationCounts, PutAnswer, Query,
-    RangeAnswer, Response, Status, TxnAnswer,
+    Answer, DeleteRangeAnswer, HashKv, KeyValue, MembersAnswer, OpAnswer, OperationCounts, PutAnswer, Query, RangeAnswer,
+    Response, Status, TimeToLiveAnswer, TxnAnswer,
 };
 pub use auth::{
-    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, Credentials, LoginEvent, PasswordHash, Permission, PermissionKind,
-    Privilege, ROOT, Role, User,
+    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind, Privilege, ROOT,
+    Role, StoredPasswordHash, User,
 };
 pub use build::{KeyspaceBuilder, RowError};
 pub use check::{MAX_TXN_OPS, check_delete_range, check_put, check_range, check_txn};
 pub use command::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, Downgrade, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
 };
 pub use error::KeyspaceError;
 pub use expiry::{LeaseCounts, LeaseSettings, Renewal, TTL_BUCKETS};
 pub use flush::Flush;
 use hash::CompactionHash;
 pub use hash::{HashInProgress, etcd_row};
-pub use leases::LeaseTtl as LeaseTerms;
+pub use leases::StoredLeaseTtl as LeaseTerms;
 pub use members::Member;
 pub use range::KeyRange;
 pub use read_view::{RangeCursor, ReadView};
@@ -86,11 +86,12 @@ pub use request::{
 };
 pub use restore::SnapshotHead;
 pub use revision::Revision;
-pub use shared_map::{Counted, Leaf, LiveCount, SharedMap};
+pub use shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
 pub use values::{Change, MemoryValues, ReadValues, SharedValues, UnwrittenChanges, Values};
 pub use watch::{
-    Page, PageRequest, StreamId, WatchEvent, WatchOptions, WatchPayload, WatchRefusal, WatchRequest, WatchResponse, Watches,
+    CreateWatchRequest, Page, PageRequest, StreamId, WatchEvent, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings,
+    Watches,
 };
 
 use crate::alarms::Alarms;
@@ -131,7 +132,7 @@ pub struct Keyspace<V = MemoryValues> {
     members: Members,
     alarms: Alarms,
     cluster_version: Option<String>,
-    downgrade: Downgrade,
+    downgrade: DowngradeState,
     auth: Auth,
     /// A command that is applied in parts.
     unfinished: Option<UnfinishedCommand>,
@@ -188,7 +189,7 @@ impl<V: Values> Keyspace<V> {
             members: Members::default(),
             alarms: Alarms::default(),
             cluster_version: None,
-            downgrade: Downgrade::default(),
+            downgrade: DowngradeState::default(),
             auth: Auth::default(),
             unfinished: None,
             unanswered: SmallMap::new(),
@@ -418,7 +419,7 @@ impl<V: Values> StateMachine for Keyspace<V> {
             Query::Members => Ok(Answer::Members(self.members.answer())),
             Query::Status => Ok(Answer::Status(self.status())),
             Query::Lease { id, keys } => {
-                let lease = self.leases.answer(id, keys).map(|lease| LeaseAnswer { left: self.expiry.left(id), ..lease });
+                let lease = self.leases.answer(id, keys).map(|lease| TimeToLiveAnswer { left: self.expiry.left(id), ..lease });
                 Ok(Answer::Lease { revision, lease })
             }
             Query::LeaseCounts => Ok(Answer::LeaseCounts(Box::new(self.expiry.tally))),

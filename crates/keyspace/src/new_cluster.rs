@@ -2,7 +2,7 @@
 
 use crate::members::Members;
 use crate::restore::MAX_COUNT;
-use crate::{CompactRequest, Downgrade, Keyspace, KeyspaceError, Member, Values};
+use crate::{CompactRequest, DowngradeState, Keyspace, KeyspaceError, Member, Values};
 use consensus::{Position, SmallSet};
 
 impl<V: Values> Keyspace<V> {
@@ -12,7 +12,7 @@ impl<V: Values> Keyspace<V> {
         self.applied = beginning;
         self.members = Members::from_parts(members, SmallSet::new());
         self.cluster_version = None;
-        self.downgrade = Downgrade::default();
+        self.downgrade = DowngradeState::default();
     }
 
     /// Raises the newest revision by `by`, and compacts at it. Otherwise clients that have seen later revisions would wait for revisions that they

@@ -7,10 +7,10 @@ use crate::alarms::{AlarmRestriction, Alarms};
 use crate::auth::frames;
 use crate::checksum::Checksum;
 use crate::history::KeyRevision;
-use crate::leases::LeaseTtl;
+use crate::leases::StoredLeaseTtl;
 use crate::members::Members;
 use crate::snapshot::{MAGIC, VERSION, alarm_number, kind};
-use crate::{Alarm, AlarmKind, AuthStore, Change, Downgrade, KeyValue, Keyspace, Member, Revision, Values};
+use crate::{Alarm, AlarmKind, AuthStore, Change, DowngradeState, KeyValue, Keyspace, Member, Revision, Values};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::{Buf, Bytes};
@@ -82,7 +82,7 @@ pub struct SnapshotHead {
     pub auth: AuthStore,
     pub(crate) alarms: SmallSet<Alarm>,
     pub(crate) guard: AlarmRestriction,
-    pub(crate) downgrade: Downgrade,
+    pub(crate) downgrade: DowngradeState,
 }
 
 impl SnapshotHead {
@@ -148,7 +148,7 @@ impl SnapshotHead {
             2 => AlarmRestriction::Corrupt,
             _ => return Err(expected(header.offset, "a guard")),
         };
-        let downgrade = Downgrade { enabled: header.flag()?, version: header.string()? };
+        let downgrade = DowngradeState { enabled: header.flag()?, version: header.string()? };
         let cluster_version = Some(header.string()?).filter(|version| !version.is_empty());
         let (members, removed, alarms, auth) = (Vec::new(), SmallSet::new(), SmallSet::new(), AuthStore::default());
         Ok(SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth })
@@ -211,7 +211,7 @@ impl<V: Values> RestoreInProgress<V> {
         let id = frame.i64()?;
         frame.check(id != 0 && self.last_lease.is_none_or(|last| last < id), "leases in order")?;
         self.last_lease = Some(id);
-        self.keyspace.leases.restore(id, LeaseTtl { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
+        self.keyspace.leases.restore(id, StoredLeaseTtl { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
         Ok(())
     }
 

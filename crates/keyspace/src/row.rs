@@ -13,7 +13,7 @@
 //! Rows carry no checksum: the storage layer adds its own. A row that cannot be decoded gives `None`.
 
 use crate::history::KeyRevision;
-use crate::leases::LeaseTtl;
+use crate::leases::StoredLeaseTtl;
 use crate::snapshot::{frame, kind, text};
 use crate::varint::{put_varint, take_varint};
 use crate::{Change, KeyValue, Revision};
@@ -93,14 +93,14 @@ pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, 
 }
 
 /// Appends the terms of a lease.
-pub fn encode_lease(terms: LeaseTtl, out: &mut Vec<u8>) {
+pub fn encode_lease(terms: StoredLeaseTtl, out: &mut Vec<u8>) {
     out.put_i64_le(terms.ttl);
     out.put_i64_le(terms.remaining_ttl);
 }
 
 /// The terms of a lease.
-pub fn decode_lease(mut row: &[u8]) -> Option<LeaseTtl> {
-    let terms = LeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
+pub fn decode_lease(mut row: &[u8]) -> Option<StoredLeaseTtl> {
+    let terms = StoredLeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
     row.is_empty().then_some(terms)
 }
 
@@ -174,8 +174,8 @@ mod tests {
             assert_eq!(out.len() as u64, change_frame_bytes(&row));
         }
         let (mut row, mut out) = (Vec::new(), Vec::new());
-        encode_lease(LeaseTtl { ttl: 60, remaining_ttl: 5 }, &mut row);
-        assert_eq!(decode_lease(&row), Some(LeaseTtl { ttl: 60, remaining_ttl: 5 }));
+        encode_lease(StoredLeaseTtl { ttl: 60, remaining_ttl: 5 }, &mut row);
+        assert_eq!(decode_lease(&row), Some(StoredLeaseTtl { ttl: 60, remaining_ttl: 5 }));
         lease_frame(7, &row, &mut out);
         assert_eq!(out.len() as u64, lease_frame_bytes(&row));
         out.clear();

@@ -18,7 +18,7 @@ mod edit;
 mod tests;
 
 pub use count::{Counted, LiveCount};
-pub use edit::Leaf;
+pub use edit::LeafMut;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

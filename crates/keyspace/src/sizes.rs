@@ -1,8 +1,8 @@
 //! Size estimates of queries and answers. They limit how much is held or answered at once.
 
 use crate::{
-    Answer, Command, Compare, KeyValue, LeaseAnswer, Op, OpAnswer, Operand, Privilege, Query, RangeAnswer, RangeRequest,
-    Response, TxnRequest,
+    Answer, Command, Compare, KeyValue, Op, OpAnswer, Operand, Privilege, Query, RangeAnswer, RangeRequest, Response,
+    TimeToLiveAnswer, TxnRequest,
 };
 
 /// To look for a key takes about as long as to copy so many bytes …
@@ -18,7 +18,7 @@ impl Answer {
             Answer::Put(put) => kvs_bytes(put.prev_kv.iter()),
             Answer::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
             Answer::Txn(txn) => ops_bytes(&txn.responses),
-            Answer::Lease { lease: Some(LeaseAnswer { keys, .. }), .. } => {
+            Answer::Lease { lease: Some(TimeToLiveAnswer { keys, .. }), .. } => {
                 keys.iter().map(|key| size_of_val(key) + key.len()).sum()
             }
             Answer::Leases { ids, .. } => size_of_val(&ids[..]),

@@ -30,7 +30,7 @@
 
 use crate::auth::frames;
 use crate::checksum::Checksum;
-use crate::leases::LeaseTtl;
+use crate::leases::StoredLeaseTtl;
 use crate::{AlarmKind, Change, Keyspace, Member, Revision, SnapshotHead, Values};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -237,7 +237,7 @@ fn member_frame(member: &Member, out: &mut Vec<u8>) {
     });
 }
 
-fn lease_frame(id: i64, terms: LeaseTtl, out: &mut Vec<u8>) {
+fn lease_frame(id: i64, terms: StoredLeaseTtl, out: &mut Vec<u8>) {
     frame(kind::LEASE, out, |out| {
         out.extend(id.to_le_bytes());
         out.extend(terms.ttl.to_le_bytes());

@@ -64,9 +64,9 @@ impl<V: ReadValues> View<'_, V> {
         let known = |hit: &FoundKey<'_>| {
             if needs_values { KeyValue::default() } else { hit.mark.without_value(hit.key, hit.lease.unwrap_or_default()) }
         };
-        let mut missing: Vec<MissingValue> = (hits.iter().enumerate())
+        let mut missing: Vec<UnfetchedValue> = (hits.iter().enumerate())
             .filter(|(_, hit)| needs_values || hit.lease.is_none())
-            .map(|(number, hit)| MissingValue { at: hit.mark.at, number })
+            .map(|(number, hit)| UnfetchedValue { at: hit.mark.at, number })
             .collect();
         // In the order in which they were written, so that a file's pages are read once.
         missing.sort_unstable_by_key(|missing| missing.at);
@@ -76,7 +76,8 @@ impl<V: ReadValues> View<'_, V> {
             fetched: 0,
             needs_values,
             keys_only: request.keys_only,
-            by_value: by_value.then_some(Order { descends: request.sort_order == SortOrder::Descend, limit: request.most() }),
+            by_value: by_value
+                .then_some(SortByValue { descends: request.sort_order == SortOrder::Descend, limit: request.most() }),
         })
     }
 
@@ -145,17 +146,17 @@ fn sort(hits: &mut [FoundKey<'_>], target: SortTarget, descends: bool) {
 pub(crate) struct RangeFetch {
     /// What is known so far.
     answer: RangeAnswer,
-    missing: Vec<MissingValue>,
+    missing: Vec<UnfetchedValue>,
     /// How many of them were fetched.
     fetched: usize,
     /// Of what is fetched the lease alone is missing otherwise.
     needs_values: bool,
     keys_only: bool,
-    by_value: Option<Order>,
+    by_value: Option<SortByValue>,
 }
 
 /// A value that is not fetched yet.
-struct MissingValue {
+struct UnfetchedValue {
     /// When it was written.
     at: Revision,
     /// Its place in the answer.
@@ -163,7 +164,7 @@ struct MissingValue {
 }
 
 /// How to sort by value.
-struct Order {
+struct SortByValue {
     descends: bool,
     limit: Option<usize>,
 }
@@ -178,7 +179,7 @@ impl RangeFetch {
             }
             let missing = &missing[..missing.len().min(FETCHED_AT_ONCE).min(*budget)];
             let ats: Vec<Revision> = missing.iter().map(|missing| missing.at).collect();
-            for (&MissingValue { at, number }, change) in missing.iter().zip(values.get_all(&ats)) {
+            for (&UnfetchedValue { at, number }, change) in missing.iter().zip(values.get_all(&ats)) {
                 let kv = fetched(at, change);
                 *budget = budget.saturating_sub(fetching_costs(&kv));
                 if self.needs_values {
@@ -195,7 +196,7 @@ impl RangeFetch {
     /// The answer, once all is fetched.
     pub(crate) fn finish(self) -> RangeAnswer {
         let mut answer = self.answer;
-        if let Some(Order { descends, limit }) = self.by_value {
+        if let Some(SortByValue { descends, limit }) = self.by_value {
             let directed = |ascending: Ordering| if descends { ascending.reverse() } else { ascending };
             answer.kvs.sort_by(|a, b| directed(a.value.cmp(&b.value)));
             answer.kvs.truncate(limit.unwrap_or(usize::MAX));

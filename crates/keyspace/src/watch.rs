@@ -35,7 +35,7 @@ mod tell;
 mod watcher;
 
 pub use page::{Page, PageRequest};
-pub use response::{WatchEvent, WatchPayload, WatchRefusal, WatchRequest, WatchResponse};
+pub use response::{CreateWatchRequest, WatchEvent, WatchPayload, WatchRefusal, WatchResponse};
 pub use stream::StreamId;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -50,7 +50,7 @@ use watcher::{SyncState, Watcher, Watchers};
 
 /// Settings of the watches.
 #[derive(Clone, Debug)]
-pub struct WatchOptions {
+pub struct WatchServerSettings {
     /// The interval of progress notifications for an idle watcher that asked for them. Up to a tenth is added for each stream.
     pub progress_interval: Duration,
     /// About how many bytes a stream holds for a client that does not read: at most …
@@ -65,9 +65,9 @@ pub struct WatchOptions {
     pub page_bytes: usize,
 }
 
-impl Default for WatchOptions {
-    fn default() -> WatchOptions {
-        WatchOptions {
+impl Default for WatchServerSettings {
+    fn default() -> WatchServerSettings {
+        WatchServerSettings {
             progress_interval: Duration::from_secs(10 * 60),
             room_max: 1 << 20,
             room_min: 64 << 10,
@@ -84,7 +84,7 @@ impl Default for WatchOptions {
 /// below it; a stream that has room and watchers that are behind waits in `turns`.
 #[derive(Debug)]
 pub struct Watches {
-    options: WatchOptions,
+    options: WatchServerSettings,
     chance: Chance,
     /// Everything up to this revision was looked at.
     head: i64,
@@ -109,7 +109,7 @@ pub struct Watches {
 
 impl Watches {
     /// No watches, over a machine whose newest revision is `head`. The seed spreads progress notifications.
-    pub fn new(head: i64, options: WatchOptions, seed: u64) -> Watches {
+    pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> Watches {
         Watches {
             options,
             chance: Chance::new(seed),
@@ -151,7 +151,7 @@ impl Watches {
     }
 
     /// Creates a watcher, or says why not. Nothing happens on a stream that is closed, here and below.
-    pub fn create(&mut self, now: Instant, stream: StreamId, request: WatchRequest) {
+    pub fn create(&mut self, now: Instant, stream: StreamId, request: CreateWatchRequest) {
         let head = self.head;
         let Some(interest) = WatchTarget::new(&request.key, &request.range_end) else {
             return self.refuse(stream, WatchRefusal::EmptyRange);
@@ -195,7 +195,7 @@ impl Watches {
     }
 
     /// A stream's client has taken so many bytes ([`WatchResponse::weight`]). To be told at the latest when they are a quarter of
-    /// [`WatchOptions::room_min`].
+    /// [`WatchServerSettings::room_min`].
     pub fn took(&mut self, stream: StreamId, bytes: usize) {
         let Some(held) = self.streams.get_mut(&stream).map(|stream| &mut stream.held) else { return };
         *held = held.checked_sub(bytes).expect("no more is taken than was given");
@@ -239,7 +239,7 @@ impl Watches {
 
     /// How many bytes a stream may hold: its share of what all may hold.
     fn room(&self) -> usize {
-        let WatchOptions { room_min, room_max, room_total, .. } = self.options;
+        let WatchServerSettings { room_min, room_max, room_total, .. } = self.options;
         (room_total / self.streams.len().max(1)).clamp(room_min, room_max.max(room_min))
     }
 

@@ -3,7 +3,7 @@
 use crate::kit::{Machine, put};
 use consensus::StateMachine;
 use keyspace::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Downgrade, KeyspaceError, Member, MemberChange, Query,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, DowngradeState, KeyspaceError, Member, MemberChange, Query,
 };
 
 fn member(id: u64, url: &str) -> Member {
@@ -62,7 +62,7 @@ fn a_member_says_its_name_when_it_starts() {
 #[test]
 fn versions_and_alarms_are_kept() {
     let mut machine = Machine::default();
-    let downgrade = Downgrade { enabled: true, version: "3.4.0".into() };
+    let downgrade = DowngradeState { enabled: true, version: "3.4.0".into() };
     let alarm = |action, alarm| Command::Alarm(AlarmRequest { action, member: 1, alarm });
     machine.apply(Command::ClusterVersion("3.5.0".into())).unwrap();
     machine.apply(Command::Downgrade(downgrade.clone())).unwrap();

@@ -6,8 +6,8 @@ use consensus::{Instant, Position, StateMachine};
 use core::cell::Cell;
 use core::time::Duration;
 use keyspace::{
-    Change, Command, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, Values, WatchOptions, WatchPayload,
-    WatchRefusal, WatchRequest, WatchResponse, Watches,
+    Change, Command, CreateWatchRequest, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, Values,
+    WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings, Watches,
 };
 
 const ONE: StreamId = StreamId(1);
@@ -21,7 +21,7 @@ struct Member {
 }
 
 impl Member {
-    fn new(options: WatchOptions) -> Member {
+    fn new(options: WatchServerSettings) -> Member {
         let mut watches = Watches::new(1, options, 7);
         watches.open(Instant::ZERO, ONE);
         watches.open(Instant::ZERO, TWO);
@@ -51,7 +51,7 @@ impl Member {
         told.iter().filter(|(stream, _)| *stream == ONE).map(|(_, response)| short(response)).collect()
     }
 
-    fn watch(&mut self, request: WatchRequest) -> Vec<String> {
+    fn watch(&mut self, request: CreateWatchRequest) -> Vec<String> {
         self.watches.create(self.now, ONE, request);
         self.told()
     }
@@ -91,7 +91,7 @@ impl Values for Counting {
 
 impl Default for Member {
     fn default() -> Member {
-        Member::new(WatchOptions::default())
+        Member::new(WatchServerSettings::default())
     }
 }
 
@@ -120,22 +120,22 @@ fn short(response: &WatchResponse) -> String {
     format!("{}@{}: {what}", response.watch_id, response.revision)
 }
 
-fn watch(key: &str, range_end: &str, start_revision: i64) -> WatchRequest {
-    WatchRequest { key: bytes(key), range_end: bytes(range_end), start_revision, ..WatchRequest::default() }
+fn watch(key: &str, range_end: &str, start_revision: i64) -> CreateWatchRequest {
+    CreateWatchRequest { key: bytes(key), range_end: bytes(range_end), start_revision, ..CreateWatchRequest::default() }
 }
 
 #[test]
 fn ids_are_counted_from_0_and_step_over_those_that_clients_chose() {
     let mut member = Member::default();
     assert_eq!(member.watch(watch("a", "", 0)), ["0@1: created"]);
-    assert_eq!(member.watch(WatchRequest { watch_id: 1, ..watch("a", "", 0) }), ["1@1: created"]);
-    assert_eq!(member.watch(WatchRequest { watch_id: -7, ..watch("a", "", 0) }), ["-7@1: created"]);
+    assert_eq!(member.watch(CreateWatchRequest { watch_id: 1, ..watch("a", "", 0) }), ["1@1: created"]);
+    assert_eq!(member.watch(CreateWatchRequest { watch_id: -7, ..watch("a", "", 0) }), ["-7@1: created"]);
     assert_eq!(member.watch(watch("a", "", 0)), ["2@1: created"]);
     let duplicate = ["-1@1: mvcc: duplicate watch ID provided on the WatchStream"];
-    assert_eq!(member.watch(WatchRequest { watch_id: 2, ..watch("b", "", 0) }), duplicate);
+    assert_eq!(member.watch(CreateWatchRequest { watch_id: 2, ..watch("b", "", 0) }), duplicate);
     member.watches.cancel(ONE, 2);
     assert_eq!(member.told(), ["2@1: canceled"]);
-    assert_eq!(member.watch(WatchRequest { watch_id: 2, ..watch("b", "", 0) }), ["2@1: created"]);
+    assert_eq!(member.watch(CreateWatchRequest { watch_id: 2, ..watch("b", "", 0) }), ["2@1: created"]);
     assert_eq!(member.watch(watch("a", "", 0)), ["3@1: created"], "ids that were assigned do not come back");
 }
 
@@ -145,17 +145,17 @@ fn an_empty_range_is_refused_before_anything_else() {
     let empty = "-1@1: mvcc: watcher range is empty";
     assert_eq!(member.watch(watch("b", "a", 0)), [empty]);
     assert_eq!(member.watch(watch("b", "b", 0)), [empty]);
-    assert_eq!(member.watch(WatchRequest { watch_id: 3, ..watch("b", "", 0) }), ["3@1: created"]);
-    assert_eq!(member.watch(WatchRequest { watch_id: 3, ..watch("b", "a", 0) }), [empty]);
+    assert_eq!(member.watch(CreateWatchRequest { watch_id: 3, ..watch("b", "", 0) }), ["3@1: created"]);
+    assert_eq!(member.watch(CreateWatchRequest { watch_id: 3, ..watch("b", "a", 0) }), [empty]);
     assert_eq!(WatchRefusal::EmptyRange.reason(), "mvcc: watcher range is empty");
 }
 
 #[test]
 fn an_empty_key_is_the_smallest_one() {
     let mut member = Member::default();
-    member.watch(WatchRequest { watch_id: 1, ..watch("", "", 0) });
-    member.watch(WatchRequest { watch_id: 2, ..watch("", "\0", 0) });
-    member.watch(WatchRequest { watch_id: 3, ..watch("", "b", 0) });
+    member.watch(CreateWatchRequest { watch_id: 1, ..watch("", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 2, ..watch("", "\0", 0) });
+    member.watch(CreateWatchRequest { watch_id: 3, ..watch("", "b", 0) });
     member.put("a", "1");
     assert_eq!(member.told(), ["3@2: 2a=1", "2@2: 2a=1"], "in the order of their ranges");
     member.put("\0", "2");
@@ -209,8 +209,8 @@ fn who_keeps_up_loses_nothing_to_a_compaction_in_the_same_turn() {
 #[test]
 fn filters_hide_and_hidden_changes_make_no_response() {
     let mut member = Member::default();
-    member.watch(WatchRequest { watch_id: 1, no_put: true, ..watch("a", "", 0) });
-    member.watch(WatchRequest { watch_id: 2, no_delete: true, ..watch("a", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 1, no_put: true, ..watch("a", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 2, no_delete: true, ..watch("a", "", 0) });
     member.put("a", "1");
     assert_eq!(member.told(), ["2@2: 2a=1"]);
     member.machine.delete(delete("a", ""));
@@ -220,8 +220,8 @@ fn filters_hide_and_hidden_changes_make_no_response() {
 #[test]
 fn who_wants_to_know_hears_what_was_there_before() {
     let mut member = Member::default();
-    member.watch(WatchRequest { watch_id: 1, prev_kv: true, ..watch("a", "", 0) });
-    member.watch(WatchRequest { watch_id: 2, ..watch("a", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 1, prev_kv: true, ..watch("a", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 2, ..watch("a", "", 0) });
     member.put("a", "1");
     member.put("a", "2");
     member.machine.delete(delete("a", ""));
@@ -229,7 +229,7 @@ fn who_wants_to_know_hears_what_was_there_before() {
     assert_eq!(member.told(), told);
     member.machine.compact(3).unwrap();
     member.told();
-    let from = |start| WatchRequest { prev_kv: true, ..watch("a", "", start) };
+    let from = |start| CreateWatchRequest { prev_kv: true, ..watch("a", "", start) };
     assert_eq!(
         member.watch(from(3)),
         ["0@4: created", "0@4: 3a=2 4-a(was 2)"],
@@ -241,8 +241,8 @@ fn who_wants_to_know_hears_what_was_there_before() {
 fn progress_is_told_to_the_idle_once_in_an_interval() {
     let interval = Duration::from_secs(600);
     let mut member = Member::default();
-    member.watch(WatchRequest { watch_id: 1, progress_notify: true, ..watch("a", "", 0) });
-    member.watch(WatchRequest { watch_id: 2, ..watch("a", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 1, progress_notify: true, ..watch("a", "", 0) });
+    member.watch(CreateWatchRequest { watch_id: 2, ..watch("a", "", 0) });
     let due = member.watches.deadline();
     assert!(due >= Instant::ZERO + interval && due < Instant::ZERO + interval + interval / 10, "with a tenth of jitter: {due}");
     let again = Duration::from_nanos(due.as_nanos());
@@ -265,7 +265,7 @@ fn progress_is_told_to_the_idle_once_in_an_interval() {
 
 #[test]
 fn a_request_for_progress_is_answered_when_all_watchers_are_synced() {
-    let mut member = Member::new(WatchOptions { room_max: 300, room_min: 300, ..WatchOptions::default() });
+    let mut member = Member::new(WatchServerSettings { room_max: 300, room_min: 300, ..WatchServerSettings::default() });
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), Vec::<String>::new(), "nobody watches");
     member.watch(watch("a", "", 0));
@@ -274,7 +274,7 @@ fn a_request_for_progress_is_answered_when_all_watchers_are_synced() {
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), ["-1@2: progress"]);
     // One that begins in the future would resume too early.
-    member.watch(WatchRequest { watch_id: 7, progress_notify: true, ..watch("b", "", 3) });
+    member.watch(CreateWatchRequest { watch_id: 7, progress_notify: true, ..watch("b", "", 3) });
     member.watches.request_progress(ONE);
     assert_eq!(member.told(), Vec::<String>::new());
     member.now = member.watches.deadline();
@@ -301,7 +301,7 @@ fn a_request_for_progress_is_answered_when_all_watchers_are_synced() {
 
 #[test]
 fn a_stream_without_room_costs_nothing_and_hears_everything_later() {
-    let mut member = Member::new(WatchOptions { room_max: 1000, room_min: 1000, ..WatchOptions::default() });
+    let mut member = Member::new(WatchServerSettings { room_max: 1000, room_min: 1000, ..WatchServerSettings::default() });
     member.watch(watch("a", "", 0));
     let value = "x".repeat(400);
     let mut held = 0;
@@ -321,7 +321,7 @@ fn a_stream_without_room_costs_nothing_and_hears_everything_later() {
 
 #[test]
 fn one_page_serves_all_who_are_near_and_streams_take_turns() {
-    let mut member = Member::new(WatchOptions { page_bytes: 1, ..WatchOptions::default() });
+    let mut member = Member::new(WatchServerSettings { page_bytes: 1, ..WatchServerSettings::default() });
     for number in 0..12 {
         member.put("a", &number.to_string());
     }
@@ -343,7 +343,7 @@ fn one_page_serves_all_who_are_near_and_streams_take_turns() {
 
 #[test]
 fn a_long_past_comes_in_responses_of_a_few_hundred_kilobytes() {
-    let mut member = Member::new(WatchOptions { page_bytes: 4 << 20, ..WatchOptions::default() });
+    let mut member = Member::new(WatchServerSettings { page_bytes: 4 << 20, ..WatchServerSettings::default() });
     let value = "x".repeat(50_000);
     for _ in 0..20 {
         member.put("a", &value);
@@ -364,9 +364,9 @@ fn no_more_of_what_was_there_before_is_read_than_there_is_room_for() {
     let value = "x".repeat(300_000);
     (0..40).for_each(|number| apply(Command::Put(put(&format!("{number}"), &value))));
     (0..40).for_each(|number| apply(Command::DeleteRange(delete(&format!("{number}"), ""))));
-    let mut watches = Watches::new(keyspace.revision(), WatchOptions::default(), 7);
+    let mut watches = Watches::new(keyspace.revision(), WatchServerSettings::default(), 7);
     watches.open(Instant::ZERO, ONE);
-    watches.create(Instant::ZERO, ONE, WatchRequest { prev_kv: true, ..watch("", "\0", 42) });
+    watches.create(Instant::ZERO, ONE, CreateWatchRequest { prev_kv: true, ..watch("", "\0", 42) });
     keyspace.values().gets.set(0);
     while watches.deadline() == Instant::ZERO {
         assert_eq!(watches.replay(&keyspace), None);
@@ -394,7 +394,7 @@ fn no_more_of_what_was_there_before_is_read_than_there_is_room_for() {
 
 #[test]
 fn many_streams_share_what_all_may_hold() {
-    let options = WatchOptions { room_max: 1000, room_min: 100, room_total: 4000, ..WatchOptions::default() };
+    let options = WatchServerSettings { room_max: 1000, room_min: 100, room_total: 4000, ..WatchServerSettings::default() };
     let mut member = Member::new(options);
     let value = "x".repeat(200);
     let watching: Vec<_> = (10..30).map(StreamId).collect();
@@ -445,7 +445,7 @@ fn ten_thousand_watchers_of_one_stream_take_turns_in_its_room() {
 #[test]
 fn one_revision_is_one_response_however_large_it_is_and_however_many_watch() {
     let room = 1 << 30;
-    let mut member = Member::new(WatchOptions { room_max: room, room_min: room, ..WatchOptions::default() });
+    let mut member = Member::new(WatchServerSettings { room_max: room, room_min: room, ..WatchServerSettings::default() });
     let watch_all = |member: &mut Member, stream, start| {
         for _ in 0..300 {
             member.watches.create(Instant::ZERO, stream, watch("", "\0", start));

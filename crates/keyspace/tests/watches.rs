@@ -9,8 +9,8 @@ use bytes::Bytes;
 use consensus::{Chance, Instant, Position, Restore, StateMachine};
 use core::time::Duration;
 use keyspace::{
-    Change, Command, CompactRequest, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest, ReadValues, Revision,
-    StreamId, TxnRequest, Values, WatchOptions, WatchPayload, WatchRequest, WatchResponse, Watches,
+    Change, Command, CompactRequest, CreateWatchRequest, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest,
+    ReadValues, Revision, StreamId, TxnRequest, Values, WatchPayload, WatchResponse, WatchServerSettings, Watches,
 };
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -61,7 +61,7 @@ struct Happened {
 /// A watcher, as its client sees it.
 #[derive(Debug)]
 struct Watcher {
-    request: WatchRequest,
+    request: CreateWatchRequest,
     /// The first revision that it has not been told of.
     next: i64,
     /// It may have been behind at some time, so that a compaction may overtake it.
@@ -73,7 +73,7 @@ struct Watcher {
 struct Client {
     watchers: BTreeMap<i64, Watcher>,
     /// Requests that are not answered yet.
-    creating: VecDeque<WatchRequest>,
+    creating: VecDeque<CreateWatchRequest>,
     cancelling: VecDeque<i64>,
     /// Responses that it has not read, by weight.
     unread: VecDeque<usize>,
@@ -84,7 +84,7 @@ struct Client {
 
 struct World {
     chance: Chance,
-    options: WatchOptions,
+    options: WatchServerSettings,
     now: Instant,
     leader: Keyspace,
     member: Keyspace<Store>,
@@ -106,13 +106,13 @@ const KEYS: [&str; 6] = ["a", "b", "ba", "bb", "c", "d"];
 impl World {
     fn new(seed: u64) -> World {
         let mut chance = Chance::new(seed);
-        let options = WatchOptions {
+        let options = WatchServerSettings {
             progress_interval: Duration::from_millis(100),
             room_max: 200 << chance.below(5),
             room_min: 150,
             room_total: 4000,
             page_bytes: 100 << chance.below(6),
-            ..WatchOptions::default()
+            ..WatchServerSettings::default()
         };
         World {
             watches: Watches::new(1, options.clone(), chance.draw()),
@@ -271,7 +271,7 @@ impl World {
         };
         let (key, end) = (self.key(), self.end());
         let mut flag = || self.chance.one_in(1, 3);
-        let request = WatchRequest {
+        let request = CreateWatchRequest {
             key: bytes(key),
             range_end: bytes(end),
             start_revision,
@@ -395,7 +395,7 @@ impl World {
 
 /// What a watcher is to be told up to a revision.
 fn expected<'a>(watcher: &Watcher, history: &'a [Happened], upto: i64) -> Vec<&'a Happened> {
-    let WatchRequest { key, range_end, no_put, no_delete, .. } = &watcher.request;
+    let CreateWatchRequest { key, range_end, no_put, no_delete, .. } = &watcher.request;
     let range = KeyRange::new(key, range_end);
     let wanted = |happened: &&Happened| {
         let key = happened.change.key();
@@ -417,7 +417,7 @@ fn judge<V: Values>(
     response: WatchResponse,
     history: &[Happened],
     machine: &Keyspace<V>,
-    (behind, held, options): (bool, usize, &WatchOptions),
+    (behind, held, options): (bool, usize, &WatchServerSettings),
     (told, compactions): (&mut usize, &mut usize),
 ) {
     let WatchResponse { watch_id, revision, what } = response;
@@ -511,14 +511,18 @@ fn whoever_watches_is_told_everything_once_and_in_order() {
 
 #[test]
 fn the_keys_of_all_watchers_have_so_much_room_and_give_it_back() {
-    let options = WatchOptions { keys_total: 10, ..WatchOptions::default() };
+    let options = WatchServerSettings { keys_total: 10, ..WatchServerSettings::default() };
     let mut watches = Watches::new(1, options, 1);
     let (one, other) = (StreamId(1), StreamId(2));
     for stream in [one, other] {
         watches.open(Instant::ZERO, stream);
     }
     let create = |watches: &mut Watches, stream, key: &str, end: &str| {
-        watches.create(Instant::ZERO, stream, WatchRequest { key: bytes(key), range_end: bytes(end), ..WatchRequest::default() });
+        watches.create(
+            Instant::ZERO,
+            stream,
+            CreateWatchRequest { key: bytes(key), range_end: bytes(end), ..CreateWatchRequest::default() },
+        );
         watches.check();
         let (_, response) = watches.responses().next().unwrap();
         response.what == WatchPayload::Created

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::time::Instant;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use znodes::{Acl, CreateMode, Id, Op, Permissions, ReadOp};
-use zookeeper::client::{self, Call};
+use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp};
+use zookeeper::client::{self, RequestWithHeader};
 use zookeeper::opcode;
 
 /// More than any reply has beside a node's data.
@@ -101,12 +101,14 @@ impl Requests {
 
     fn encode(&self, number: u64, out: &mut BytesMut) {
         let xid = i32::try_from(number % (1 << 30)).expect("it is below 2^30") + 1000;
-        let set = || Call::write(xid, Op::SetData { path: self.node.clone(), data: Some(self.value.clone()), version: -1 });
-        let get = || Call::read(xid, ReadOp::GetData { path: self.node.clone() }, false);
+        let set = || {
+            RequestWithHeader::write(xid, Op::SetData { path: self.node.clone(), data: Some(self.value.clone()), version: -1 })
+        };
+        let get = || RequestWithHeader::read(xid, QueryOp::GetData { path: self.node.clone() }, false);
         let call = match self.kind {
             Kind::Get => get(),
             Kind::Set => set(),
-            Kind::Create => Call::write(xid, create(format!("{}-{number}", self.node), &self.value)),
+            Kind::Create => RequestWithHeader::write(xid, create(format!("{}-{number}", self.node), &self.value)),
             Kind::Mixed if number % 10 < 3 => set(),
             Kind::Mixed => get(),
         };

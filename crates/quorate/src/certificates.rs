@@ -7,7 +7,7 @@
 //!     client.pem      client-key.pem    what clients show
 //! ```
 
-use crate::client::DevFiles;
+use crate::client::DevTlsFiles;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tls::{CertificateParams, Connector, Issuer, KeyPair, Settings, TlsError};
@@ -17,12 +17,12 @@ const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// The folder that holds the certificates.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Certificates(PathBuf);
+pub(crate) struct CertificateFolder(PathBuf);
 
-impl Certificates {
+impl CertificateFolder {
     /// Those of the cluster in this folder.
-    pub(crate) fn of(dir: &Path) -> Certificates {
-        Certificates(dir.join("tls"))
+    pub(crate) fn of(dir: &Path) -> CertificateFolder {
+        CertificateFolder(dir.join("tls"))
     }
 
     /// Makes them, if they are not there.
@@ -49,9 +49,9 @@ impl Certificates {
     }
 
     /// For clients, which may be started elsewhere.
-    pub(crate) fn files(&self) -> DevFiles {
-        let here = Certificates(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
-        DevFiles { cacert: here.path("ca.pem"), cert: here.path("client.pem"), key: here.path("client-key.pem") }
+    pub(crate) fn files(&self) -> DevTlsFiles {
+        let here = CertificateFolder(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
+        DevTlsFiles { cacert: here.path("ca.pem"), cert: here.path("client.pem"), key: here.path("client-key.pem") }
     }
 
     /// What etcdctl has to be given.
@@ -60,8 +60,8 @@ impl Certificates {
     }
 
     /// The TLS connector for clients that query the members' status.
-    pub(crate) fn connector(certificates: Option<&Certificates>) -> Result<Connector, String> {
-        let settings = certificates.map_or_else(Settings::default, |Certificates(folder)| Settings {
+    pub(crate) fn connector(certificates: Option<&CertificateFolder>) -> Result<Connector, String> {
+        let settings = certificates.map_or_else(Settings::default, |CertificateFolder(folder)| Settings {
             own: Some(KeyPair { certificate: folder.join("client.pem"), key: folder.join("client-key.pem") }),
             authorities: Some(folder.join("ca.pem")),
             ..Settings::default()

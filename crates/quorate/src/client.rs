@@ -20,8 +20,8 @@ mod watch;
 mod writes;
 
 pub(crate) use actions::Action;
-pub(crate) use endpoints::{DevFiles, DevState, Product, dev_endpoints, forget_dev, remember_dev};
-pub(crate) use member::{Member, http_connector};
+pub(crate) use endpoints::{DevState, DevTlsFiles, Product, dev_endpoints, forget_dev, remember_dev};
+pub(crate) use member::{MemberEndpoint, http_connector};
 pub(crate) use members::{add_member, remove_member};
 pub(crate) use reach::{channel, reach, status_of};
 pub(crate) use show::Table;

@@ -29,7 +29,7 @@ mod writer;
 
 pub(crate) use report::{Decision, MemberReport, StatusClient};
 
-use crate::certificates::Certificates;
+use crate::certificates::CertificateFolder;
 use crate::cli;
 use crate::client::{DevState, Product, forget_dev, remember_dev};
 use crate::processes::this_program;
@@ -77,7 +77,7 @@ fn fail(why: &str) -> ExitCode {
 
 async fn supervise(options: &cli::DevArgs, members: Vec<plan::MemberPlan>) -> Result<(), String> {
     let endpoints = members.iter().map(plan::MemberPlan::client).collect();
-    let tls = members.first().and_then(|member| member.tls.as_ref()).map(Certificates::files);
+    let tls = members.first().and_then(|member| member.tls.as_ref()).map(CertificateFolder::files);
     let mut supervisor = Supervisor::start(members, !options.no_restart)?;
     match page::open(supervisor.feed.subscribe(), supervisor.sender.clone()).await {
         Ok(address) => supervisor.page = Some(address),

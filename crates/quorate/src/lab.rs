@@ -82,7 +82,7 @@ struct Lab {
     port: u16,
 }
 
-impl web::Page for Lab {
+impl web::HttpHandler for Lab {
     async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let headers = request.headers();
         if !web::is_addressed(self.port, headers) || !web::is_own_origin(self.port, headers) {

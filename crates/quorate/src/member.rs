@@ -15,7 +15,7 @@ mod value;
 
 use crate::signals::{self, Signals};
 use crate::{ending, logging};
-use etcd_server::{Config, Member, RunError, StopError};
+use etcd_server::{Config, FatalError, Member, StartOrFatalError};
 use fault::ConfigFault;
 use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
@@ -91,23 +91,23 @@ fn serve(config: Config) -> ExitCode {
     };
     match runtime.block_on(live(config)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(RunError::Start(error)) => {
+        Err(StartOrFatalError::Start(error)) => {
             tracing::error!("cannot start: {error}");
             if error.is_lasting() { ending::for_good(1) } else { ExitCode::FAILURE }
         }
         // Nobody is to start it again: as in etcd, this is no failure.
-        Err(RunError::Stop(error @ StopError::Removed)) => {
+        Err(StartOrFatalError::Stop(error @ FatalError::Removed)) => {
             tracing::warn!("stopped: {error}; its data folder can be deleted");
             ExitCode::SUCCESS
         }
-        Err(error @ RunError::Stop(_)) => {
+        Err(error @ StartOrFatalError::Stop(_)) => {
             tracing::error!("stopped: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-async fn live(config: Config) -> Result<(), RunError> {
+async fn live(config: Config) -> Result<(), StartOrFatalError> {
     let mut signals = Signals::listen();
     let mut member = tokio::select! {
         started = Member::start(config) => started?,

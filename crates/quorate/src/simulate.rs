@@ -2,7 +2,7 @@
 
 use crate::cli;
 use crate::lab::film_seed;
-use sim::{Protocol, SimOptions};
+use sim::{SimOptions, SimTarget};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 
@@ -34,7 +34,7 @@ fn refuse(why: &str) -> ExitCode {
 
 fn settings(options: &cli::SimArgs, seed: u64) -> Result<SimOptions, String> {
     let protocol = protocol(options)?;
-    if options.observers > 0 && matches!(protocol, Protocol::Raft | Protocol::Etcd) {
+    if options.observers > 0 && matches!(protocol, SimTarget::Raft | SimTarget::Etcd) {
         return Err("--observers: there are some in Zab only; with Raft all members vote here".into());
     }
     let off = options.off.iter().map(|name| name.parse().map_err(|unknown| format!("--off: {unknown}")));
@@ -49,14 +49,14 @@ fn settings(options: &cli::SimArgs, seed: u64) -> Result<SimOptions, String> {
 }
 
 /// ZooKeeper's tree stands on Zab and etcd's keyspace on Raft: who names it need not name that.
-fn protocol(options: &cli::SimArgs) -> Result<Protocol, String> {
+fn protocol(options: &cli::SimArgs) -> Result<SimTarget, String> {
     let named = options.protocol.as_deref();
     let protocol = named.unwrap_or("raft").parse().map_err(|unknown| format!("--protocol: {unknown}"))?;
     match (options.stack.as_str(), protocol) {
-        ("zookeeper", Protocol::Raft) if named.is_some() => Err("--stack zookeeper: it stands on Zab, not on Raft".into()),
-        ("zookeeper", _) => Ok(Protocol::ZooKeeper),
-        ("etcd", Protocol::Zab) => Err("--stack etcd: it stands on Raft, not on Zab".into()),
-        ("etcd", _) => Ok(Protocol::Etcd),
+        ("zookeeper", SimTarget::Raft) if named.is_some() => Err("--stack zookeeper: it stands on Zab, not on Raft".into()),
+        ("zookeeper", _) => Ok(SimTarget::ZooKeeper),
+        ("etcd", SimTarget::Zab) => Err("--stack etcd: it stands on Raft, not on Zab".into()),
+        ("etcd", _) => Ok(SimTarget::Etcd),
         _ => Ok(protocol),
     }
 }
@@ -111,14 +111,14 @@ mod tests {
     #[test]
     fn only_zab_has_observers() {
         let zab = settings(&options("--seed 1 --protocol zab --members 3 --observers 2"), 1).expect("it is fine");
-        assert_eq!((zab.protocol, zab.members, zab.observers), (Protocol::Zab, 3, 2));
+        assert_eq!((zab.protocol, zab.members, zab.observers), (SimTarget::Zab, 3, 2));
         assert!(settings(&options("--seed 1 --observers 2"), 1).is_err());
     }
 
     #[test]
     fn zookeepers_tree_stands_on_zab() {
         for line in ["--seed 1 --stack zookeeper --observers 2", "--seed 1 --protocol zab --stack zookeeper"] {
-            assert_eq!(settings(&options(line), 1).expect("it is fine").protocol, Protocol::ZooKeeper, "{line}");
+            assert_eq!(settings(&options(line), 1).expect("it is fine").protocol, SimTarget::ZooKeeper, "{line}");
         }
         assert!(settings(&options("--seed 1 --protocol raft --stack zookeeper"), 1).is_err());
     }
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn etcds_keyspace_stands_on_raft() {
         for line in ["--seed 1 --stack etcd", "--seed 1 --protocol raft --stack etcd"] {
-            assert_eq!(settings(&options(line), 1).expect("it is fine").protocol, Protocol::Etcd, "{line}");
+            assert_eq!(settings(&options(line), 1).expect("it is fine").protocol, SimTarget::Etcd, "{line}");
         }
         assert!(settings(&options("--seed 1 --protocol zab --stack etcd"), 1).is_err());
         assert!(settings(&options("--seed 1 --stack etcd --observers 2"), 1).is_err());

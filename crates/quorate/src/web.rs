@@ -27,13 +27,13 @@ pub(crate) const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Answers requests.
-pub(crate) trait Page: Send + Sync + 'static {
+pub(crate) trait HttpHandler: Send + Sync + 'static {
     /// Answers one.
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<Body>> + Send;
 }
 
 /// Accepts connections and serves the page on each.
-pub(crate) async fn accept(listener: TcpListener, page: Arc<impl Page>) {
+pub(crate) async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let place = places.clone().acquire_owned().await.expect("never closed");

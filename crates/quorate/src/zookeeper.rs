@@ -28,7 +28,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
-use zookeeper_server::{Config, RunError, StartError, StopError};
+use zookeeper_server::{Config, FatalError, StartError, StartOrFatalError};
 
 pub(crate) use compatibility::key_table;
 pub(crate) use container::Files;
@@ -170,7 +170,7 @@ fn serve(config: Config) -> ExitCode {
     let (stop, questions) = (signals::asked_to_end_once_started(), dump::listen());
     match runtime.block_on(zookeeper_server::run_and_tell(config, stop, questions)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(RunError::Start(error)) => {
+        Err(StartOrFatalError::Start(error)) => {
             tracing::error!("cannot start: {error}");
             let is_lasting = error.is_lasting();
             let code = match error {
@@ -183,13 +183,13 @@ fn serve(config: Config) -> ExitCode {
             };
             if is_lasting { ending::for_good(code) } else { ExitCode::from(code) }
         }
-        Err(RunError::Stop(StopError::Moved)) => {
+        Err(StartOrFatalError::Stop(FatalError::Moved)) => {
             tracing::info!("starts again: the list of servers gives this one other addresses");
             start_again()
         }
-        Err(RunError::Stop(error)) => {
+        Err(StartOrFatalError::Stop(error)) => {
             tracing::error!("stopped: {error}");
-            if matches!(error, StopError::Setting(_)) { ending::for_good(2) } else { ExitCode::FAILURE }
+            if matches!(error, FatalError::Setting(_)) { ending::for_good(2) } else { ExitCode::FAILURE }
         }
     }
 }

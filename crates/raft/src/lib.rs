@@ -156,7 +156,7 @@ use disk::PersistTracker;
 use history::TermHistory;
 use members::Members;
 use read::PendingReads;
-use retention::LogRetention;
+use retention::SnapshotLogPin;
 use role::{FollowerState, Role};
 use vote::VoteRequest;
 
@@ -213,7 +213,7 @@ pub struct Raft {
     /// Peers that a snapshot is being sent to.
     sending: SmallSet<NodeId>,
     /// The log that stays for peers that are, or have just been, sent a snapshot.
-    holds: SmallMap<NodeId, LogRetention>,
+    holds: SmallMap<NodeId, SnapshotLogPin>,
     /// The snapshot that is being put into force.
     installing: Option<Snapshot>,
 

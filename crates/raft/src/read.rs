@@ -36,7 +36,7 @@ pub(crate) struct PendingReads {
     /// In nobody's question yet.
     waiting: Vec<ReadId>,
     /// Asked of a leader.
-    asked: Option<PendingReadIndex>,
+    asked: Option<ReadIndexRequest>,
     /// Until this index is applied.
     confirmed: BTreeMap<u64, Vec<ReadId>>,
     /// How many there are in all, a leader's open round included.
@@ -46,7 +46,7 @@ pub(crate) struct PendingReads {
 }
 
 #[derive(Clone, Debug)]
-struct PendingReadIndex {
+struct ReadIndexRequest {
     leader: NodeId,
     context: Bytes,
     since: Instant,
@@ -251,7 +251,7 @@ impl Raft {
         }
         let context = self.unique_context();
         let reads = mem::take(&mut self.reads.waiting);
-        self.reads.asked = Some(PendingReadIndex { leader, context: context.clone(), since: self.now, reads });
+        self.reads.asked = Some(ReadIndexRequest { leader, context: context.clone(), since: self.now, reads });
         self.send_beside_terms(leader, Body::ReadIndex { context });
     }
 

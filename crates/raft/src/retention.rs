@@ -16,7 +16,7 @@ use consensus::Instant;
 
 /// Keeps the log entries that follow a snapshot sent to a peer.
 #[derive(Clone, Debug)]
-pub(crate) struct LogRetention {
+pub(crate) struct SnapshotLogPin {
     /// At most what the snapshot covers.
     pub(crate) after: u64,
     pub(crate) until: Instant,

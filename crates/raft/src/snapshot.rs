@@ -6,7 +6,7 @@
 //! ```
 
 use crate::members::Members;
-use crate::retention::LogRetention;
+use crate::retention::SnapshotLogPin;
 use crate::{Body, Decision, Message, Raft};
 use alloc::vec::Vec;
 use consensus::{DropReason, Dropped, Instant, NodeId, Output, Snapshot};
@@ -40,7 +40,7 @@ impl Raft {
         let needs = progress.next();
         progress.snapshot(index);
         self.sending.insert(to);
-        self.holds.insert(to, LogRetention { after: index, until: Instant::NEVER });
+        self.holds.insert(to, SnapshotLogPin { after: index, until: Instant::NEVER });
         self.explain(Decision::SendsSnapshot { to, needs, base });
         let message = Message { term: self.term, body: Body::InstallSnapshot { snapshot: self.snapshot.clone() } };
         self.out.push(Output::SendSnapshot { to, message });

@@ -1,6 +1,6 @@
 //! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
-use crate::request::{Request, UnsentRequests};
+use crate::request::{UnsentRequests, WriteRequest};
 use crate::{Answer, Codec, Effect, Effects, Refusal, Replica};
 use consensus::{Consensus, DropReason, Dropped, Input, Output, Position, StateMachine};
 
@@ -35,7 +35,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.step(Input::Reconfigure { change: request.encoded.clone() });
         match self.take_refusal() {
             None => {
-                let Request { id, token, deadline, encoded, .. } = request;
+                let WriteRequest { id, token, deadline, encoded, .. } = request;
                 self.waiting.insert(id, token, next.epoch, None, deadline, encoded);
             }
             // A new leader must first apply the entries that it found in its log. But after another change this one may be wrong, so then the client

@@ -5,13 +5,13 @@
 //!
 //! The clocks are looked at when the driver says that it is time, and at no other event: more may have come together with that one.
 
-use crate::request::Request;
+use crate::request::WriteRequest;
 use crate::{Codec, Replica};
 use alloc::collections::VecDeque;
 use consensus::{Consensus, Instant, StateMachine};
 
 /// Commands from the machine's timers that the log has not accepted yet. Empty unless leading.
-pub(crate) type TimerCommands<R> = VecDeque<Request<R>>;
+pub(crate) type TimerCommands<R> = VecDeque<WriteRequest<R>>;
 
 impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     /// When the machine's clocks are to be looked at. Not while the log has yet to take what they brought about before: then it is

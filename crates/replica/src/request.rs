@@ -12,7 +12,7 @@ const GIVEN_BACK_MAX: usize = 100_000;
 /// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
 /// may wait for the next leader.
 pub(crate) struct UnsentRequests<R> {
-    queue: VecDeque<Request<R>>,
+    queue: VecDeque<WriteRequest<R>>,
     bytes: usize,
 }
 
@@ -23,7 +23,7 @@ pub(crate) fn weight(encoded: &Bytes) -> usize {
 }
 
 /// A write request in progress.
-pub(crate) struct Request<R> {
+pub(crate) struct WriteRequest<R> {
     pub(crate) id: RequestId,
     /// Whom to answer; `None` if another member's client asks, or time itself.
     pub(crate) token: Option<Token>,
@@ -56,12 +56,12 @@ impl<R> UnsentRequests<R> {
         self.queue.front().map_or(Instant::NEVER, |request| request.deadline)
     }
 
-    pub(crate) fn push(&mut self, request: Request<R>) {
+    pub(crate) fn push(&mut self, request: WriteRequest<R>) {
         self.bytes += weight(&request.encoded);
         self.queue.push_back(request);
     }
 
-    pub(crate) fn push_front(&mut self, request: Request<R>) {
+    pub(crate) fn push_front(&mut self, request: WriteRequest<R>) {
         self.bytes += weight(&request.encoded);
         self.queue.push_front(request);
     }
@@ -72,18 +72,18 @@ impl<R> UnsentRequests<R> {
         self.bytes += core::mem::take(&mut others.bytes);
     }
 
-    pub(crate) fn pop(&mut self) -> Option<Request<R>> {
+    pub(crate) fn pop(&mut self) -> Option<WriteRequest<R>> {
         let request = self.queue.pop_front()?;
         self.bytes -= weight(&request.encoded);
         Some(request)
     }
 
-    pub(crate) fn pop_overdue(&mut self, now: Instant) -> Option<Request<R>> {
+    pub(crate) fn pop_overdue(&mut self, now: Instant) -> Option<WriteRequest<R>> {
         if self.deadline() <= now { self.pop() } else { None }
     }
 
     /// What other members forwarded to us as their leader is not ours to forward again: they watch over it themselves.
-    fn take_foreign(&mut self) -> Vec<Request<R>> {
+    fn take_foreign(&mut self) -> Vec<WriteRequest<R>> {
         if self.queue.iter().all(|request| request.token.is_some()) {
             return Vec::new();
         }
@@ -124,7 +124,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 continue;
             }
             let deadline = self.now + self.options.request_timeout;
-            self.unsent.push(Request { id, token: None, from, deadline, encoded: data, kind, request });
+            self.unsent.push(WriteRequest { id, token: None, from, deadline, encoded: data, kind, request });
         }
     }
 
@@ -133,13 +133,13 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         let Some((token, deadline, epoch)) = self.waiting.take_forwarded(id) else { return };
         // It is over, even if that is not known here yet.
         self.given_back_in = self.given_back_in.max(epoch);
-        self.unsent.push(Request { id, token, from: self.me, deadline, encoded, kind, request });
+        self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });
     }
 
     /// Gives back what others forwarded to us as their leader and we have not proposed: they may forward it to the next one.
     fn give_back_foreign(&mut self) {
         let mut by_member: BTreeMap<NodeId, Vec<(EntryKind, Bytes)>> = BTreeMap::new();
-        for Request { id, from, encoded, kind, .. } in self.unsent.take_foreign() {
+        for WriteRequest { id, from, encoded, kind, .. } in self.unsent.take_foreign() {
             let is_known = self.codec.is_own(id).is_some() && self.linked.contains(&from);
             if is_known && self.given_back.len() < GIVEN_BACK_MAX && self.given_back.insert(id) {
                 by_member.entry(from).or_default().push((kind, encoded));
@@ -217,16 +217,16 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         false
     }
 
-    pub(crate) fn begin_request(&mut self, token: Option<Token>, request: M::Request) -> Request<M::Request> {
+    pub(crate) fn begin_request(&mut self, token: Option<Token>, request: M::Request) -> WriteRequest<M::Request> {
         let id = self.codec.id(&request);
         let encoded = self.codec.encode_request(id, &request);
         let deadline = self.now + self.options.request_timeout;
         let kind = self.codec.kind(&request);
-        Request { id, token, from: self.me, deadline, encoded, kind, request }
+        WriteRequest { id, token, from: self.me, deadline, encoded, kind, request }
     }
 
     /// The next for the log: what has been due for a while before what clients want.
-    fn next_for_log(&mut self) -> Option<Request<M::Request>> {
+    fn next_for_log(&mut self) -> Option<WriteRequest<M::Request>> {
         self.due.pop_front().or_else(|| self.unsent.pop())
     }
 
@@ -243,7 +243,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 self.changes.waiting.push(request);
                 continue;
             }
-            let Request { id, token, from, deadline, encoded, request, .. } = request;
+            let WriteRequest { id, token, from, deadline, encoded, request, .. } = request;
             let position = Position::new(next.epoch, next.index + commands.len() as u64);
             let command = self.machine.prepare(position, self.wall, from, request);
             let command = self.codec.encode(id, &command, encoded.clone());
@@ -260,7 +260,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         let mut bytes = 0;
         self.waiting.begin_forwarding();
         while bytes < self.options.batch_bytes_max {
-            let Some(Request { id, token, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
+            let Some(WriteRequest { id, token, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
             bytes += encoded.len();
             proposals.push((kind, encoded.clone()));
             self.waiting.insert(id, token, self.epoch, Some(leader), deadline, encoded);
@@ -275,7 +275,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     pub(crate) fn forward_again(&mut self, id: RequestId, token: Option<Token>, deadline: Instant, encoded: Bytes) {
         let kind = EntryKind::Command;
         if let Ok((_, request)) = self.codec.decode_request(kind, &encoded) {
-            self.unsent.push(Request { id, token, from: self.me, deadline, encoded, kind, request });
+            self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });
         }
     }
 }

@@ -122,7 +122,7 @@ pub use args::{Args, BadArgument};
 pub use command::{Argument, Command, SyntaxError};
 pub use disk::DiskState;
 pub use invariant::Violation;
-pub use members::Members;
+pub use members::JointConfiguration;
 pub use player::{Player, ScriptFailure, ScriptLimits, on_raft, on_zab};
 pub use protocol::{Outcome, Protocol, RecoveredState};
 pub use raft::Raft;

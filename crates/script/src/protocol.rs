@@ -2,7 +2,7 @@
 
 use crate::args::Args;
 use crate::disk::DiskState;
-use crate::members::Members;
+use crate::members::JointConfiguration;
 use crate::world::World;
 use consensus::{Configuration, Consensus, Entry, Instant, Link, NodeId, Output, Position, Promise};
 use core::fmt;
@@ -92,12 +92,17 @@ pub trait Protocol: Sized + 'static {
     fn start(settings: &Self::Settings, found: RecoveredState<'_, Self::Kept>) -> Self::Core;
 
     /// Tells a member that these are the members now.
-    fn reconfigure(core: &mut Self::Core, now: Instant, members: &Members, out: &mut Vec<Output<Self::Message, Self::Decision>>) {
+    fn reconfigure(
+        core: &mut Self::Core,
+        now: Instant,
+        members: &JointConfiguration,
+        out: &mut Vec<Output<Self::Message, Self::Decision>>,
+    ) {
         core.reconfigure(now, members.new.clone(), out);
     }
 
     /// A member has installed a snapshot of these members.
-    fn resume(_core: &mut Self::Core, _members: &Members) {}
+    fn resume(_core: &mut Self::Core, _members: &JointConfiguration) {}
 
     /// What `core` sends along with this message.
     fn beside(_core: &Self::Core, _message: &Self::Message) -> Self::Beside {
@@ -140,5 +145,5 @@ pub struct RecoveredState<'a, K> {
     /// What it kept.
     pub kept: &'a K,
     /// The members there.
-    pub members: &'a Members,
+    pub members: &'a JointConfiguration,
 }

@@ -69,7 +69,7 @@ pub use fault::{Fault, FaultCounts};
 pub use invariant::{Invariant, Violation};
 #[cfg(feature = "mutants")]
 pub use options::Mutant;
-pub use options::{Mechanism, Protocol, SimOptions, UnknownName};
+pub use options::{Mechanism, SimOptions, SimTarget, UnknownName};
 pub use recording::film;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

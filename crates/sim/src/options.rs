@@ -8,7 +8,7 @@ use std::str::FromStr;
 #[derive(Clone, Debug)]
 pub struct SimOptions {
     /// The protocol under test.
-    pub protocol: Protocol,
+    pub protocol: SimTarget,
     /// The source of all random numbers.
     pub seed: u64,
     /// How many members vote: at least one, and with the observers at most 64. A few seeds use one member whatever this says.
@@ -36,7 +36,7 @@ impl SimOptions {
     /// Five members, sixty seconds, all mechanisms on.
     pub fn new(seed: u64) -> SimOptions {
         SimOptions {
-            protocol: Protocol::Raft,
+            protocol: SimTarget::Raft,
             seed,
             members: 5,
             observers: 0,
@@ -103,7 +103,7 @@ pub enum Mutant {
 
 /// A protocol, with or without a product's state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Protocol {
+pub enum SimTarget {
     /// Raft.
     Raft,
     /// Raft with etcd's keyspace, leases and watches.
@@ -175,15 +175,15 @@ impl FromStr for Mechanism {
     }
 }
 
-impl FromStr for Protocol {
+impl FromStr for SimTarget {
     type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Protocol, UnknownName> {
+    fn from_str(name: &str) -> Result<SimTarget, UnknownName> {
         match name {
-            "raft" => Ok(Protocol::Raft),
-            "etcd" => Ok(Protocol::Etcd),
-            "zab" => Ok(Protocol::Zab),
-            "zookeeper" => Ok(Protocol::ZooKeeper),
+            "raft" => Ok(SimTarget::Raft),
+            "etcd" => Ok(SimTarget::Etcd),
+            "zab" => Ok(SimTarget::Zab),
+            "zookeeper" => Ok(SimTarget::ZooKeeper),
             _ => Err(UnknownName { name: name.into(), known: vec!["raft", "etcd", "zab", "zookeeper"] }),
         }
     }

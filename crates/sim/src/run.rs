@@ -4,7 +4,7 @@ use crate::fault::FaultCounts;
 use crate::invariant::{Invariant, Violation};
 use crate::on_raft::{self, Etcd, Raft};
 use crate::on_zab::{Registers, Zab, ZooKeeper};
-use crate::options::{Protocol, SimOptions};
+use crate::options::{SimOptions, SimTarget};
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
 use consensus::SmallMap;
@@ -42,10 +42,10 @@ pub struct Outcome {
 pub fn run(options: &SimOptions) -> Outcome {
     let options = &SimOptions { members: options.draw_members(), ..options.clone() };
     match options.protocol {
-        Protocol::Raft => run_system::<Raft<on_raft::Registers>>(options),
-        Protocol::Etcd => run_system::<Raft<Etcd>>(options),
-        Protocol::Zab => run_system::<Zab<Registers>>(options),
-        Protocol::ZooKeeper => run_system::<Zab<ZooKeeper>>(options),
+        SimTarget::Raft => run_system::<Raft<on_raft::Registers>>(options),
+        SimTarget::Etcd => run_system::<Raft<Etcd>>(options),
+        SimTarget::Zab => run_system::<Zab<Registers>>(options),
+        SimTarget::ZooKeeper => run_system::<Zab<ZooKeeper>>(options),
     }
 }
 

@@ -36,7 +36,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The members' settings.
     type Config: Clone + fmt::Debug;
     /// What the checker needs from an input after the step has consumed it.
-    type InputRecord;
+    type InputSummary;
     /// What the checker records about the cluster for this protocol only.
     type ProtocolRecord;
     /// What the checker records about a member for this protocol only.
@@ -245,13 +245,13 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The empty record of a member, in a cluster with so many members.
     fn protocol_member_record(members: usize) -> Self::ProtocolMemberRecord;
     /// Extracts what the checker needs from an input.
-    fn input_record(input: &Input<Message<Self>>) -> Self::InputRecord;
+    fn input_record(input: &Input<Message<Self>>) -> Self::InputSummary;
     /// A member has taken a step, at `now` by its own clock.
     fn after_step(
         checker: &mut Checker<Self>,
         member: usize,
         now: Instant,
-        input_record: Self::InputRecord,
+        input_record: Self::InputSummary,
         outputs: &[CoreOutput<Self>],
         core: &Self::Core,
     );

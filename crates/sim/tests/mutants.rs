@@ -2,25 +2,25 @@
 //!
 //! `cargo test -p sim --profile proof mutants::`
 
-use sim::{Invariant, Mutant, Protocol, SimOptions, run};
+use sim::{Invariant, Mutant, SimOptions, SimTarget, run};
 use std::ops::RangeInclusive;
 
 /// The cluster in which a known bug shows.
 fn options(mutant: Mutant) -> SimOptions {
     let protocol = match mutant {
-        Mutant::Zab(_) | Mutant::NewestLinkWins => Protocol::Zab,
-        Mutant::ZooKeeper(_) => Protocol::ZooKeeper,
+        Mutant::Zab(_) | Mutant::NewestLinkWins => SimTarget::Zab,
+        Mutant::ZooKeeper(_) => SimTarget::ZooKeeper,
         Mutant::ForwardDue
         | Mutant::Etcd(_)
         | Mutant::ReadsUnneededValues
         | Mutant::RestartsLeasesInFull
-        | Mutant::AppliedAheadOfData => Protocol::Etcd,
+        | Mutant::AppliedAheadOfData => SimTarget::Etcd,
         Mutant::Raft(_)
         | Mutant::ForwardTwice
         | Mutant::ReusesBirth
         | Mutant::AcceptsCopyOfDownMember
         | Mutant::DeliversOverLostLinks
-        | Mutant::RemovesLogFilesAtOnce => Protocol::Raft,
+        | Mutant::RemovesLogFilesAtOnce => SimTarget::Raft,
     };
     SimOptions { protocol, mutant: Some(mutant), ..SimOptions::new(1) }
 }
@@ -204,7 +204,7 @@ fn counting_by_the_old_list_while_a_change_is_pending_is_found() {
 #[test]
 fn counting_by_the_old_list_while_a_client_changes_it_is_found() {
     let mutant = Some(Mutant::Zab(zab::Mutant::PendingListDoesNotCount));
-    let options = SimOptions { protocol: Protocol::ZooKeeper, member_changes: Some(true), mutant, ..SimOptions::new(1) };
+    let options = SimOptions { protocol: SimTarget::ZooKeeper, member_changes: Some(true), mutant, ..SimOptions::new(1) };
     is_found_in(1..=100, &options);
 }
 

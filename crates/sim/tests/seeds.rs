@@ -1,13 +1,13 @@
 //! Runs a few seeds. `cargo xtask prove` runs thousands.
 
-use sim::{Fault, Protocol, SimOptions, run, search};
+use sim::{Fault, SimOptions, SimTarget, run, search};
 
 fn short(seed: u64) -> SimOptions {
     SimOptions { seconds: 15, ..SimOptions::new(seed) }
 }
 
 fn zab(seed: u64) -> SimOptions {
-    SimOptions { protocol: Protocol::Zab, ..short(seed) }
+    SimOptions { protocol: SimTarget::Zab, ..short(seed) }
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn clusters_whose_members_change_survive() {
         let changes = summary.checks.get("changes of members").copied().unwrap_or_default();
         assert!(changes >= 5, "{members} members at first: {changes} changes");
     }
-    let etcd = SimOptions { members: 3, member_changes: Some(true), protocol: Protocol::Etcd, ..short(1) };
+    let etcd = SimOptions { members: 3, member_changes: Some(true), protocol: SimTarget::Etcd, ..short(1) };
     assert_eq!(search(1..=3, &etcd, 2, |_| true).violations, []);
 }
 
@@ -50,7 +50,7 @@ fn ensembles_of_any_size_survive() {
 /// A server's clock stands still. The last acknowledgement that it needs to lead comes from a server that has a later epoch by then.
 #[test]
 fn a_leader_whose_last_acknowledgement_came_late_is_one_of_the_past() {
-    let options = SimOptions { members: 3, observers: 2, protocol: Protocol::Zab, ..SimOptions::new(556) };
+    let options = SimOptions { members: 3, observers: 2, protocol: SimTarget::Zab, ..SimOptions::new(556) };
     assert_eq!(run(&options).violation, None);
 }
 
@@ -63,7 +63,7 @@ fn a_snapshot_that_outlives_its_sender_binds_nobody() {
 #[test]
 fn etcds_whole_stack_survives() {
     for members in [1, 3, 5] {
-        let options = SimOptions { members, protocol: Protocol::Etcd, ..short(1) };
+        let options = SimOptions { members, protocol: SimTarget::Etcd, ..short(1) };
         let summary = search(1..=2, &options, 2, |_| true);
         assert_eq!(summary.violations, [], "{members} members");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} members");
@@ -78,7 +78,7 @@ fn etcds_whole_stack_survives() {
 #[test]
 fn zookeepers_whole_stack_survives() {
     for (members, observers) in [(1, 0), (3, 0), (5, 0), (3, 2)] {
-        let options = SimOptions { members, observers, protocol: Protocol::ZooKeeper, ..short(1) };
+        let options = SimOptions { members, observers, protocol: SimTarget::ZooKeeper, ..short(1) };
         let summary = search(1..=4, &options, 2, |_| true);
         assert_eq!(summary.violations, [], "{members} servers and {observers} observers");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} servers and {observers} observers");
@@ -91,7 +91,7 @@ fn zookeepers_whole_stack_survives() {
 
 #[test]
 fn the_same_seed_tells_the_same_story() {
-    for protocol in [Protocol::Raft, Protocol::Zab, Protocol::Etcd, Protocol::ZooKeeper] {
+    for protocol in [SimTarget::Raft, SimTarget::Zab, SimTarget::Etcd, SimTarget::ZooKeeper] {
         let options = SimOptions { protocol, seconds: 4, ..SimOptions::new(2) };
         let told = SimOptions { trace: true, ..options.clone() };
         let (one, other) = (run(&told), run(&told));
@@ -109,7 +109,7 @@ fn seeds_reach_what_they_are_for() {
     // TCP neither loses, duplicates nor reorders data, and ZooKeeper's log cannot detect damage at its end.
     // ZooKeeper clusters are not recreated.
     let zab_never_meets = [Fault::Drop, Fault::Duplicate, Fault::Reorder, Fault::DamagedLog, Fault::ClusterRecreated];
-    for (protocol, never) in [(Protocol::Raft, &[][..]), (Protocol::Zab, &zab_never_meets)] {
+    for (protocol, never) in [(SimTarget::Raft, &[][..]), (SimTarget::Zab, &zab_never_meets)] {
         let summary = search(1..=200, &SimOptions { protocol, ..SimOptions::new(1) }, 2, |_| true);
         println!("{summary}");
         assert!(summary.median_faults() >= 50, "the median seed sees {} faults", summary.median_faults());

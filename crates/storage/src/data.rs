@@ -41,7 +41,7 @@ pub use moment::PinnedSnapshot;
 pub use store::{KeyspaceStore, OpenedKeyspace, open_keyspace};
 pub use stream::SnapshotStream;
 pub use unnamed::UnnamedFile;
-pub use values::{DataValues, PageReader};
+pub use values::{DataValues, HistoryReader};
 
 pub(crate) use folder::FOLDER;
 

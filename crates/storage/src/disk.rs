@@ -31,7 +31,7 @@ pub use real::FileLock;
 pub(crate) use real::RealFiles;
 
 use crate::fault::{DiskOperation, Fault};
-use lossy::LossyFiles;
+use lossy::LossyOverlay;
 use std::ops::{Deref, Range};
 use std::path::Path;
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl Disk {
 
     /// The same as [`Disk::real`], but what was not synced is lost with this process.
     pub fn lossy(root: &Path) -> Disk {
-        Disk::new(LossyFiles::new(root))
+        Disk::new(LossyOverlay::new(root))
     }
 }
 

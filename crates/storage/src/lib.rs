@@ -45,8 +45,8 @@ pub mod zookeeper;
 pub use births::BirthsFile;
 pub use copy::{duplicate, duplicate_without_log, is_log_folder};
 pub use data::{
-    DataError, DataFile, DataFolder, DataOptions, DataValues, DurablePosition, FrozenValues, KeyspaceStore, Machine,
-    OpenedKeyspace, PageReader, PinnedSnapshot, ReceiveError, SealedData, SnapshotStream, UnnamedFile, open_keyspace,
+    DataError, DataFile, DataFolder, DataOptions, DataValues, DurablePosition, FrozenValues, HistoryReader, KeyspaceStore,
+    Machine, OpenedKeyspace, PinnedSnapshot, ReceiveError, SealedData, SnapshotStream, UnnamedFile, open_keyspace,
 };
 pub use disk::{Disk, DiskFile, File, FileLock, FileSystem, Lock, LoosePermissions, keep_private};
 pub use fault::{DiskOperation, Fault};

@@ -45,7 +45,7 @@ pub use install::{MergeError, merge};
 pub use log::{Log, LogError, LogReader, SetAsideData};
 pub use servers::{keep_servers, read_servers, servers_file};
 pub use snapshot::{
-    DurableSnapshot, Progress, SealedSnapshot, SnapshotError, SnapshotFile, SnapshotReader, SnapshotReceiver, SnapshotWriter,
-    Snapshots, UploadedSnapshot,
+    DurableSnapshot, ReceiveProgress, SealedSnapshot, SnapshotError, SnapshotFile, SnapshotReader, SnapshotReceiver,
+    SnapshotWriter, Snapshots, UploadedSnapshot,
 };
 pub use store::{Lock, OpenError, Options, Recovered, Store, Warning, journal_add, journal_tail, my_id, open};

@@ -49,7 +49,7 @@ pub use http::HttpConnector;
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, keep_self_signed};
 pub use settings::{AllowedNames, KeyPair, Settings};
 pub use shown::PeerCertificate;
-pub use store::{KeyStoreOptions, Password, StoreKind};
+pub use store::{KeyStoreOptions, PasswordSource, StoreKind};
 pub use stream::{Socket, Stream};
 pub use thread::HandshakeThread;
 pub use unix::{connect_unix, from_unix};

@@ -17,7 +17,7 @@ pub struct KeyStoreOptions {
     /// Its format.
     pub kind: StoreKind,
     /// What opens it.
-    pub password: Password,
+    pub password: PasswordSource,
 }
 
 /// A format of files with certificates and keys.
@@ -34,7 +34,7 @@ pub enum StoreKind {
 
 /// A password.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub enum Password {
+pub enum PasswordSource {
     /// There is none.
     #[default]
     None,
@@ -45,12 +45,12 @@ pub enum Password {
 }
 
 /// Not to be shown.
-impl fmt::Debug for Password {
+impl fmt::Debug for PasswordSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Password::None => f.write_str("None"),
-            Password::Text(_) => f.write_str("Text"),
-            Password::File(path) => f.debug_tuple("File").field(path).finish(),
+            PasswordSource::None => f.write_str("None"),
+            PasswordSource::Text(_) => f.write_str("Text"),
+            PasswordSource::File(path) => f.debug_tuple("File").field(path).finish(),
         }
     }
 }
@@ -64,13 +64,13 @@ pub(crate) struct KeyStoreContents {
     pub(crate) trusted: Vec<CertificateDer<'static>>,
 }
 
-impl Password {
+impl PasswordSource {
     /// The password; nothing if there is none.
     fn read(&self) -> Result<String, TlsError> {
         match self {
-            Password::None => Ok(String::new()),
-            Password::Text(text) => Ok(text.clone()),
-            Password::File(path) => {
+            PasswordSource::None => Ok(String::new()),
+            PasswordSource::Text(text) => Ok(text.clone()),
+            PasswordSource::File(path) => {
                 let text = fs::read_to_string(path).map_err(|source| TlsError::Read { path: path.clone(), source })?;
                 Ok(text.lines().next().unwrap_or_default().trim_start_matches('\u{feff}').to_owned())
             }
@@ -92,7 +92,7 @@ impl KeyStoreOptions {
     /// The key in a text where it is encrypted (PKCS #8). `None`: it is not.
     pub(crate) fn encrypted_key(&self, path: &Path, text: &str) -> Result<Option<PrivateKeyDer<'static>>, TlsError> {
         let Some((_, rest)) = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----") else { return Ok(None) };
-        if self.password == Password::None {
+        if self.password == PasswordSource::None {
             return Ok(None);
         }
         let letters: String = rest.split("-----").next().unwrap_or_default().split_whitespace().collect();

@@ -5,7 +5,8 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tls::{
-    Acceptor, Connector, EncryptedSocket, HandshakeThread, KeyPair, KeyStoreOptions, Password, Settings, StoreKind, TlsError,
+    Acceptor, Connector, EncryptedSocket, HandshakeThread, KeyPair, KeyStoreOptions, PasswordSource, Settings, StoreKind,
+    TlsError,
 };
 use tokio::net::{TcpListener, TcpStream};
 
@@ -22,8 +23,10 @@ fn kind(name: &str) -> StoreKind {
 }
 
 fn settings(own: &Path, trusted: &Path, password: &str) -> Settings {
-    let store =
-        |path: &Path| KeyStoreOptions { kind: kind(&path.display().to_string()), password: Password::Text(password.to_owned()) };
+    let store = |path: &Path| KeyStoreOptions {
+        kind: kind(&path.display().to_string()),
+        password: PasswordSource::Text(password.to_owned()),
+    };
     Settings {
         own: Some(KeyPair { certificate: own.to_owned(), key: own.to_owned() }),
         own_store: store(own),

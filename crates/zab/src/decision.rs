@@ -168,7 +168,7 @@ impl fmt::Display for Decision {
         match self {
             Decision::Looks { round, vote } if vote.leader < 0 => write!(f, "looks for a leader in round {round}"),
             Decision::Looks { round, vote } => {
-                write!(f, "looks for a leader in round {round}: votes for {}", ExplainedVote(*vote))
+                write!(f, "looks for a leader in round {round}: votes for {}", VoteDisplay(*vote))
             }
             Decision::LooksUntrusted { round } => {
                 write!(f, "looks for a leader in round {round}, without a vote: does not trust its empty database")
@@ -238,9 +238,9 @@ fn better(f: &mut fmt::Formatter<'_>, vote: Vote, over: Vote) -> fmt::Result {
 }
 
 /// Displays a vote with all of its fields.
-struct ExplainedVote(Vote);
+struct VoteDisplay(Vote);
 
-impl fmt::Display for ExplainedVote {
+impl fmt::Display for VoteDisplay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, epoch {} zxid {:#x}", self.0.leader, self.0.epoch, self.0.zxid)
     }

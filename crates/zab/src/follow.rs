@@ -1,6 +1,6 @@
 //! The learner's side of connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
 
-use crate::master::{ObserverMaster, SyncOrigin};
+use crate::master::{ObserverMaster, SyncRequester};
 use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_LEAP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
@@ -38,7 +38,7 @@ pub(crate) struct Following {
     /// What must be applied before clients are served.
     pub(crate) serves_from: Position,
     /// Reads that wait for their SYNC; then, what must be applied before they are answered.
-    pub(crate) reads: VecDeque<SyncOrigin>,
+    pub(crate) reads: VecDeque<SyncRequester>,
     pub(crate) ready: VecDeque<(ReadId, Position)>,
     /// The observers that this follower serves.
     pub(crate) hosted: ObserverMaster,
@@ -74,7 +74,7 @@ pub(crate) enum Stage {
 impl Following {
     pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
         let ready = core::mem::take(&mut self.ready).into_iter().map(|(id, _)| id);
-        let own = |asker| if let SyncOrigin::Client(id) = asker { Some(id) } else { None };
+        let own = |asker| if let SyncRequester::Client(id) = asker { Some(id) } else { None };
         core::mem::take(&mut self.reads).into_iter().filter_map(own).chain(ready)
     }
 

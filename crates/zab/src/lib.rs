@@ -168,7 +168,7 @@ use history::LogTail;
 use lists::ServerLists;
 use memberships::Memberships;
 use observe::MasterSearch;
-use rejection::LeaderRejection;
+use rejection::RejoinBackoff;
 use role::{EarlyLearner, RoleState};
 use sync::PendingLogRead;
 
@@ -221,7 +221,7 @@ pub struct Zab {
     /// Voters at whose election port no process listens.
     refused: SmallSet<NodeId>,
     /// The leader that it left last, if that did not keep it.
-    rebuff: Option<LeaderRejection>,
+    rebuff: Option<RejoinBackoff>,
     /// Which followers this observer has tried.
     search: Option<MasterSearch>,
     /// The vote for the next election, after this server has handed leadership over.

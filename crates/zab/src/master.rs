@@ -27,32 +27,32 @@ use consensus::{NodeId, Position, SessionNote, SmallMap};
 pub(crate) struct ObserverMaster {
     pub(crate) observers: SmallMap<NodeId, Learner>,
     /// The sessions that the leader was asked about, in order, each with the observer that asked. `None`: for a client of this server.
-    revalidations: VecDeque<(i64, Option<ObserverConnection>)>,
+    revalidations: VecDeque<(i64, Option<ObserverConnectionId>)>,
 }
 
 /// One connection of an observer. The observer no longer waits for answers to requests of an earlier connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ObserverConnection {
+pub(crate) struct ObserverConnectionId {
     id: NodeId,
     connection: u64,
 }
 
 /// The origin of a pending SYNC: a client or an observer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum SyncOrigin {
+pub(crate) enum SyncRequester {
     Client(consensus::ReadId),
-    Observer(ObserverConnection),
+    Observer(ObserverConnectionId),
 }
 
 impl ObserverMaster {
     /// The leader is asked whether a session lives.
-    pub(crate) fn ask(&mut self, session: i64, asker: Option<ObserverConnection>) {
+    pub(crate) fn ask(&mut self, session: i64, asker: Option<ObserverConnectionId>) {
         self.revalidations.push_back((session, asker));
     }
 
     /// The observer that the leader's word on a session is for, if it is for one (`ObserverMaster.revalidateLearnerSession`). The leader answers in
     /// order: what was asked before and has no answer gets none.
-    pub(crate) fn answered(&mut self, session: i64) -> Option<ObserverConnection> {
+    pub(crate) fn answered(&mut self, session: i64) -> Option<ObserverConnectionId> {
         let at = self.revalidations.iter().position(|&(asked, _)| asked == session)?;
         self.revalidations.drain(..=at).next_back()?.1
     }
@@ -98,7 +98,7 @@ impl Zab {
         let (leader, epoch) = (following.leader, following.epoch);
         let Some(observer) = following.hosted.observers.get_mut(&from) else { return };
         observer.heard = self.now;
-        let guest = ObserverConnection { id: from, connection: observer.connection };
+        let guest = ObserverConnectionId { id: from, connection: observer.connection };
         match (observer.stage, packet) {
             (Stage::AckEpoch, Packet::AckEpoch { last, .. }) if last.is_none_or(|last| last.epoch <= epoch) => {
                 observer.stage = Stage::Elected { last };
@@ -123,7 +123,7 @@ impl Zab {
             }
             (Stage::Serving, Packet::Request(request)) => self.send(leader, Packet::Request(request)),
             (Stage::Serving, Packet::SyncRequest) => {
-                following.reads.push_back(SyncOrigin::Observer(guest));
+                following.reads.push_back(SyncRequester::Observer(guest));
                 self.send(leader, Packet::SyncRequest);
             }
             (Stage::Serving, Packet::Revalidate(note @ SessionNote::Revalidate { session, .. })) => {
@@ -164,7 +164,7 @@ impl Zab {
     }
 
     /// Forwards the leader's answer, if the observer that asked still has the same connection.
-    pub(crate) fn answer_observer(&mut self, guest: ObserverConnection, packet: Packet) {
+    pub(crate) fn answer_observer(&mut self, guest: ObserverConnectionId, packet: Packet) {
         if self.is.learner(guest.id).is_some_and(|observer| observer.connection == guest.connection) {
             self.send(guest.id, packet);
         }

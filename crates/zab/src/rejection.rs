@@ -11,7 +11,7 @@ use core::time::Duration;
 
 /// The leader that rejected this server, and the backoff for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LeaderRejection {
+pub(crate) struct RejoinBackoff {
     leader: NodeId,
     /// So often in a row.
     times: u32,
@@ -26,7 +26,7 @@ impl Zab {
     }
 
     /// This server leaves its leader: what it thinks of it then.
-    pub(crate) fn rebuffed(&self, following: &Following) -> Option<LeaderRejection> {
+    pub(crate) fn rebuffed(&self, following: &Following) -> Option<RejoinBackoff> {
         let (leader, max) = (following.elected, self.pause_max());
         if following.stage == Stage::Serving && self.now.since(following.since) >= max {
             return None;
@@ -34,12 +34,12 @@ impl Zab {
         let earlier = self.rebuff.filter(|rebuff| rebuff.leader == leader && self.now.since(rebuff.until) < max);
         let times = earlier.map_or(0, |rebuff| rebuff.times).saturating_add(1);
         let pause = if times == 1 { Duration::ZERO } else { max.min(max / 20 * 2_u32.saturating_pow(times - 2).min(20)) };
-        Some(LeaderRejection { leader, times, until: self.now + pause })
+        Some(RejoinBackoff { leader, times, until: self.now + pause })
     }
 
     /// When a leader may be joined, if not now.
     pub(crate) fn keeps_away_from(&mut self, leader: NodeId) -> Option<Instant> {
-        let LeaderRejection { times, until, .. } =
+        let RejoinBackoff { times, until, .. } =
             self.rebuff.filter(|rebuff| rebuff.leader == leader && rebuff.until > self.now)?;
         if self.asks_again_at(until) {
             self.explain(Decision::KeepsAway { leader, times, pause: until.since(self.now) });

@@ -2,7 +2,7 @@
 
 use crate::broadcast::packet_to;
 use crate::follow::Stage;
-use crate::master::SyncOrigin;
+use crate::master::SyncRequester;
 use crate::role::RoleState;
 use crate::{Decision, Packet, Zab};
 use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, ReadId, SessionNote, SideMessage};
@@ -70,7 +70,7 @@ impl Zab {
         match &mut self.is {
             RoleState::Leading(leading) if serving => leading.reads.push_back((id, last)),
             RoleState::Following(following) if serving => {
-                following.reads.push_back(SyncOrigin::Client(id));
+                following.reads.push_back(SyncRequester::Client(id));
                 self.outbox.push(packet_to(following.leader, Packet::SyncRequest));
             }
             _ => self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::NoLeader }),
@@ -82,9 +82,9 @@ impl Zab {
         let committed = self.committed;
         let RoleState::Following(following) = &mut self.is else { return };
         match following.reads.pop_front() {
-            Some(SyncOrigin::Client(id)) => following.ready.push_back((id, committed)),
+            Some(SyncRequester::Client(id)) => following.ready.push_back((id, committed)),
             // It was sent all that is committed here (`FollowerZooKeeperServer.sync`).
-            Some(SyncOrigin::Observer(observer)) => self.answer_observer(observer, Packet::Sync),
+            Some(SyncRequester::Observer(observer)) => self.answer_observer(observer, Packet::Sync),
             None => self.explain(Decision::Nonsense { from, what: "a SYNC that nobody asked for" }),
         }
     }

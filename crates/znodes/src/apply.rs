@@ -9,7 +9,7 @@ use crate::nodes::{Node, NodeSlot};
 use crate::owner::EphemeralOwner;
 use crate::path;
 use crate::quota::{self, QuotaValues};
-use crate::{Acl, Answer, Change, ErrorCode, Event, Header, Kind, NodeEvent, OpAnswer, Response, Stat, Tree, Txn};
+use crate::{Acl, Change, ErrorCode, Event, Header, Kind, MultiOpResult, NodeEventKind, OpResponse, Response, Stat, Tree, Txn};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,27 +36,27 @@ impl Tree {
         match change {
             Change::CreateSession { timeout } => {
                 self.sessions.insert(header.session, timeout);
-                Ok(Answer::SessionCreated { timeout })
+                Ok(OpResponse::SessionCreated { timeout })
             }
             Change::CloseSession { paths } => {
                 self.close_session(header, paths, events);
-                Ok(Answer::SessionClosed)
+                Ok(OpResponse::SessionClosed)
             }
             Change::Create { path, data, acl, ephemeral, parent_cversion, ttl } => {
                 let owner = EphemeralOwner::field(kind, header.session, ephemeral, ttl);
                 let stat = self.create(header, NewNode { path: path.clone(), data, acl, owner, parent_cversion }, events)?;
-                Ok(Answer::Created { path, stat })
+                Ok(OpResponse::Created { path, stat })
             }
-            Change::Delete { path } => self.delete(header, &path, events).map(|()| Answer::Deleted),
+            Change::Delete { path } => self.delete(header, &path, events).map(|()| OpResponse::Deleted),
             // The client that changed the list of servers gets the new list.
             Change::SetData { path, data, version } if kind == Kind::RECONFIG => {
                 let stat = self.set_data(header, &path, data.clone(), version, events)?;
-                Ok(Answer::Data { data, stat })
+                Ok(OpResponse::Data { data, stat })
             }
-            Change::SetData { path, data, version } => self.set_data(header, &path, data, version, events).map(Answer::Stat),
-            Change::SetAcl { path, acl, version } => self.set_acl(&path, acl, version).map(Answer::Stat),
+            Change::SetData { path, data, version } => self.set_data(header, &path, data, version, events).map(OpResponse::Stat),
+            Change::SetAcl { path, acl, version } => self.set_acl(&path, acl, version).map(OpResponse::Stat),
             // Whether it holds was decided when it was prepared.
-            Change::Check { .. } => Ok(Answer::Deleted),
+            Change::Check { .. } => Ok(OpResponse::Deleted),
             Change::Error { code } => Err(ErrorCode::from_number(code).unwrap_or(ErrorCode::SystemError)),
             // A multi cannot contain another: the leader refuses it, and so does the log's decoder.
             Change::Multi(_) => Err(ErrorCode::MarshallingError),
@@ -67,24 +67,24 @@ impl Tree {
         let code = |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
         if let Some(failed) = changes.iter().position(|(_, change)| code(change).is_some()) {
             // One failed: none was done, whatever the log says of those before it.
-            let outcome = |(at, (_, change)): (usize, &(Kind, Change))| OpAnswer::Failed {
+            let outcome = |(at, (_, change)): (usize, &(Kind, Change))| MultiOpResult::Failed {
                 code: code(change).unwrap_or(if at < failed { 0 } else { ErrorCode::RuntimeInconsistency.number() }),
             };
-            let answers: Vec<OpAnswer> = changes.iter().enumerate().map(outcome).collect();
+            let answers: Vec<MultiOpResult> = changes.iter().enumerate().map(outcome).collect();
             // That is not the operation's failure but the connection's (Java: `FinalRequestProcessor`).
-            let moved = OpAnswer::Failed { code: ErrorCode::SessionMoved.number() };
-            return if answers.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(Answer::Multi(answers)) };
+            let moved = MultiOpResult::Failed { code: ErrorCode::SessionMoved.number() };
+            return if answers.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(OpResponse::Multi(answers)) };
         }
         let mut answers = Vec::with_capacity(changes.len());
         for (kind, change) in changes {
             let outcome = self.apply_change(header, kind, change, events);
             answers.push(match outcome {
-                Ok(answer) => OpAnswer::Done { kind: result_kind(kind), answer },
+                Ok(answer) => MultiOpResult::Done { kind: result_kind(kind), answer },
                 // Only when a transaction is applied once more: nobody waits for the answer.
-                Err(code) => OpAnswer::Failed { code: code.number() },
+                Err(code) => MultiOpResult::Failed { code: code.number() },
             });
         }
-        Ok(Answer::Multi(answers))
+        Ok(OpResponse::Multi(answers))
     }
 
     fn create(&mut self, header: &Header, creation: NewNode, events: &mut Vec<Event>) -> Result<Stat, ErrorCode> {
@@ -119,7 +119,7 @@ impl Tree {
         self.charge(&path, 1, bytes.len() as i64);
         let acl = self.acls.get(acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
-        events.push(Event::Node { path, what: NodeEvent::Created, acl, parent_acl });
+        events.push(Event::Node { path, what: NodeEventKind::Created, acl, parent_acl });
         Ok(stat)
     }
 
@@ -144,7 +144,7 @@ impl Tree {
             self.quotas.remove(subject);
         }
         self.charge(&path, -1, -bytes);
-        events.push(Event::Node { path, what: NodeEvent::Deleted, acl, parent_acl });
+        events.push(Event::Node { path, what: NodeEventKind::Deleted, acl, parent_acl });
         Ok(())
     }
 
@@ -185,7 +185,7 @@ impl Tree {
             self.charge(&path, 0, growth);
         }
         let acl = self.acls.get(self.nodes.get(slot).acl).clone();
-        events.push(Event::Node { path, what: NodeEvent::DataChanged, acl, parent_acl: self.acls.empty().clone() });
+        events.push(Event::Node { path, what: NodeEventKind::DataChanged, acl, parent_acl: self.acls.empty().clone() });
         Ok(stat)
     }
 

@@ -11,7 +11,7 @@ pub enum Event {
         /// Which.
         path: Arc<str>,
         /// How.
-        what: NodeEvent,
+        what: NodeEventKind,
         /// Its access list as it is, or was when it was deleted: watchers who may not read the node hear nothing.
         acl: Arc<[Acl]>,
         /// Its parent's, which decides who hears that the parent's children changed. Empty for `DataChanged`.
@@ -23,7 +23,7 @@ pub enum Event {
 
 /// How a node changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum NodeEvent {
+pub enum NodeEventKind {
     /// It is there.
     Created,
     /// It is gone.
@@ -36,9 +36,9 @@ pub enum NodeEvent {
 impl core::fmt::Display for Event {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
-            Event::Node { path, what: NodeEvent::Created, .. } => write!(f, "{path} was created"),
-            Event::Node { path, what: NodeEvent::Deleted, .. } => write!(f, "{path} was deleted"),
-            Event::Node { path, what: NodeEvent::DataChanged, .. } => write!(f, "the data of {path} changed"),
+            Event::Node { path, what: NodeEventKind::Created, .. } => write!(f, "{path} was created"),
+            Event::Node { path, what: NodeEventKind::Deleted, .. } => write!(f, "{path} was deleted"),
+            Event::Node { path, what: NodeEventKind::DataChanged, .. } => write!(f, "the data of {path} changed"),
             Event::SessionClosed(id) => write!(f, "session 0x{id:x} ended"),
         }
     }

@@ -62,10 +62,10 @@ mod watches;
 
 pub use acl::{Acl, Id, Permissions};
 pub use error::ErrorCode;
-pub use event::{Event, NodeEvent};
+pub use event::{Event, NodeEventKind};
 pub use owner::EphemeralOwner;
 pub use paths::PathSet;
-pub use query::{Answer, ClientInfo, OpAnswer, Query, ReadOp, Response};
+pub use query::{ClientInfo, MultiOpResult, OpResponse, Query, QueryOp, Response};
 pub use quota::{QuotaValues, limited, limits_of, stats_of};
 pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigNode;

@@ -13,13 +13,13 @@ pub struct Query {
     /// As whom the client is known.
     pub ids: Vec<Id>,
     /// What it wants to know.
-    pub op: ReadOp,
+    pub op: QueryOp,
 }
 
 /// A read operation. It carries no watch: the server that keeps [`crate::Watches`] handles those.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the names are ZooKeeper's own (ZooDefs.OpCode)")]
-pub enum ReadOp {
+pub enum QueryOp {
     Exists {
         path: String,
     },
@@ -45,16 +45,16 @@ pub enum ReadOp {
         path: Option<String>,
     },
     /// multiRead: of `GetData` and `GetChildren` only.
-    MultiRead(Vec<ReadOp>),
+    MultiRead(Vec<QueryOp>),
 }
 
 /// The answer to a request or a query: an error that clients see is an answer, too.
-pub type Response = Result<Answer, ErrorCode>;
+pub type Response = Result<OpResponse, ErrorCode>;
 
 /// The result of a successful operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are the wire's own")]
-pub enum Answer {
+pub enum OpResponse {
     SessionCreated {
         timeout: i32,
     },
@@ -86,16 +86,16 @@ pub enum Answer {
         path: Option<String>,
     },
     /// multi, multiRead: one result for each operation.
-    Multi(Vec<OpAnswer>),
+    Multi(Vec<MultiOpResult>),
 }
 
 /// The result of one operation of a multi.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are the wire's own")]
-pub enum OpAnswer {
+pub enum MultiOpResult {
     /// The operation's number in the result's header, and its result (`Created`, `Deleted`, `Stat`, `Data`, `Children`; check: `Deleted`,
     /// which says nothing, either).
-    Done { kind: i32, answer: Answer },
+    Done { kind: i32, answer: OpResponse },
     /// Its code: 0 for those before the one that failed. A number, since a Java leader may know more of them.
     Failed { code: i32 },
 }

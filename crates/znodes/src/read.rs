@@ -2,7 +2,7 @@
 
 use crate::nodes::{Node, NodeSlot};
 use crate::path::name;
-use crate::{Acl, Answer, ClientInfo, ErrorCode, Id, OpAnswer, Permissions, Query, ReadOp, Response, Stat, Tree};
+use crate::{Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp, Response, Stat, Tree};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -17,23 +17,23 @@ impl Tree {
     }
 
     /// Runs the read of a [`Query`] for a client with the identities `ids`.
-    pub fn look(&self, session: i64, ids: &[Id], op: &ReadOp) -> Response {
+    pub fn look(&self, session: i64, ids: &[Id], op: &QueryOp) -> Response {
         match op {
-            ReadOp::Exists { path } => self.exists(path, ids),
-            ReadOp::GetData { path } => self.get_data(path, ids),
-            ReadOp::GetAcl { path } => self.get_acl(path, ids),
-            ReadOp::GetChildren { path } => self.get_children(path, ids),
-            ReadOp::GetAllChildrenNumber { path } => {
+            QueryOp::Exists { path } => self.exists(path, ids),
+            QueryOp::GetData { path } => self.get_data(path, ids),
+            QueryOp::GetAcl { path } => self.get_acl(path, ids),
+            QueryOp::GetChildren { path } => self.get_children(path, ids),
+            QueryOp::GetAllChildrenNumber { path } => {
                 let slot = self.readable(path, Permissions::READ, ids)?;
-                Ok(Answer::Count(self.nodes.get(slot).descendants() as i32))
+                Ok(OpResponse::Count(self.nodes.get(slot).descendants() as i32))
             }
-            ReadOp::GetEphemerals { prefix } => Ok(Answer::Paths(self.get_ephemerals(session, prefix))),
-            ReadOp::WhoAmI => {
+            QueryOp::GetEphemerals { prefix } => Ok(OpResponse::Paths(self.get_ephemerals(session, prefix))),
+            QueryOp::WhoAmI => {
                 let info = |id: &Id| ClientInfo { scheme: id.scheme.clone(), user: self.settings.user(id).to_string() };
-                Ok(Answer::Who(ids.iter().map(info).collect()))
+                Ok(OpResponse::Who(ids.iter().map(info).collect()))
             }
-            ReadOp::Sync { path } => Ok(Answer::Synced { path: path.clone() }),
-            ReadOp::MultiRead(ops) => Ok(Answer::Multi(self.multi_read(ops, ids)?)),
+            QueryOp::Sync { path } => Ok(OpResponse::Synced { path: path.clone() }),
+            QueryOp::MultiRead(ops) => Ok(OpResponse::Multi(self.multi_read(ops, ids)?)),
         }
     }
 
@@ -42,13 +42,13 @@ impl Tree {
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);
         }
-        self.readable(path, Permissions::READ, ids).map(|slot| Answer::Stat(self.stat_of(slot)))
+        self.readable(path, Permissions::READ, ids).map(|slot| OpResponse::Stat(self.stat_of(slot)))
     }
 
     /// getData.
     pub fn get_data(&self, path: &str, ids: &[Id]) -> Response {
         let slot = self.readable(path, Permissions::READ, ids)?;
-        Ok(Answer::Data { data: self.nodes.get(slot).data.clone(), stat: self.stat_of(slot) })
+        Ok(OpResponse::Data { data: self.nodes.get(slot).data.clone(), stat: self.stat_of(slot) })
     }
 
     /// getData, for a caller that copies the data at once.
@@ -65,7 +65,7 @@ impl Tree {
 
     fn get_children(&self, path: &str, ids: &[Id]) -> Response {
         let (names, stat) = self.children(path, ids)?;
-        Ok(Answer::Children { children: names.map(str::to_string).collect(), stat })
+        Ok(OpResponse::Children { children: names.map(str::to_string).collect(), stat })
     }
 
     /// Who may read a list but not set it does not see the digests in it.
@@ -75,7 +75,7 @@ impl Tree {
         if !self.settings.allows(&acl, Permissions::ADMIN, ids) {
             acl.iter_mut().for_each(mask);
         }
-        Ok(Answer::Acl { acl, stat: self.stat_of(slot) })
+        Ok(OpResponse::Acl { acl, stat: self.stat_of(slot) })
     }
 
     fn get_ephemerals(&self, session: i64, prefix: &str) -> Vec<String> {
@@ -88,17 +88,17 @@ impl Tree {
         from.take_while(|path| path.starts_with(prefix)).map(|path| path.to_string()).collect()
     }
 
-    fn multi_read(&self, ops: &[ReadOp], ids: &[Id]) -> Result<Vec<OpAnswer>, ErrorCode> {
+    fn multi_read(&self, ops: &[QueryOp], ids: &[Id]) -> Result<Vec<MultiOpResult>, ErrorCode> {
         let mut answers = Vec::with_capacity(ops.len());
         for op in ops {
             let (kind, answer) = match op {
-                ReadOp::GetData { path } => (GET_DATA, self.get_data(path, ids)),
-                ReadOp::GetChildren { path } => (GET_CHILDREN, self.get_children(path, ids)),
+                QueryOp::GetData { path } => (GET_DATA, self.get_data(path, ids)),
+                QueryOp::GetChildren { path } => (GET_CHILDREN, self.get_children(path, ids)),
                 _ => return Err(ErrorCode::MarshallingError),
             };
             answers.push(match answer {
-                Ok(answer) => OpAnswer::Done { kind, answer },
-                Err(code) => OpAnswer::Failed { code: code.number() },
+                Ok(answer) => MultiOpResult::Done { kind, answer },
+                Err(code) => MultiOpResult::Failed { code: code.number() },
             });
         }
         Ok(answers)

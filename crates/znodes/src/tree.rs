@@ -9,7 +9,7 @@ use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
 use crate::paths::PathSet;
 use crate::pending::PendingChanges;
 use crate::quota::Quotas;
-use crate::snapshot::SnapshotWalk;
+use crate::snapshot::StateAtSnapshotStart;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::verify::DigestCheck;
@@ -51,7 +51,7 @@ pub struct Tree {
     /// The latest transaction that created any of the nodes that were restored: later than `applied` in a fuzzy snapshot.
     pub(crate) horizon: i64,
     /// Snapshots under way.
-    pub(crate) walks: Vec<SnapshotWalk>,
+    pub(crate) walks: Vec<StateAtSnapshotStart>,
     pub(crate) walks_begun: u64,
 }
 

@@ -1,14 +1,14 @@
 //! What reads answer, and quotas, which are read like any other node.
 
 use crate::support::{Leader, create, delete, entry, id, open, set, set_acl};
-use znodes::{Answer, AuthSchemes, ClientInfo, ErrorCode, OpAnswer, Permissions, ReadOp, Settings};
+use znodes::{AuthSchemes, ClientInfo, ErrorCode, MultiOpResult, OpResponse, Permissions, QueryOp, Settings};
 
 fn leader() -> Leader {
     Leader::new(Settings::default())
 }
 
 fn children(leader: &Leader, path: &str) -> Vec<String> {
-    let Ok(Answer::Children { mut children, .. }) = leader.read(ReadOp::GetChildren { path: path.into() }) else { panic!() };
+    let Ok(OpResponse::Children { mut children, .. }) = leader.read(QueryOp::GetChildren { path: path.into() }) else { panic!() };
     children.sort();
     children
 }
@@ -20,31 +20,31 @@ fn reads_tell_what_is_there() {
     leader.ask(create("/a/b", "")).unwrap();
     leader.ask(create("/a/b/c", "")).unwrap();
     let stat = leader.stat("/a");
-    assert_eq!(leader.read(ReadOp::Exists { path: "/a".into() }), Ok(Answer::Stat(stat)));
-    assert_eq!(leader.read(ReadOp::GetData { path: "/a".into() }), Ok(Answer::Data { data: Some("data".into()), stat }));
+    assert_eq!(leader.read(QueryOp::Exists { path: "/a".into() }), Ok(OpResponse::Stat(stat)));
+    assert_eq!(leader.read(QueryOp::GetData { path: "/a".into() }), Ok(OpResponse::Data { data: Some("data".into()), stat }));
     assert_eq!(children(&leader, "/a"), ["b"]);
     assert_eq!(children(&leader, "/"), ["a", "zookeeper"]);
-    assert_eq!(leader.read(ReadOp::GetAllChildrenNumber { path: "/a".into() }), Ok(Answer::Count(2)));
-    assert_eq!(leader.read(ReadOp::GetAllChildrenNumber { path: "/".into() }), Ok(Answer::Count(6)));
-    assert_eq!(leader.read(ReadOp::Sync { path: Some("/x".into()) }), Ok(Answer::Synced { path: Some("/x".into()) }));
+    assert_eq!(leader.read(QueryOp::GetAllChildrenNumber { path: "/a".into() }), Ok(OpResponse::Count(2)));
+    assert_eq!(leader.read(QueryOp::GetAllChildrenNumber { path: "/".into() }), Ok(OpResponse::Count(6)));
+    assert_eq!(leader.read(QueryOp::Sync { path: Some("/x".into()) }), Ok(OpResponse::Synced { path: Some("/x".into()) }));
     for op in [
-        ReadOp::Exists { path: "/x".into() },
-        ReadOp::GetData { path: "/x".into() },
-        ReadOp::GetAcl { path: "/x".into() },
-        ReadOp::GetChildren { path: "/x".into() },
-        ReadOp::GetAllChildrenNumber { path: "/x".into() },
+        QueryOp::Exists { path: "/x".into() },
+        QueryOp::GetData { path: "/x".into() },
+        QueryOp::GetAcl { path: "/x".into() },
+        QueryOp::GetChildren { path: "/x".into() },
+        QueryOp::GetAllChildrenNumber { path: "/x".into() },
     ] {
         assert_eq!(leader.read(op.clone()), Err(ErrorCode::NoNode), "{op:?}");
     }
-    assert_eq!(leader.read(ReadOp::Exists { path: "/\0".into() }), Err(ErrorCode::BadArguments));
+    assert_eq!(leader.read(QueryOp::Exists { path: "/\0".into() }), Err(ErrorCode::BadArguments));
 }
 
 #[test]
 fn data_is_not_copied_when_it_is_read() {
     let mut leader = leader();
     leader.ask(create("/a", "data")).unwrap();
-    let read = || match leader.read(ReadOp::GetData { path: "/a".into() }) {
-        Ok(Answer::Data { data: Some(data), .. }) => data,
+    let read = || match leader.read(QueryOp::GetData { path: "/a".into() }) {
+        Ok(OpResponse::Data { data: Some(data), .. }) => data,
         other => panic!("{other:?}"),
     };
     assert_eq!(read().as_ptr(), read().as_ptr());
@@ -56,11 +56,11 @@ fn exists_and_the_like_need_read() {
     leader.ask(create("/a", "")).unwrap();
     leader.ask(set_acl("/a", vec![entry(Permissions::WRITE, "world", "anyone")], -1)).unwrap();
     for op in [
-        ReadOp::Exists { path: "/a".into() },
-        ReadOp::GetData { path: "/a".into() },
-        ReadOp::GetAcl { path: "/a".into() },
-        ReadOp::GetChildren { path: "/a".into() },
-        ReadOp::GetAllChildrenNumber { path: "/a".into() },
+        QueryOp::Exists { path: "/a".into() },
+        QueryOp::GetData { path: "/a".into() },
+        QueryOp::GetAcl { path: "/a".into() },
+        QueryOp::GetChildren { path: "/a".into() },
+        QueryOp::GetAllChildrenNumber { path: "/a".into() },
     ] {
         assert_eq!(leader.read(op.clone()), Err(ErrorCode::NoAuth), "{op:?}");
     }
@@ -73,13 +73,13 @@ fn digests_are_masked_for_whoever_may_not_set_them() {
     let acl = vec![entry(Permissions::ALL, "digest", "bob:hash"), entry(Permissions::READ, "ip", "10.0.0.0/8")];
     leader.ask(set_acl("/a", acl.clone(), -1)).unwrap();
     let stat = leader.stat("/a");
-    let get = ReadOp::GetAcl { path: "/a".into() };
-    assert_eq!(leader.read_as(&[id("digest", "bob:hash")], get.clone()), Ok(Answer::Acl { acl: acl.clone(), stat }));
+    let get = QueryOp::GetAcl { path: "/a".into() };
+    assert_eq!(leader.read_as(&[id("digest", "bob:hash")], get.clone()), Ok(OpResponse::Acl { acl: acl.clone(), stat }));
     let masked = vec![entry(Permissions::ALL, "digest", "bob:x"), acl[1].clone()];
-    assert_eq!(leader.read_as(&[id("ip", "10.1.1.1")], get), Ok(Answer::Acl { acl: masked, stat }));
+    assert_eq!(leader.read_as(&[id("ip", "10.1.1.1")], get), Ok(OpResponse::Acl { acl: masked, stat }));
     // The nodes that every tree begins with are open to all but one.
     let stat = leader.stat("/zookeeper");
-    assert_eq!(leader.read(ReadOp::GetAcl { path: "/zookeeper".into() }), Ok(Answer::Acl { acl: open(), stat }));
+    assert_eq!(leader.read(QueryOp::GetAcl { path: "/zookeeper".into() }), Ok(OpResponse::Acl { acl: open(), stat }));
     assert_eq!(leader.ask(set("/zookeeper/config", "", -1)), Err(ErrorCode::NoAuth));
 }
 
@@ -91,7 +91,7 @@ fn who_am_i() {
     let info = |scheme: &str, user: &str| ClientInfo { scheme: scheme.into(), user: user.into() };
     let expected =
         vec![info("ip", "10.0.0.1"), info("digest", "bob"), info("x509", "CN=bob"), info("super", ""), info("odd", "")];
-    assert_eq!(leader.read_as(&ids, ReadOp::WhoAmI), Ok(Answer::Who(expected)));
+    assert_eq!(leader.read_as(&ids, QueryOp::WhoAmI), Ok(OpResponse::Who(expected)));
 }
 
 #[test]
@@ -99,18 +99,18 @@ fn a_multi_read_answers_each_on_its_own() {
     let mut leader = leader();
     leader.ask(create("/a", "x")).unwrap();
     let ops = vec![
-        ReadOp::GetData { path: "/a".into() },
-        ReadOp::GetData { path: "/b".into() },
-        ReadOp::GetChildren { path: "/a".into() },
+        QueryOp::GetData { path: "/a".into() },
+        QueryOp::GetData { path: "/b".into() },
+        QueryOp::GetChildren { path: "/a".into() },
     ];
     let stat = leader.stat("/a");
     let expected = vec![
-        OpAnswer::Done { kind: 4, answer: Answer::Data { data: Some("x".into()), stat } },
-        OpAnswer::Failed { code: -101 },
-        OpAnswer::Done { kind: 8, answer: Answer::Children { children: vec![], stat } },
+        MultiOpResult::Done { kind: 4, answer: OpResponse::Data { data: Some("x".into()), stat } },
+        MultiOpResult::Failed { code: -101 },
+        MultiOpResult::Done { kind: 8, answer: OpResponse::Children { children: vec![], stat } },
     ];
-    assert_eq!(leader.read(ReadOp::MultiRead(ops)), Ok(Answer::Multi(expected)));
-    assert_eq!(leader.read(ReadOp::MultiRead(vec![ReadOp::WhoAmI])), Err(ErrorCode::MarshallingError));
+    assert_eq!(leader.read(QueryOp::MultiRead(ops)), Ok(OpResponse::Multi(expected)));
+    assert_eq!(leader.read(QueryOp::MultiRead(vec![QueryOp::WhoAmI])), Err(ErrorCode::MarshallingError));
 }
 
 /// As zkCli's setquota does it.

@@ -3,7 +3,7 @@
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, ephemeral, set};
 use consensus::{Instant, NodeId, SessionNote, StateMachine};
 use core::time::Duration;
-use znodes::{Answer, Change, CreateMode, ErrorCode, Event, NodeEvent, Op, ReadOp, Settings, Tree};
+use znodes::{Change, CreateMode, ErrorCode, Event, NodeEventKind, Op, OpResponse, QueryOp, Settings, Tree};
 
 const OTHER: NodeId = NodeId(2);
 
@@ -39,13 +39,13 @@ fn a_session_takes_its_ephemeral_nodes_along() {
         leader.apply(txn).unwrap();
     }
     leader.events.clear();
-    assert_eq!(leader.apply(close), Ok(Answer::SessionClosed));
+    assert_eq!(leader.apply(close), Ok(OpResponse::SessionClosed));
     let told: Vec<String> = leader.events.iter().map(|event| event.to_string()).collect();
     assert_eq!(told, ["/3 was deleted", "/a/4 was deleted", "session 0x7 ended"]);
     assert_eq!(leader.tree.ephemerals_count(), 0);
     assert_eq!(leader.tree.sessions().keys().collect::<Vec<_>>(), [&SESSION]);
     assert_eq!(leader.tree.digest_mismatches(), (0, None));
-    assert_eq!(leader.ask(delete("/a", -1)), Ok(Answer::Deleted));
+    assert_eq!(leader.ask(delete("/a", -1)), Ok(OpResponse::Deleted));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn nothing_more_comes_of_a_session_that_is_closing() {
     assert_eq!(leader.ask(create("/later", "")), Err(ErrorCode::SessionExpired));
     assert_eq!(leader.ask(ephemeral("/later")), Err(ErrorCode::SessionExpired));
     // To end what has ended does no harm: a client may ask twice.
-    assert_eq!(leader.ask(Op::CloseSession), Ok(Answer::SessionClosed));
+    assert_eq!(leader.ask(Op::CloseSession), Ok(OpResponse::SessionClosed));
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn who_is_not_heard_of_expires_at_the_tick_after_the_time_out() {
     assert_eq!(leader.time(), vec![]);
     assert_eq!(leader.tree.deadline(), Instant::from_nanos(20_000_000_000));
     leader.wait(1_000);
-    assert_eq!(leader.time(), vec![Ok(Answer::SessionClosed)]);
+    assert_eq!(leader.time(), vec![Ok(OpResponse::SessionClosed)]);
     assert_eq!(leader.tree.stat("/e"), None);
     assert!(matches!(leader.events.last(), Some(Event::SessionClosed(SESSION))));
 }
@@ -129,7 +129,7 @@ fn a_new_leader_gives_everybody_the_whole_time_out() {
     let txn = leader.prepare(OTHER, request);
     assert!(leader.apply(txn).is_ok());
     leader.wait(2_000);
-    assert_eq!(leader.time(), vec![Ok(Answer::SessionClosed)]);
+    assert_eq!(leader.time(), vec![Ok(OpResponse::SessionClosed)]);
 }
 
 #[test]
@@ -151,10 +151,10 @@ fn ephemerals_are_listed_by_session_and_prefix() {
     for (session, path) in [(SESSION, "/ab"), (SESSION, "/b"), (7, "/abc")] {
         leader.ask_as(session, &[], ephemeral(path)).unwrap();
     }
-    let list = |prefix: &str| leader.read(ReadOp::GetEphemerals { prefix: prefix.into() });
-    assert_eq!(list("/"), Ok(Answer::Paths(vec!["/ab".into(), "/b".into()])));
-    assert_eq!(list(" "), Ok(Answer::Paths(vec!["/ab".into(), "/b".into()])));
-    assert_eq!(list("/a"), Ok(Answer::Paths(vec!["/ab".into()])));
+    let list = |prefix: &str| leader.read(QueryOp::GetEphemerals { prefix: prefix.into() });
+    assert_eq!(list("/"), Ok(OpResponse::Paths(vec!["/ab".into(), "/b".into()])));
+    assert_eq!(list(" "), Ok(OpResponse::Paths(vec!["/ab".into(), "/b".into()])));
+    assert_eq!(list("/a"), Ok(OpResponse::Paths(vec!["/ab".into()])));
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn a_container_goes_when_its_last_child_has_gone() {
     assert_eq!(leader.time(), vec![]);
     leader.ask(delete("/c/x", -1)).unwrap();
     keep_alive(&mut leader);
-    assert_eq!(leader.time(), vec![Ok(Answer::Deleted)]);
+    assert_eq!(leader.time(), vec![Ok(OpResponse::Deleted)]);
     assert_eq!(leader.tree.stat("/c"), None);
     // It was never used.
     assert!(leader.tree.stat("/new").is_some());
@@ -208,9 +208,9 @@ fn a_time_to_live_counts_from_the_last_change() {
     leader.hear(ME, SessionNote::Touched(vec![(SESSION, 100_000)]));
     assert_eq!(minute(&mut leader), vec![]);
     leader.ask(set("/u", "", -1)).unwrap();
-    assert_eq!(minute(&mut leader), vec![Ok(Answer::Deleted)]);
+    assert_eq!(minute(&mut leader), vec![Ok(OpResponse::Deleted)]);
     assert_eq!((leader.tree.stat("/t"), leader.tree.ttl_count()), (None, 1));
-    assert_eq!(minute(&mut leader), vec![Ok(Answer::Deleted)]);
+    assert_eq!(minute(&mut leader), vec![Ok(OpResponse::Deleted)]);
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn a_containers_deletion_is_told_like_any_other() {
     leader.ask(create_as("/c", "", CreateMode::Container)).unwrap();
     leader.events.clear();
     leader.ask_as(0, &[], Op::DeleteContainer { path: "/c".into() }).unwrap();
-    assert!(matches!(leader.events[..], [Event::Node { what: NodeEvent::Deleted, .. }]));
+    assert!(matches!(leader.events[..], [Event::Node { what: NodeEventKind::Deleted, .. }]));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::support::{Leader, SESSION, create, create_as, delete, entry, ephemeral, open, sequential, set, set_acl, snapshot};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Position, StateMachine};
-use znodes::{CreateMode, ErrorCode, Op, Permissions, ReadOp, Settings, Tree, Txn};
+use znodes::{CreateMode, ErrorCode, Op, Permissions, QueryOp, Settings, Tree, Txn};
 
 fn restore(chunks: Vec<Bytes>) -> Result<Tree, consensus::RestoreError> {
     Tree::restore_with(Settings { extended_types: true, ..Settings::default() }, &mut chunks.into_iter())
@@ -47,7 +47,7 @@ fn assert_same(one: &Tree, other: &Tree) {
     for path in one.paths("/") {
         assert_eq!(one.stat(&path), other.stat(&path), "{path}");
         let ids = vec![crate::support::id("super", "")];
-        for op in [ReadOp::GetData { path: path.clone() }, ReadOp::GetAcl { path: path.clone() }] {
+        for op in [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path: path.clone() }] {
             let query = znodes::Query { session: 0, ids: ids.clone(), op };
             assert_eq!(one.read(query.clone()), other.read(query), "{path}");
         }
@@ -272,10 +272,10 @@ fn a_list_that_a_fuzzy_snapshot_lacks_allows_nothing_until_it_is_set_again() {
     }
     string(&mut body, "/");
     let mut leader = Leader::with(restore(vec![body.freeze()]).unwrap());
-    assert_eq!(leader.read(ReadOp::GetData { path: "/a".into() }), Err(ErrorCode::NoAuth));
+    assert_eq!(leader.read(QueryOp::GetData { path: "/a".into() }), Err(ErrorCode::NoAuth));
     leader.begin(SESSION);
     leader.ask_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open(), -1)).unwrap();
-    assert!(leader.read(ReadOp::GetData { path: "/a".into() }).is_ok());
+    assert!(leader.read(QueryOp::GetData { path: "/a".into() }).is_ok());
     assert_same(&leader.reloaded(), &leader.tree);
 }
 

@@ -4,7 +4,7 @@ use crate::support::{Leader, ME, SESSION, create, ephemeral, set};
 use consensus::{Chance, StateMachine};
 use std::hint::black_box;
 use std::time::{Duration, Instant};
-use znodes::{AddMode, Answer, Op, Query, ReadOp, Settings, Tree, Watches};
+use znodes::{AddMode, Op, OpResponse, Query, QueryOp, Settings, Tree, Watches};
 
 const NODES: u64 = 320_000;
 const ROUNDS: u64 = 1_000_000;
@@ -67,11 +67,11 @@ fn measure() {
     let mut reading = Duration::ZERO;
     for _ in 0..ROUNDS / 1_000 {
         let queries: Vec<_> = (0..1_000)
-            .map(|_| Query { session: SESSION, ids: vec![], op: ReadOp::GetData { path: path(chance.below(NODES)) } })
+            .map(|_| Query { session: SESSION, ids: vec![], op: QueryOp::GetData { path: path(chance.below(NODES)) } })
             .collect();
         let begun = Instant::now();
         for query in queries {
-            assert!(matches!(black_box(leader.tree.read(query)), Ok(Answer::Data { .. })));
+            assert!(matches!(black_box(leader.tree.read(query)), Ok(OpResponse::Data { .. })));
         }
         reading += begun.elapsed();
     }
@@ -79,7 +79,7 @@ fn measure() {
     println!("after reading all of them: {} MiB", (resident() - before) / 1024);
 
     let begun = Instant::now();
-    let children = leader.read(ReadOp::GetChildren { path: "/bench".into() });
+    let children = leader.read(QueryOp::GetChildren { path: "/bench".into() });
     each("getChildren, each child", NODES, begun.elapsed());
     drop(children);
 

@@ -5,7 +5,8 @@ use crate::support::{
 };
 use std::time::{Duration, Instant};
 use znodes::{
-    Acl, Answer, Change, CreateMode, ErrorCode, Event, Kind, NodeEvent, Op, OpAnswer, Permissions, ReadOp, Settings, Stat, Tree,
+    Acl, Change, CreateMode, ErrorCode, Event, Kind, MultiOpResult, NodeEventKind, Op, OpResponse, Permissions, QueryOp,
+    Settings, Stat, Tree,
 };
 
 fn leader() -> Leader {
@@ -30,7 +31,7 @@ fn a_created_node_has_the_numbers_of_its_transaction() {
     let answer = leader.ask(create("/a", "data"));
     let (zxid, time) = (0x1_0000_0002, 1_700_000_000_000);
     let stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, data_length: 4, ..Stat::default() };
-    assert_eq!(answer, Ok(Answer::Created { path: "/a".into(), stat }));
+    assert_eq!(answer, Ok(OpResponse::Created { path: "/a".into(), stat }));
     assert_eq!(leader.stat("/a"), stat);
     let root = leader.stat("/");
     assert_eq!((root.cversion, root.pzxid, root.num_children), (0, zxid, 2));
@@ -85,7 +86,7 @@ fn versions_guard_writes() {
     assert_eq!((stat.version, stat.data_length, stat.mzxid), (2, 3, 0x1_0000_0005));
     assert_eq!(stat.czxid, 0x1_0000_0002);
     assert_eq!(leader.ask(delete("/a", 1)), Err(ErrorCode::BadVersion));
-    assert_eq!(leader.ask(delete("/a", 2)), Ok(Answer::Deleted));
+    assert_eq!(leader.ask(delete("/a", 2)), Ok(OpResponse::Deleted));
     assert_eq!(leader.ask(delete("/a", -1)), Err(ErrorCode::NoNode));
     assert_eq!(leader.ask(set("/a", "", -1)), Err(ErrorCode::NoNode));
 }
@@ -129,7 +130,7 @@ fn access_lists_are_checked_where_java_checks_them() {
     for op in [create("/b/c", ""), set("/b", "", -1), set_acl("/b", open(), -1)] {
         assert_eq!(leader.ask(op.clone()), Err(ErrorCode::NoAuth), "{op:?}");
     }
-    assert_eq!(leader.read(ReadOp::GetData { path: "/b".into() }), Err(ErrorCode::NoAuth));
+    assert_eq!(leader.read(QueryOp::GetData { path: "/b".into() }), Err(ErrorCode::NoAuth));
     leader.ask_as(SESSION, &bob, create("/b/c", "")).unwrap();
     // DELETE is asked of the parent.
     assert_eq!(leader.ask(delete("/b/c", -1)), Err(ErrorCode::NoAuth));
@@ -167,11 +168,12 @@ fn a_long_list_loses_soon_what_is_twice_and_keeps_its_order() {
 fn a_multi_is_all() {
     let mut leader = leader();
     let ops = vec![create("/a", ""), sequential("/a/n"), set("/a", "x", 0), check("/a", 1), delete("/a/n0000000000", -1)];
-    let Ok(Answer::Multi(answers)) = leader.ask(Op::Multi(ops)) else { panic!() };
-    let kinds: Vec<i32> = answers.iter().map(|answer| if let OpAnswer::Done { kind, .. } = answer { *kind } else { 0 }).collect();
+    let Ok(OpResponse::Multi(answers)) = leader.ask(Op::Multi(ops)) else { panic!() };
+    let kinds: Vec<i32> =
+        answers.iter().map(|answer| if let MultiOpResult::Done { kind, .. } = answer { *kind } else { 0 }).collect();
     assert_eq!(kinds, [15, 15, 5, 13, 2]);
     assert_eq!((leader.stat("/a").num_children, leader.stat("/a").cversion, leader.stat("/a").version), (0, 2, 1));
-    assert_eq!(leader.ask(Op::Multi(vec![])), Ok(Answer::Multi(vec![])));
+    assert_eq!(leader.ask(Op::Multi(vec![])), Ok(OpResponse::Multi(vec![])));
 }
 
 #[test]
@@ -188,8 +190,8 @@ fn or_nothing() {
     let Change::Multi(changes) = &failed.change else { panic!() };
     assert_eq!(changes.iter().map(|(kind, _)| kind.0).collect::<Vec<_>>(), [15, 15, -1, -1]);
     assert_eq!(failed.digest.map(|digest| digest.value), Some(digest));
-    let codes = [0, 0, -103, -2].map(|code| OpAnswer::Failed { code });
-    assert_eq!(leader.apply(failed), Ok(Answer::Multi(codes.to_vec())));
+    let codes = [0, 0, -103, -2].map(|code| MultiOpResult::Failed { code });
+    assert_eq!(leader.apply(failed), Ok(OpResponse::Multi(codes.to_vec())));
     assert_eq!(leader.tree.stat("/a"), None);
     assert_eq!(created(leader.apply(next)), "/q/n0000000000");
     assert_eq!(leader.tree.digest_mismatches(), (0, None));
@@ -202,7 +204,7 @@ fn a_multi_may_not_hold_everything() {
         assert_eq!(leader.ask(Op::Multi(vec![op])), Err(ErrorCode::MarshallingError));
     }
     let refused = Op::Refused { op: 16, error: ErrorCode::Unimplemented };
-    assert_eq!(leader.ask(Op::Multi(vec![refused])), Ok(Answer::Multi(vec![OpAnswer::Failed { code: -6 }])));
+    assert_eq!(leader.ask(Op::Multi(vec![refused])), Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }])));
 }
 
 #[test]
@@ -220,7 +222,8 @@ fn changes_are_told_with_the_lists_that_decide_who_may_hear() {
             Event::SessionClosed(_) => panic!("no session closed"),
         })
         .collect();
-    let expected = [("/a", NodeEvent::Created, 1, 1), ("/a", NodeEvent::DataChanged, 1, 0), ("/a", NodeEvent::Deleted, 1, 1)];
+    let expected =
+        [("/a", NodeEventKind::Created, 1, 1), ("/a", NodeEventKind::DataChanged, 1, 0), ("/a", NodeEventKind::Deleted, 1, 1)];
     assert_eq!(told, expected);
 }
 
@@ -229,8 +232,8 @@ fn null_data_stays_null() {
     let mut leader = leader();
     let op = Op::Create { path: "/a".into(), data: None, acl: open(), mode: CreateMode::Persistent { sequential: false }, op: 1 };
     leader.ask(op).unwrap();
-    let data = |response| if let Ok(Answer::Data { data, .. }) = response { data } else { panic!("no data") };
-    assert_eq!(data(leader.read(ReadOp::GetData { path: "/a".into() })), None);
+    let data = |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("no data") };
+    assert_eq!(data(leader.read(QueryOp::GetData { path: "/a".into() })), None);
     assert_eq!(leader.reloaded().digest(), leader.tree.digest());
 }
 

@@ -1,10 +1,10 @@
 //! Turns the member's results into replies, in request order.
 
 use crate::connection::WaitingRequest;
-use crate::{ConnectionId, Connections, Outcome, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use consensus::{Instant, Position};
 use replica::{Refusal, Token};
-use znodes::{Answer, ErrorCode, OpAnswer, Response};
+use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
 use zookeeper::client::{encode_answer, encode_header};
 use zookeeper::opcode;
 
@@ -90,7 +90,7 @@ impl Connections {
             }
             // It may have been done and it may not: a client learns that from losing its connection.
             Outcome::Refused(refusal) => {
-                self.note(id, Reason::NoAnswer { op, refusal });
+                self.note(id, ConnectionEventKind::NoAnswer { op, refusal });
                 self.close(id);
             }
             Outcome::Transferred => {}
@@ -128,8 +128,8 @@ fn has_moved(response: &Response) -> bool {
     let moved = ErrorCode::SessionMoved;
     match response {
         Err(error) => *error == moved,
-        Ok(Answer::Multi(results)) => {
-            results.iter().any(|result| matches!(result, OpAnswer::Failed { code } if *code == moved.number()))
+        Ok(OpResponse::Multi(results)) => {
+            results.iter().any(|result| matches!(result, MultiOpResult::Failed { code } if *code == moved.number()))
         }
         Ok(_) => false,
     }

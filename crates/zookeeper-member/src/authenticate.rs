@@ -1,7 +1,7 @@
 //! Client authentication.
 
 use crate::connection::host;
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::{format, vec, vec::Vec};
@@ -17,7 +17,7 @@ impl Connections {
     pub fn certify(&mut self, id: ConnectionId, subject: String) {
         const SCHEME: &str = "x509";
         let is_super = self.settings.tree.schemes.x509_super.as_ref() == Some(&subject);
-        self.note(id, Reason::Authenticated { scheme: SCHEME.to_owned() });
+        self.note(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
         if let Some(connection) = self.get_mut(id) {
             if is_super {
                 connection.is_also(Id { scheme: "super".to_owned(), id: subject.clone() });
@@ -57,12 +57,12 @@ impl Connections {
             None
         };
         if let Some(why) = failure {
-            self.note(id, Reason::AuthenticationFailed { scheme: scheme.to_owned(), why: why.to_owned() });
+            self.note(id, ConnectionEventKind::AuthenticationFailed { scheme: scheme.to_owned(), why: why.to_owned() });
             self.totals.auth_failed += 1;
             let error = ErrorCode::AuthFailed.number();
             return self.answer_in_turn(view, id, true, |out| encode_header(xid, 0, error, out));
         }
-        self.note(id, Reason::Authenticated { scheme: scheme.to_owned() });
+        self.note(id, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
         if let Some(connection) = self.get_mut(id) {
             ids.into_iter().for_each(|id| connection.is_also(id));
         }

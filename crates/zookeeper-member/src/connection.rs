@@ -15,7 +15,7 @@ use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
 use replica::Token;
 use znodes::Id;
-use zookeeper::client::Call;
+use zookeeper::client::RequestWithHeader;
 
 /// As so many a connection is known at most, and their schemes and names take at most so many bytes (Java: no bound). Each of its
 /// writes carries all of them to the leader.
@@ -66,7 +66,7 @@ pub(crate) enum WaitingRequest {
         outcome: Option<Outcome>,
     },
     /// It is answered here, from the tree, once nothing waits before it: a session's reads see its own earlier writes.
-    Here { call: Box<Call>, bytes: usize, since: Instant },
+    Here { call: Box<RequestWithHeader>, bytes: usize, since: Instant },
     /// The answer is known, and has its turn once nothing waits before it.
     Known { reply: Bytes, then_close: bool },
 }

@@ -2,9 +2,10 @@
 
 use crate::connection::{Connection, ConnectionStage};
 use crate::publish::Publisher;
-use crate::turn::ClientEvent;
+use crate::turn::TurnOutputForClients;
 use crate::{
-    ConnectionEvent, ConnectionId, ConnectionStats, Counters, LoginSettings, Reason, ReplicaRequests, SessionTouch, Totals,
+    ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, Counters, LoginSettings, QueuedReplicaRequests,
+    SessionTouch, Totals,
 };
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -71,11 +72,11 @@ pub struct Connections {
     /// To be looked after when the turn has settled, or when there is something to send.
     pub(crate) changed: Vec<ConnectionId>,
     /// What this turn has brought about, until it has settled.
-    pub(crate) told: Vec<ClientEvent>,
+    pub(crate) told: Vec<TurnOutputForClients>,
     words: Vec<(ConnectionId, FourLetterWord, i64)>,
     /// Tokens of Kerberos that are still to be handed over.
     pub(crate) tokens: Vec<(ConnectionId, bytes::Bytes)>,
-    pub(crate) requests: ReplicaRequests,
+    pub(crate) requests: QueuedReplicaRequests,
     pub(crate) notices: Vec<ConnectionEvent>,
     pub(crate) is_draining: bool,
     /// Those who are served may only read.
@@ -140,7 +141,7 @@ impl Connections {
             told: Vec::new(),
             words: Vec::new(),
             tokens: Vec::new(),
-            requests: ReplicaRequests::default(),
+            requests: QueuedReplicaRequests::default(),
             notices: Vec::new(),
             is_draining: false,
             was_read_only: false,
@@ -168,9 +169,9 @@ impl Connections {
         let of_address = self.of_address.get(&host).copied().unwrap_or(0);
         let Settings { connections_max, connections_of_one_max, .. } = self.settings;
         let refused = if self.count >= connections_max {
-            Some(Reason::TooMany { most: connections_max })
+            Some(ConnectionEventKind::TooMany { most: connections_max })
         } else if connections_of_one_max > 0 && of_address >= connections_of_one_max {
-            Some(Reason::TooManyOfAddress { most: connections_of_one_max })
+            Some(ConnectionEventKind::TooManyOfAddress { most: connections_of_one_max })
         } else {
             None
         };
@@ -308,7 +309,7 @@ impl Connections {
         }
         self.waiting_for_name.retain(|_, holder| *holder != id);
         self.last_signs.extend(last_sign);
-        self.note(id, Reason::Closed);
+        self.note(id, ConnectionEventKind::Closed);
         self.mark(id);
     }
 
@@ -408,7 +409,7 @@ impl Connections {
     }
 
     /// What clients want of the replica since this was last asked.
-    pub fn take_requests(&mut self) -> ReplicaRequests {
+    pub fn take_requests(&mut self) -> QueuedReplicaRequests {
         core::mem::take(&mut self.requests)
     }
 

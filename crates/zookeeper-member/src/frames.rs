@@ -1,7 +1,7 @@
 //! Splits a client's bytes into frames.
 
 use crate::connection::ConnectionStage;
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use zookeeper::words::FourLetterWord;
 
 /// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
@@ -108,7 +108,7 @@ impl Connections {
     /// The client's bytes are no frames, or too large a one (Java: `NIOServerCnxn.readLength`).
     fn on_len_error(&mut self, id: ConnectionId, length: i32) {
         let most = self.settings.frame_bytes_max;
-        self.note(id, Reason::FrameLength { length, most });
+        self.note(id, ConnectionEventKind::FrameLength { length, most });
         self.counters.large_requests_rejected += 1;
         self.close(id);
     }

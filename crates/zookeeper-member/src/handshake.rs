@@ -2,11 +2,11 @@
 
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::connections::PendingRequest;
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, SessionNote};
-use znodes::{Answer, Op, Request};
+use znodes::{Op, OpResponse, Request};
 use zookeeper::client::{ConnectRequest, ConnectResponse};
 use zookeeper::{opcode, session};
 
@@ -20,7 +20,11 @@ impl Connections {
         connection.knows_read_only = request.read_only.is_some();
         if request.last_zxid_seen > view.zxid_max {
             // It would see time go back: it must find a server that is further.
-            self.note_of_session(id, request.session, Reason::SeenMore { seen: request.last_zxid_seen, ours: view.zxid });
+            self.note_of_session(
+                id,
+                request.session,
+                ConnectionEventKind::SeenMore { seen: request.last_zxid_seen, ours: view.zxid },
+            );
             return self.close(id);
         }
         connection.timeout = timeout;
@@ -33,7 +37,7 @@ impl Connections {
         }
         // Java closes the session's other connection before it checks the password. So there any client could close any other's connection.
         if request.password != session::password(request.session)[..] {
-            self.note_of_session(id, request.session, Reason::IncorrectPassword);
+            self.note_of_session(id, request.session, ConnectionEventKind::IncorrectPassword);
             return self.refuse_session(id, request.session);
         }
         self.resume_session(view, id, request.session);
@@ -69,7 +73,7 @@ impl Connections {
         self.by_session.insert(session, id);
         if self.settings.tree.local_sessions {
             self.local.track(view.now, session, timeout);
-            return self.session_begun(id, view.now, view.now, view.zxid, &Ok(Answer::SessionCreated { timeout }));
+            return self.session_begun(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
         }
         let op = Op::CreateSession { timeout };
         let request = Request { session, cxid: 0, ids: Vec::new(), op };
@@ -112,7 +116,7 @@ impl Connections {
         let (timeout, session) = (connection.timeout, connection.session);
         let read_only = connection.knows_read_only.then_some(connection.is_read_only);
         ConnectResponse { timeout, session, password: session::password(session), read_only }.encode(&mut connection.output);
-        self.note(id, Reason::SessionEstablished { timeout });
+        self.note(id, ConnectionEventKind::SessionEstablished { timeout });
         self.count_greeting(id);
     }
 
@@ -121,7 +125,7 @@ impl Connections {
         let Some(connection) = self.get_mut(id) else { return };
         let read_only = connection.knows_read_only.then_some(false);
         ConnectResponse::refusal(read_only).encode(&mut connection.output);
-        self.note_of_session(id, session, Reason::InvalidSession);
+        self.note_of_session(id, session, ConnectionEventKind::InvalidSession);
         self.count_greeting(id);
         self.close(id);
     }

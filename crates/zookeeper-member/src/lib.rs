@@ -10,7 +10,7 @@
 //!                  ▼
 //!               request ──▶ read                        from the tree, at once
 //!                  │   └──▶ watching                    one-shot and lasting watches
-//!                  └──────▶ ReplicaRequests ──▶ replica writes and sync; what comes of them: `turn`, `answer`
+//!                  └──────▶ QueuedReplicaRequests ──▶ replica writes and sync; what comes of them: `turn`, `answer`
 //!   Sockets ◀── send ◀── output, in the order of the requests
 //! ```
 //!
@@ -58,10 +58,10 @@ pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
 pub use counters::{Counters, Totals};
 pub use login::{KerberosOutcome, LoginSettings};
-pub use notice::{ConnectionEvent, Reason, Severity};
+pub use notice::{ConnectionEvent, ConnectionEventKind, Severity};
 pub use published::{PublishedNodes, PublishedUpdate};
 pub use relay::{ConnectionRelay, ReadPermit, RelayedReads};
-pub use requests::ReplicaRequests;
+pub use requests::QueuedReplicaRequests;
 pub use send::{SendResult, Sockets};
 pub use session::SessionTouch;
 pub use stats::ConnectionStats;

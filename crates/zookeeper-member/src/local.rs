@@ -4,10 +4,10 @@
 //! An ephemeral node ends with its session, so the whole ensemble has to know that session. With `localSessionsUpgradingEnabled` the server
 //! announces it to the leader just before the node is created. Without, the node is refused (Java: `QuorumZooKeeperServer.checkUpgradeSession`).
 
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use consensus::Instant;
-use znodes::{Answer, CreateMode, ErrorCode, Op, OpAnswer, Request, Response, SessionTracker};
+use znodes::{CreateMode, ErrorCode, MultiOpResult, Op, OpResponse, Request, Response, SessionTracker};
 use zookeeper::client::{encode_answer, encode_header};
 use zookeeper::opcode;
 
@@ -76,7 +76,7 @@ impl Connections {
             self.local.remove(session);
             if let Some(&id) = self.by_session.get(&session) {
                 let timeout = self.get(id).map_or(0, |connection| connection.timeout);
-                self.note(id, Reason::Expired { timeout });
+                self.note(id, ConnectionEventKind::Expired { timeout });
                 self.close(id);
             }
         }
@@ -102,5 +102,5 @@ fn refusal(write: &Op) -> Response {
         core::cmp::Ordering::Equal => error.number(),
         core::cmp::Ordering::Greater => ErrorCode::RuntimeInconsistency.number(),
     };
-    Ok(Answer::Multi((0..ops.len()).map(|at| OpAnswer::Failed { code: code(at) }).collect()))
+    Ok(OpResponse::Multi((0..ops.len()).map(|at| MultiOpResult::Failed { code: code(at) }).collect()))
 }

@@ -3,7 +3,7 @@
 //! DIGEST-MD5 is judged here. Tokens of Kerberos need keys in files, so they are handed to the driver, which brings back a [`KerberosOutcome`].
 
 use crate::connection::{Connection, ConnectionStage};
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -145,7 +145,7 @@ impl Connections {
         if self.get(id).is_none_or(|connection| !connection.may_also_be(&ids)) {
             return self.refuse_login(view, id, xid, "one client cannot be so many");
         }
-        self.note(id, Reason::Authenticated { scheme: SCHEME.to_owned() });
+        self.note(id, ConnectionEventKind::Authenticated { scheme: SCHEME.to_owned() });
         if let Some(connection) = self.get_mut(id) {
             ids.into_iter().for_each(|id| connection.is_also(id));
         }
@@ -153,7 +153,7 @@ impl Connections {
     }
 
     fn refuse_login(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, why: &str) {
-        self.note(id, Reason::AuthenticationFailed { scheme: SCHEME.to_owned(), why: why.to_owned() });
+        self.note(id, ConnectionEventKind::AuthenticationFailed { scheme: SCHEME.to_owned(), why: why.to_owned() });
         self.totals.auth_failed += 1;
         let is_required = self.settings.logins.required.iter().any(|scheme| scheme == SCHEME);
         if self.settings.logins.failed_may_stay && !is_required {
@@ -181,7 +181,7 @@ impl Connections {
         if matches!(op, None | Some(opcode::AUTH | opcode::SASL)) {
             return true;
         }
-        self.note(id, Reason::Unknown);
+        self.note(id, ConnectionEventKind::Unknown);
         let (xid, error) = (i32::from_be_bytes(*xid), ErrorCode::SessionClosedRequireSaslAuth.number());
         self.answer_in_turn(view, id, true, |out| encode_header(xid, 0, error, out));
         false

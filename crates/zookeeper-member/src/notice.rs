@@ -14,12 +14,12 @@ pub struct ConnectionEvent {
     /// Its session; 0: none.
     pub session: i64,
     /// What.
-    pub reason: Reason,
+    pub reason: ConnectionEventKind,
 }
 
 /// The cause of a connection event.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Reason {
+pub enum ConnectionEventKind {
     /// It was not let in: there are as many already as there may be.
     TooMany {
         /// As many.
@@ -118,26 +118,28 @@ pub enum Severity {
     Detail,
 }
 
-impl Reason {
+impl ConnectionEventKind {
     /// Who should read it.
     pub fn weight(&self) -> Severity {
         match self {
-            Reason::TooMany { .. }
-            | Reason::TooManyOfAddress { .. }
-            | Reason::IncorrectPassword
-            | Reason::AuthenticationFailed { .. }
-            | Reason::Unknown
-            | Reason::FrameLength { .. }
-            | Reason::Malformed(_)
-            | Reason::ReplyTooLong { .. }
-            | Reason::EventsUnread { .. }
-            | Reason::OutOfMemory { .. } => Severity::Warning,
-            Reason::SeenMore { .. } | Reason::InvalidSession | Reason::Expired { .. } => Severity::Information,
-            Reason::SessionEstablished { .. }
-            | Reason::Authenticated { .. }
-            | Reason::Unimplemented { .. }
-            | Reason::NoAnswer { .. }
-            | Reason::Closed => Severity::Detail,
+            ConnectionEventKind::TooMany { .. }
+            | ConnectionEventKind::TooManyOfAddress { .. }
+            | ConnectionEventKind::IncorrectPassword
+            | ConnectionEventKind::AuthenticationFailed { .. }
+            | ConnectionEventKind::Unknown
+            | ConnectionEventKind::FrameLength { .. }
+            | ConnectionEventKind::Malformed(_)
+            | ConnectionEventKind::ReplyTooLong { .. }
+            | ConnectionEventKind::EventsUnread { .. }
+            | ConnectionEventKind::OutOfMemory { .. } => Severity::Warning,
+            ConnectionEventKind::SeenMore { .. } | ConnectionEventKind::InvalidSession | ConnectionEventKind::Expired { .. } => {
+                Severity::Information
+            }
+            ConnectionEventKind::SessionEstablished { .. }
+            | ConnectionEventKind::Authenticated { .. }
+            | ConnectionEventKind::Unimplemented { .. }
+            | ConnectionEventKind::NoAnswer { .. }
+            | ConnectionEventKind::Closed => Severity::Detail,
         }
     }
 }
@@ -147,59 +149,59 @@ impl fmt::Display for ConnectionEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ConnectionEvent { address, session, reason } = self;
         match reason {
-            Reason::TooMany { most } => write!(f, "Error accepting new connection: Too many connections max allowed is {most}"),
-            Reason::TooManyOfAddress { most } => {
+            ConnectionEventKind::TooMany { most } => write!(f, "Error accepting new connection: Too many connections max allowed is {most}"),
+            ConnectionEventKind::TooManyOfAddress { most } => {
                 write!(f, "Error accepting new connection: Too many connections from /{} - max is {most}", address.ip())
             }
-            Reason::SeenMore { seen, ours } => {
+            ConnectionEventKind::SeenMore { seen, ours } => {
                 write!(f, "Refusing session(0x{session:x}): client has seen zxid 0x{seen:x}, our last zxid is 0x{ours:x}")
             }
-            Reason::IncorrectPassword => f.write_str("Incorrect password"),
-            Reason::SessionEstablished { timeout } => {
+            ConnectionEventKind::IncorrectPassword => f.write_str("Incorrect password"),
+            ConnectionEventKind::SessionEstablished { timeout } => {
                 write!(f, "Established session 0x{session:x} with negotiated timeout {timeout}")
             }
-            Reason::InvalidSession => write!(f, "Invalid session 0x{session:x}, probably expired"),
-            Reason::Expired { timeout } => write!(f, "Expiring session 0x{session:x}, timeout of {timeout}ms exceeded"),
-            Reason::Authenticated { .. } => f.write_str("auth success"),
-            Reason::AuthenticationFailed { why, .. } => write!(f, "Authentication failed: {why}"),
-            Reason::Unknown => f.write_str(
+            ConnectionEventKind::InvalidSession => write!(f, "Invalid session 0x{session:x}, probably expired"),
+            ConnectionEventKind::Expired { timeout } => write!(f, "Expiring session 0x{session:x}, timeout of {timeout}ms exceeded"),
+            ConnectionEventKind::Authenticated { .. } => f.write_str("auth success"),
+            ConnectionEventKind::AuthenticationFailed { why, .. } => write!(f, "Authentication failed: {why}"),
+            ConnectionEventKind::Unknown => f.write_str(
                 "a client asks without having shown who it is, which enforce.auth.schemes or sessionRequireClientSASLAuth requires; its \
                  connection is closed",
             ),
-            Reason::FrameLength { length, most } => write!(
+            ConnectionEventKind::FrameLength { length, most } => write!(
                 f,
                 "Len error. A message with advertised length of {length} is either a malformed message or too large to process \
                  (length is greater than jute.maxbuffer={most}); the connection is closed"
             ),
-            Reason::Malformed(why) => write!(f, "a client's request is none ({why}); its connection is closed"),
-            Reason::Unimplemented { op } => write!(f, "a client asks for operation {op}, which there is not"),
-            Reason::ReplyTooLong { bytes, most } => {
+            ConnectionEventKind::Malformed(why) => write!(f, "a client's request is none ({why}); its connection is closed"),
+            ConnectionEventKind::Unimplemented { op } => write!(f, "a client asks for operation {op}, which there is not"),
+            ConnectionEventKind::ReplyTooLong { bytes, most } => {
                 write!(f, "a reply of {bytes} bytes is longer than {most} bytes: the client is told that it cannot be made")
             }
-            Reason::NoAnswer { op, refusal } => {
+            ConnectionEventKind::NoAnswer { op, refusal } => {
                 write!(f, "a request (operation {op}) has no answer ({refusal:?}); its client's connection is closed")
             }
-            Reason::EventsUnread { bytes } => {
+            ConnectionEventKind::EventsUnread { bytes } => {
                 write!(f, "a client does not read what its watches tell it ({bytes} bytes): its connection is closed")
             }
-            Reason::OutOfMemory { bytes } => write!(
+            ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
                 "clients let more pile up than this server has memory for (this one {bytes} bytes): its connection is closed"
             ),
-            Reason::Closed => f.write_str("connection is closed"),
+            ConnectionEventKind::Closed => f.write_str("connection is closed"),
         }
     }
 }
 
 impl Connections {
     /// Queues an event for the driver to log.
-    pub(crate) fn note(&mut self, id: ConnectionId, reason: Reason) {
+    pub(crate) fn note(&mut self, id: ConnectionId, reason: ConnectionEventKind) {
         let session = self.get(id).map_or(0, |connection| connection.session);
         self.note_of_session(id, session, reason);
     }
 
     /// The same of a client that has named its session.
-    pub(crate) fn note_of_session(&mut self, id: ConnectionId, session: i64, reason: Reason) {
+    pub(crate) fn note_of_session(&mut self, id: ConnectionId, session: i64, reason: ConnectionEventKind) {
         if let Some(address) = self.get(id).map(|connection| connection.address) {
             self.notices.push(ConnectionEvent { address, session, reason });
         }

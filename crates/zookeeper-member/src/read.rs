@@ -1,12 +1,12 @@
 //! Reads, answered from the tree.
 
 use crate::watching::WATCH_WORK;
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
 use consensus::Instant;
-use znodes::{Answer, ErrorCode, OpAnswer, ReadOp, Response};
+use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response};
 use zookeeper::client::{encode_answer, encode_children, encode_data, encode_header, xid as reserved};
 use zookeeper::opcode;
 
@@ -66,15 +66,15 @@ impl Connections {
         id: ConnectionId,
         xid: i32,
         op: i32,
-        read: ReadOp,
+        read: QueryOp,
         watch: bool,
         since: Instant,
     ) {
         match read {
-            ReadOp::GetData { path } | ReadOp::Exists { path } | ReadOp::GetChildren { path } => {
+            QueryOp::GetData { path } | QueryOp::Exists { path } | QueryOp::GetChildren { path } => {
                 self.read_node(view, id, xid, op, &path, watch, since);
             }
-            ReadOp::MultiRead(ops) => {
+            QueryOp::MultiRead(ops) => {
                 let response = self.read_several(view, id, ops);
                 self.tell(view, id, xid, op, &response, since);
             }
@@ -156,14 +156,14 @@ impl Connections {
     }
 
     /// Each read for itself: the others do not care if one fails. One after the other, so that what they bring together has a bound.
-    fn read_several(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<ReadOp>) -> Response {
+    fn read_several(&mut self, view: &ServerView<'_>, id: ConnectionId, ops: Vec<QueryOp>) -> Response {
         let mut results = Vec::with_capacity(ops.len());
         let mut bytes = 0;
         for read in ops {
-            let kind = if matches!(read, ReadOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
+            let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
             let result = match self.look(view, id, read) {
-                Ok(answer) => OpAnswer::Done { kind, answer },
-                Err(error) => OpAnswer::Failed { code: error.number() },
+                Ok(answer) => MultiOpResult::Done { kind, answer },
+                Err(error) => MultiOpResult::Failed { code: error.number() },
             };
             bytes += weight(&result);
             if bytes > REPLY_BYTES_MAX {
@@ -173,10 +173,10 @@ impl Connections {
             }
             results.push(result);
         }
-        Ok(Answer::Multi(results))
+        Ok(OpResponse::Multi(results))
     }
 
-    fn look(&self, view: &ServerView<'_>, id: ConnectionId, op: ReadOp) -> Response {
+    fn look(&self, view: &ServerView<'_>, id: ConnectionId, op: QueryOp) -> Response {
         let Some(connection) = self.get(id) else { return Err(ErrorCode::ConnectionLoss) };
         view.tree.look(connection.session, &connection.ids, &op)
     }
@@ -212,28 +212,28 @@ impl Connections {
     }
 
     fn warn_of(&mut self, id: ConnectionId, bytes: usize) {
-        self.note(id, Reason::ReplyTooLong { bytes, most: REPLY_BYTES_MAX });
+        self.note(id, ConnectionEventKind::ReplyTooLong { bytes, most: REPLY_BYTES_MAX });
     }
 }
 
 /// About how many bytes a result takes on the wire.
-fn weight(result: &OpAnswer) -> usize {
+fn weight(result: &MultiOpResult) -> usize {
     const HEADER: usize = 9;
     HEADER
         + match result {
-            OpAnswer::Done { answer, .. } => answer_weight(answer),
-            OpAnswer::Failed { .. } => 4,
+            MultiOpResult::Done { answer, .. } => answer_weight(answer),
+            MultiOpResult::Failed { .. } => 4,
         }
 }
 
-fn answer_weight(answer: &Answer) -> usize {
+fn answer_weight(answer: &OpResponse) -> usize {
     let strings = |strings: &[String]| strings.iter().map(|string| string.len() + 4).sum::<usize>();
     STAT_BYTES
         + match answer {
-            Answer::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
-            Answer::Children { children, .. } => strings(children),
-            Answer::Paths(paths) => strings(paths),
-            Answer::Multi(results) => results.iter().map(weight).sum(),
+            OpResponse::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
+            OpResponse::Children { children, .. } => strings(children),
+            OpResponse::Paths(paths) => strings(paths),
+            OpResponse::Multi(results) => results.iter().map(weight).sum(),
             _ => 0,
         }
 }

@@ -17,7 +17,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::{Buf, BytesMut};
 use consensus::Instant;
-use znodes::{Answer, Id};
+use znodes::{Id, OpResponse};
 use zookeeper::client::{encode_answer, encode_children, encode_data};
 use zookeeper::opcode;
 
@@ -98,7 +98,7 @@ impl ConnectionRelay {
         let before = self.output.len();
         match op {
             opcode::GET_DATA => encode_data(xid, zxid, node.data.as_deref(), &node.stat, &mut self.output),
-            opcode::EXISTS => encode_answer(xid, zxid, op, &Ok(Answer::Stat(node.stat)), &mut self.output),
+            opcode::EXISTS => encode_answer(xid, zxid, op, &Ok(OpResponse::Stat(node.stat)), &mut self.output),
             _ => encode_children(xid, zxid, op, found.children.as_ref()?.split_terminator('/'), &node.stat, &mut self.output),
         }
         let reply_bytes = self.output.len() - before - 4;

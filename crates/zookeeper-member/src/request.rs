@@ -3,11 +3,11 @@
 use crate::connection::WaitingRequest;
 use crate::connections::PendingRequest;
 use crate::local::LocalWriteAction;
-use crate::{ConnectionId, Connections, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::boxed::Box;
 use bytes::{Bytes, BytesMut};
-use znodes::{ErrorCode, Op, Query, ReadOp, Request};
-use zookeeper::client::{Call, ClientRequest, encode_header};
+use znodes::{ErrorCode, Op, Query, QueryOp, Request};
+use zookeeper::client::{RequestBody, RequestWithHeader, encode_header};
 use zookeeper::jute::length_limit;
 use zookeeper::opcode;
 
@@ -26,17 +26,17 @@ impl Connections {
             return true;
         }
         let limit = length_limit(self.settings.frame_bytes_max, self.settings.frame_bytes_max);
-        let call = match Call::decode(&Bytes::copy_from_slice(frame), limit) {
+        let call = match RequestWithHeader::decode(&Bytes::copy_from_slice(frame), limit) {
             Ok(call) => call,
             Err(why) => {
-                self.note(id, Reason::Malformed(why));
+                self.note(id, ConnectionEventKind::Malformed(why));
                 self.close(id);
                 return true;
             }
         };
-        let Call { xid, op, request } = call;
+        let RequestWithHeader { xid, op, request } = call;
         let request = match request {
-            ClientRequest::Reconfig(ask) if self.settings.reconfigures => ClientRequest::Write(Op::Reconfig(ask)),
+            RequestBody::Reconfig(ask) if self.settings.reconfigures => RequestBody::Write(Op::Reconfig(ask)),
             request => request,
         };
         let Some(connection) = self.get(id) else { return true };
@@ -45,7 +45,7 @@ impl Connections {
             self.refuse_to_write(view, id, xid, &request);
             return true;
         }
-        if let ClientRequest::Write(write) = &request {
+        if let RequestBody::Write(write) = &request {
             // A session's reads do not see its own later writes; what was applied cannot be looked behind.
             if connection.queued_reads > 0 {
                 return false;
@@ -61,32 +61,32 @@ impl Connections {
         }
         let Some(connection) = self.get_mut(id) else { return true };
         match request {
-            ClientRequest::Write(write) => {
+            RequestBody::Write(write) => {
                 connection.ignores_input |= matches!(write, Op::CloseSession);
                 let request = Request { session, cxid: xid, ids: connection.ids.clone(), op: write };
                 self.write(view, id, op, request);
             }
-            ClientRequest::Read { op: read @ ReadOp::Sync { .. }, .. } => {
+            RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let token = self.token();
                 self.asked.insert(token, PendingRequest { connection: id, name: None });
                 self.wait(id, WaitingRequest::Submitted { token, xid, op, since: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
-            ClientRequest::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),
-            ClientRequest::Sasl { token } => self.log_in(view, id, xid, &token),
+            RequestBody::Auth { scheme, auth } => self.authenticate(view, id, xid, &scheme, auth.as_deref()),
+            RequestBody::Sasl { token } => self.log_in(view, id, xid, &token),
             // Java: PrepRequestProcessor, without reconfigEnabled.
-            ClientRequest::Reconfig(_) => {
+            RequestBody::Reconfig(_) => {
                 let error = ErrorCode::ReconfigDisabled.number();
                 self.answer_in_turn(view, id, false, |out| encode_header(xid, view.zxid, error, out));
             }
-            ClientRequest::Refused(error @ ErrorCode::Unimplemented) => {
+            RequestBody::Refused(error @ ErrorCode::Unimplemented) => {
                 // Java: UnimplementedRequestProcessor, which lets the client go.
-                self.note(id, Reason::Unimplemented { op });
+                self.note(id, ConnectionEventKind::Unimplemented { op });
                 self.answer_in_turn(view, id, true, |out| encode_header(xid, NO_ZXID, error.number(), out));
             }
             request => {
-                let call = Call { xid, op, request };
+                let call = RequestWithHeader { xid, op, request };
                 #[cfg(feature = "mutants")]
                 if self.mutant == Some(crate::Mutant::ReadsPassWrites) {
                     self.answer_too_early(view, id, call);
@@ -114,8 +114,8 @@ impl Connections {
 
     /// A server without a leader ends the sessions that it has given out itself, and writes nothing else (Java:
     /// `ReadOnlyRequestProcessor`).
-    fn refuse_to_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &ClientRequest) {
-        let ends = matches!(request, ClientRequest::Write(Op::CloseSession));
+    fn refuse_to_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
+        let ends = matches!(request, RequestBody::Write(Op::CloseSession));
         let error = if ends { 0 } else { ErrorCode::NotReadOnly.number() };
         self.answer_in_turn(view, id, ends, |out| encode_header(xid, view.zxid, error, out));
     }
@@ -138,7 +138,7 @@ impl Connections {
 
     /// The answer leaves in its turn, but was made before it.
     #[cfg(feature = "mutants")]
-    fn answer_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: Call) {
+    fn answer_too_early(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader) {
         let before = self.get(id).map_or(0, |connection| connection.output.len());
         self.answer_here(view, id, call, view.now);
         let Some(connection) = self.get_mut(id) else { return };
@@ -148,22 +148,28 @@ impl Connections {
     }
 
     /// Answers what is answered here: reads, pings and what concerns watches.
-    pub(crate) fn answer_here(&mut self, view: &ServerView<'_>, id: ConnectionId, call: Call, since: consensus::Instant) {
-        let Call { xid, op, request } = call;
+    pub(crate) fn answer_here(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        call: RequestWithHeader,
+        since: consensus::Instant,
+    ) {
+        let RequestWithHeader { xid, op, request } = call;
         let failed = |error: ErrorCode, out: &mut BytesMut| encode_header(xid, view.zxid, error.number(), out);
         match request {
-            ClientRequest::Ping => {
+            RequestBody::Ping => {
                 self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, 0, out));
             }
-            ClientRequest::Read { op: read, watch } => self.read(view, id, xid, op, read, watch, since),
-            ClientRequest::SetWatches(renewal) => self.renew_watches(view, id, xid, op, renewal, since),
-            ClientRequest::AddWatch { path, mode } => self.add_watch(view, id, xid, &path, mode, since),
-            ClientRequest::RemoveWatches { path, which } => self.remove_watches(view, id, xid, &path, which, since),
-            ClientRequest::CheckWatches { path, which } => self.check_watches(view, id, xid, &path, which, since),
-            ClientRequest::Refused(error) => {
+            RequestBody::Read { op: read, watch } => self.read(view, id, xid, op, read, watch, since),
+            RequestBody::SetWatches(renewal) => self.renew_watches(view, id, xid, op, renewal, since),
+            RequestBody::AddWatch { path, mode } => self.add_watch(view, id, xid, &path, mode, since),
+            RequestBody::RemoveWatches { path, which } => self.remove_watches(view, id, xid, &path, which, since),
+            RequestBody::CheckWatches { path, which } => self.check_watches(view, id, xid, &path, which, since),
+            RequestBody::Refused(error) => {
                 self.reply(id, op, xid, view.zxid, since, view.now, |out| failed(error, out));
             }
-            ClientRequest::Write(_) | ClientRequest::Auth { .. } | ClientRequest::Sasl { .. } | ClientRequest::Reconfig(_) => {
+            RequestBody::Write(_) | RequestBody::Auth { .. } | RequestBody::Sasl { .. } | RequestBody::Reconfig(_) => {
                 unreachable!("{} is not answered here", op)
             }
         }
@@ -215,9 +221,9 @@ impl Connections {
 }
 
 /// Whether this can be answered by a server that can only read.
-fn is_read(request: &ClientRequest) -> bool {
-    let needs_leader = matches!(request, ClientRequest::Write(_) | ClientRequest::Reconfig(_))
-        || matches!(request, ClientRequest::Read { op: ReadOp::Sync { .. }, .. });
+fn is_read(request: &RequestBody) -> bool {
+    let needs_leader = matches!(request, RequestBody::Write(_) | RequestBody::Reconfig(_))
+        || matches!(request, RequestBody::Read { op: QueryOp::Sync { .. }, .. });
     !needs_leader
 }
 

@@ -7,7 +7,7 @@ use znodes::{Query, Request};
 
 /// Client requests queued for the replica. Its next turn begins with them.
 #[derive(Debug, Default)]
-pub struct ReplicaRequests {
+pub struct QueuedReplicaRequests {
     /// Each is answered once, with [`crate::Connections::answered`].
     pub(crate) writes: Vec<(Token, Request)>,
     /// To be answered from a state that holds everything committed before: `sync`. Each is answered once, too.
@@ -16,14 +16,14 @@ pub struct ReplicaRequests {
     pub(crate) notes: Vec<SessionNote>,
 }
 
-impl ReplicaRequests {
+impl QueuedReplicaRequests {
     /// Whether nothing is wanted.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.queries.is_empty() && self.notes.is_empty()
     }
 
     /// What is wanted later.
-    pub fn append(&mut self, mut later: ReplicaRequests) {
+    pub fn append(&mut self, mut later: QueuedReplicaRequests) {
         self.writes.append(&mut later.writes);
         self.queries.append(&mut later.queries);
         self.notes.append(&mut later.notes);
@@ -31,7 +31,7 @@ impl ReplicaRequests {
 
     /// The same as events: writes that were asked for together are proposed together, questions are confirmed together.
     pub fn into_events<M, Machine>(self) -> impl Iterator<Item = Event<M, Machine, Request, Query>> {
-        let ReplicaRequests { writes, queries, notes } = self;
+        let QueuedReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));
         let queries = (!queries.is_empty()).then(|| Event::Queries(queries));
         notes.into_iter().map(Event::TellOfSessions).chain(writes).chain(queries)

@@ -3,7 +3,7 @@
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::holds_frame;
 use crate::login::LoginStage;
-use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, Reason, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, PublishedUpdate, ReadPermit, ServerView};
 use bytes::BytesMut;
 
 /// A client that has so much to read does not get more before it has read some.
@@ -92,7 +92,7 @@ impl Connections {
             SendResult::All => connection.event_bytes = 0,
             SendResult::Part if connection.event_bytes > EVENT_BYTES_MAX => {
                 let bytes = connection.output.len();
-                self.note(id, Reason::EventsUnread { bytes });
+                self.note(id, ConnectionEventKind::EventsUnread { bytes });
                 return self.lost(id);
             }
             SendResult::Part => {}
@@ -124,7 +124,7 @@ impl Connections {
         let before = core::mem::replace(&mut connection.kept_bytes, bytes);
         self.kept_bytes = self.kept_bytes - before + bytes;
         if self.kept_bytes > KEPT_BYTES_MAX && bytes > KEPT_BYTES_LITTLE {
-            self.note(id, Reason::OutOfMemory { bytes });
+            self.note(id, ConnectionEventKind::OutOfMemory { bytes });
             self.lost(id);
         }
     }

@@ -9,7 +9,7 @@ mod sessions;
 mod watches;
 
 use crate::connection::ConnectionStage;
-use crate::view::AnswerBytes;
+use crate::view::ReplyByteCounter;
 use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
@@ -19,8 +19,8 @@ use std::collections::HashMap;
 use std::string::String;
 use std::time::Duration;
 use std::{format, vec, vec::Vec};
-use znodes::{Acl, Event, Id, Op, Permissions, ReadOp, Request, Tree};
-use zookeeper::client::{Call, ConnectRequest, ConnectResponse, Incoming, Reply, decode, frame};
+use znodes::{Acl, Event, Id, Op, Permissions, QueryOp, Request, Tree};
+use zookeeper::client::{ConnectRequest, ConnectResponse, Incoming, Reply, RequestWithHeader, decode, frame};
 
 const ME: NodeId = NodeId(1);
 
@@ -91,7 +91,7 @@ impl World {
             now: self.now,
             serving: self.serving,
             read_only: self.read_only,
-            work: AnswerBytes::default(),
+            work: ReplyByteCounter::default(),
         };
         let result = act(&mut self.connections, &view);
         match &mut self.relays {
@@ -126,7 +126,7 @@ impl World {
     }
 
     /// Asks for something, without waiting for the answer.
-    fn call(&mut self, id: ConnectionId, call: &Call) {
+    fn call(&mut self, id: ConnectionId, call: &RequestWithHeader) {
         self.operations.entry(id).or_default().insert(call.xid, call.op);
         let mut bytes = BytesMut::new();
         call.encode(&mut bytes);
@@ -240,15 +240,15 @@ fn set(path: &str, data: &'static str) -> Op {
     Op::SetData { path: path.to_owned(), data: Some(Bytes::from_static(data.as_bytes())), version: -1 }
 }
 
-fn get(path: &str) -> ReadOp {
-    ReadOp::GetData { path: path.to_owned() }
+fn get(path: &str) -> QueryOp {
+    QueryOp::GetData { path: path.to_owned() }
 }
 
 fn describe(incoming: &Incoming) -> String {
     match incoming {
         Incoming::Event { event, path, .. } => format!("event {event:?} {path}"),
         Incoming::Reply { xid, reply, .. } => match reply {
-            Ok(Reply::Answer(znodes::Answer::Data { data, .. })) => {
+            Ok(Reply::Answer(znodes::OpResponse::Data { data, .. })) => {
                 format!("{xid} {}", String::from_utf8_lossy(data.as_deref().unwrap_or_default()))
             }
             Ok(_) => format!("{xid} ok"),

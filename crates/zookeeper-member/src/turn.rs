@@ -22,7 +22,7 @@ use zab::{Message, Packet};
 const NEWS_RESERVED: usize = 4096;
 
 /// A result of a turn that concerns clients.
-pub(crate) enum ClientEvent {
+pub(crate) enum TurnOutputForClients {
     Happened(Position, Vec<znodes::Event>),
     Answer(Token, Outcome),
     Session(SessionNote),
@@ -63,24 +63,24 @@ impl Connections {
 
     /// A transaction was applied, and this is what watchers want to hear of it: nodes that changed, and sessions that ended.
     pub fn on_happened(&mut self, position: Position, events: Vec<znodes::Event>) {
-        self.told.push(ClientEvent::Happened(position, events));
+        self.told.push(TurnOutputForClients::Happened(position, events));
     }
 
     /// What was asked under `token` ended so.
     pub fn on_answer(&mut self, token: Token, outcome: Outcome) {
-        self.told.push(ClientEvent::Answer(token, outcome));
+        self.told.push(TurnOutputForClients::Answer(token, outcome));
     }
 
     /// The leader has said this of a session.
     pub fn on_session(&mut self, note: SessionNote) {
-        self.told.push(ClientEvent::Session(note));
+        self.told.push(TurnOutputForClients::Session(note));
     }
 
     /// Clients may be served from now on, or not any more. When they may not, everything that waited was refused before, and all clients are
     /// let go (Java shuts its server down and begins anew).
     pub fn on_serving(&mut self, serving: bool) {
         if !serving {
-            self.told.push(ClientEvent::ServesNoMore);
+            self.told.push(TurnOutputForClients::ServesNoMore);
         }
     }
 
@@ -93,15 +93,15 @@ impl Connections {
     pub fn settle(&mut self, view: &ServerView<'_>) {
         #[cfg(feature = "mutants")]
         if self.mutant == Some(crate::Mutant::AnswersBeforeWatches) {
-            self.told.sort_by_key(|told| !matches!(told, ClientEvent::Answer(..)));
+            self.told.sort_by_key(|told| !matches!(told, TurnOutputForClients::Answer(..)));
         }
         let mut news = core::mem::take(&mut self.told);
         for told in news.drain(..) {
             match told {
-                ClientEvent::Happened(position, events) => self.happened(position, &events),
-                ClientEvent::Answer(token, outcome) => self.answered(view, token, outcome),
-                ClientEvent::Session(note) => self.heard_of_session(note),
-                ClientEvent::ServesNoMore => self.close_all(),
+                TurnOutputForClients::Happened(position, events) => self.happened(position, &events),
+                TurnOutputForClients::Answer(token, outcome) => self.answered(view, token, outcome),
+                TurnOutputForClients::Session(note) => self.heard_of_session(note),
+                TurnOutputForClients::ServesNoMore => self.close_all(),
             }
         }
         if news.capacity() <= NEWS_RESERVED {

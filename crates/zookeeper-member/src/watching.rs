@@ -8,7 +8,7 @@ use alloc::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position};
 use znodes::{Acl, AddMode, ErrorCode, Event, FiredWatch, Permissions, SetWatches, WatchEventKind, WatcherType, Watches};
-use zookeeper::client::{Call, ClientRequest, encode_added_watch, encode_event, encode_header};
+use zookeeper::client::{RequestBody, RequestWithHeader, encode_added_watch, encode_event, encode_header};
 use zookeeper::opcode;
 
 /// What happened while a client was away has no zxid of its own.
@@ -155,7 +155,7 @@ impl Connections {
         if !renewal.is_empty() {
             view.work.add(WORK_MAX + 1);
             let bytes = renewal.bytes();
-            let call = Box::new(Call { xid, op, request: ClientRequest::SetWatches(renewal) });
+            let call = Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
             return self.wait_first(id, WaitingRequest::Here { call, bytes, since });
         }
         self.reply(id, op, xid, view.zxid, since, view.now, |out| encode_header(xid, view.zxid, 0, out));

@@ -50,7 +50,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The service that an HTTP port offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum AdminService {
+pub(crate) enum HttpServiceKind {
     /// The AdminServer's commands.
     Commands,
     /// `/metrics`.
@@ -58,7 +58,7 @@ pub(crate) enum AdminService {
 }
 
 /// Serves a port for as long as the server lives.
-pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, offer: AdminService) {
+pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, offer: HttpServiceKind) {
     if let Ok(address) = listener.local_addr() {
         info!(%address, ?offer, "operators are let in");
     }
@@ -77,19 +77,21 @@ pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, offer: Ad
     }
 }
 
-async fn converse(clients: Rc<Clients>, stream: TcpStream, from: SocketAddr, offer: AdminService, last: &Rc<LastRuns>) {
+async fn converse(clients: Rc<Clients>, stream: TcpStream, from: SocketAddr, offer: HttpServiceKind, last: &Rc<LastRuns>) {
     let answer = service_fn(|request| {
         let clients = &clients;
         async move {
             clients.count_relayed();
-            if offer == AdminService::Commands
+            if offer == HttpServiceKind::Commands
                 && let Some(command) = BackupCommand::of(clients, &request)
             {
                 return Ok(command.run(clients, request, from, last).await);
             }
             Ok::<_, Infallible>(match view::answer(clients, &request).await {
                 Some(answer) => answer,
-                None if offer == AdminService::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,
+                None if offer == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => {
+                    journal(clients).await
+                }
                 None => answer(clients, &request, offer),
             })
         }
@@ -100,20 +102,20 @@ async fn converse(clients: Rc<Clients>, stream: TcpStream, from: SocketAddr, off
     let _ = http.serve_connection(TokioIo::new(stream), answer).await;
 }
 
-fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: AdminService) -> Response<ResponseBody> {
+fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: HttpServiceKind) -> Response<ResponseBody> {
     let path = request.uri().path();
     // A client that left a moment ago is not to be seen any more.
     clients.sweep();
     match offer {
-        AdminService::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
+        HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
             let text = clients.seen(|seen| seen.prometheus()) + &metrics::process();
             text_of(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
-        AdminService::Metrics => not_found(clients),
-        AdminService::Commands if path == "/quorate/status" => {
+        HttpServiceKind::Metrics => not_found(clients),
+        HttpServiceKind::Commands if path == "/quorate/status" => {
             text_of(clients, StatusCode::OK, "application/json", page::status(clients))
         }
-        AdminService::Commands => command(clients, request),
+        HttpServiceKind::Commands => command(clients, request),
     }
 }
 

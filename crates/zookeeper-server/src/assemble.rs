@@ -4,7 +4,7 @@ use super::codec::ZooKeeperCodec;
 use super::config::Config;
 use super::disk::TreeLoader;
 use super::engine::{Protocol, Replica, Tree};
-use super::error::StopError;
+use super::error::FatalError;
 use super::lists::ServerLists;
 use super::reconfig::reconfiguration;
 use consensus::Chance;
@@ -61,9 +61,9 @@ pub(crate) fn layout(config: &Config) -> storage::zookeeper::Options {
 }
 
 /// The tree that the newest snapshot holds.
-pub(crate) fn tree(store: &Store, restorer: &TreeLoader) -> Result<Tree, StopError> {
+pub(crate) fn tree(store: &Store, restorer: &TreeLoader) -> Result<Tree, FatalError> {
     match &store.newest {
-        Some(newest) => restorer.read(newest.read().map_err(|error| StopError::Data(error.to_string()))?),
+        Some(newest) => restorer.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?),
         None => Ok(restorer.empty()),
     }
 }

@@ -1,7 +1,7 @@
 //! The client side of the server: client sockets and four-letter words.
 //!
 //! ```text
-//!   socket ──▶ line ──▶ zookeeper_member::Connections ──▶ ServerState (requests)
+//!   socket ──▶ line ──▶ zookeeper_member::Connections ──▶ SharedServerState (requests)
 //!                │  ▲                    ▲
 //!                ▼  └─ output            └── turns: what came of them
 //!   words: text for people and monitors
@@ -24,8 +24,8 @@ mod threads;
 pub use kerberos_login::ClientKerberos;
 pub(crate) use listen::{ClientPorts, open_files};
 
-use super::member::{Mode, ServerState};
-use super::metrics::{Metrics, MetricsInput};
+use super::member::{Mode, SharedServerState};
+use super::metrics::{MemberCounters, MetricsInput};
 use super::words::{self, RemainingOutput};
 use consensus::{Instant, Role};
 use replica::Token;
@@ -52,7 +52,7 @@ const SCRATCH_BYTES: usize = 64 << 10;
 
 /// The clients of this server.
 pub(crate) struct Clients {
-    core: Rc<ServerState>,
+    core: Rc<SharedServerState>,
     connections: RefCell<Connections>,
     lines: RefCell<ClientSockets>,
     /// `None`: the sockets are on this thread.
@@ -79,7 +79,7 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Nobody is connected yet.
-    pub(crate) fn new(core: Rc<ServerState>) -> Rc<Clients> {
+    pub(crate) fn new(core: Rc<SharedServerState>) -> Rc<Clients> {
         let config = core.config();
         let settings = Settings {
             frame_bytes_max: config.jute_max,
@@ -115,7 +115,7 @@ impl Clients {
     }
 
     /// The member.
-    pub(crate) fn core(&self) -> &Rc<ServerState> {
+    pub(crate) fn core(&self) -> &Rc<SharedServerState> {
         &self.core
     }
 
@@ -165,7 +165,7 @@ impl Clients {
 
     /// `srst`.
     pub(crate) fn reset(&self) {
-        self.core.metrics.replace(Metrics::default());
+        self.core.metrics.replace(MemberCounters::default());
         self.connections.borrow_mut().reset_counters();
     }
 

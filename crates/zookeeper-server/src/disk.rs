@@ -22,7 +22,7 @@ pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
 pub(crate) use upload::{UploadReader, UploadedTree};
 
 use super::engine::Tree;
-use super::error::StopError;
+use super::error::FatalError;
 use consensus::{Entry, Position, Reader, Ticket};
 use std::time::Duration;
 use storage::zookeeper::DurableSnapshot;
@@ -48,12 +48,12 @@ pub(crate) enum DiskEvent {
     /// The snapshot that arrived is in force, with what followed it, and this is the tree that it holds.
     Installed { position: Position, tree: Box<Tree> },
     /// The disk failed, or holds what cannot be understood: the server stops.
-    Failed(StopError),
+    Failed(FatalError),
 }
 
 /// Tells the loop why a thread of the disk ended before its time.
-fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<StopError>) + Send {
+fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
-        let _ = events.send(DiskEvent::Failed(why.unwrap_or(StopError::Panicked)));
+        let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));
     }
 }

@@ -70,7 +70,7 @@ impl From<OpenError> for StartError {
 
 /// Why a server stopped by itself.
 #[derive(Debug, thiserror::Error)]
-pub enum StopError {
+pub enum FatalError {
     /// The disk failed: nothing that follows could be trusted.
     #[error(transparent)]
     Fault(#[from] Fault),
@@ -90,11 +90,11 @@ pub enum StopError {
 
 /// A start error or a stop error.
 #[derive(Debug, thiserror::Error)]
-pub enum RunError {
+pub enum StartOrFatalError {
     /// It did not start.
     #[error(transparent)]
     Start(#[from] StartError),
     /// It stopped by itself.
     #[error(transparent)]
-    Stop(#[from] StopError),
+    Stop(#[from] FatalError),
 }

@@ -5,7 +5,7 @@
 //! serves, and gets them from a leader that has the setting, keeps running: a client's TTL node must not take a member out of its ensemble.
 
 use super::engine::Tree;
-use super::error::StopError;
+use super::error::FatalError;
 use tracing::error;
 
 /// Whether this server has checked for TTL nodes yet, and whether it has logged the error.
@@ -17,7 +17,7 @@ pub(crate) struct TtlNodeCheck {
 
 impl TtlNodeCheck {
     /// Looks at the tree that is about to be served, or is being served.
-    pub(crate) fn look(&mut self, tree: &Tree) -> Result<(), StopError> {
+    pub(crate) fn look(&mut self, tree: &Tree) -> Result<(), FatalError> {
         let begins = !std::mem::replace(&mut self.served, true);
         let Some(path) = (if self.told { None } else { tree.unrecognized_ttl() }) else { return Ok(()) };
         let sentence = format!(
@@ -25,7 +25,7 @@ impl TtlNodeCheck {
              sessions. Put extendedTypesEnabled=true into zoo.cfg, or -Dzookeeper.extendedTypesEnabled=true into JVMFLAGS, on every server"
         );
         if begins {
-            return Err(StopError::Setting(sentence));
+            return Err(FatalError::Setting(sentence));
         }
         error!("{sentence}. This server will not start again without it");
         self.told = true;

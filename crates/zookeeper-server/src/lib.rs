@@ -39,7 +39,7 @@ mod words;
 pub use clients::ClientKerberos;
 pub use config::Config;
 pub use encryption::{ClientTls, PeerTls, PeerTlsUse};
-pub use error::{RunError, StartError, StopError};
+pub use error::{FatalError, StartError, StartOrFatalError};
 pub use peer_login::{IncomingLogins, OutgoingLogin, PeerAcceptor, PeerInitiator, PeerLogins};
 pub use reconfig::ReconfigSettings;
 pub use zookeeper_member::LoginSettings;
@@ -54,7 +54,7 @@ pub type ActivityRequest = oneshot::Sender<String>;
 ///
 /// To be called on a runtime of one thread (`tokio::runtime::Builder::new_current_thread`): the replica and the links to
 /// other servers live there. The disk, Kerberos and, if [`Config::threads`] says so, clients' sockets have threads of their own.
-pub async fn run_until(config: Config, stop: impl Future<Output = ()>) -> Result<(), RunError> {
+pub async fn run_until(config: Config, stop: impl Future<Output = ()>) -> Result<(), StartOrFatalError> {
     run_and_tell(config, stop, mpsc::unbounded_channel().1).await
 }
 
@@ -63,6 +63,6 @@ pub async fn run_and_tell(
     config: Config,
     stop: impl Future<Output = ()>,
     questions: mpsc::UnboundedReceiver<ActivityRequest>,
-) -> Result<(), RunError> {
+) -> Result<(), StartOrFatalError> {
     server::run_until(config, Box::pin(stop), questions).await
 }

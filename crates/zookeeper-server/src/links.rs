@@ -6,9 +6,9 @@ use std::cell::RefCell;
 
 /// The last known state of each connection. Two servers have one for elections, and a leader has another one to each learner.
 #[derive(Default)]
-pub(crate) struct Links(RefCell<SmallMap<(NodeId, Link), LinkState>>);
+pub(crate) struct LinkStates(RefCell<SmallMap<(NodeId, Link), LinkState>>);
 
-impl Links {
+impl LinkStates {
     /// A connection stands.
     pub(crate) fn stands(&self, peer: NodeId, link: Link) {
         self.0.borrow_mut().insert((peer, link), LinkState::Up);
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn a_server_is_there_as_long_as_a_connection_stands() {
-        let links = Links::default();
+        let links = LinkStates::default();
         let (one, other) = (NodeId(1), NodeId(2));
         assert_eq!(links.to(one), LinkState::New);
         links.stands(one, Link::Election);

@@ -1,12 +1,12 @@
 //! The state shared by the member and its client side.
 //!
 //! One thread of a server has the replica, the links to other servers, and the clients' connections, if not their sockets. So the two
-//! halves share a [`ServerState`] in an `Rc`, without a lock. Between two *turns* the clients' half may look at everything; whatever it
+//! halves share a [`SharedServerState`] in an `Rc`, without a lock. Between two *turns* the clients' half may look at everything; whatever it
 //! wants done it leaves here, and the next turn takes it:
 //!
 //! ```text
-//!   clients:  ask, hand_over           ──▶ ServerState (queues) ──▶ turn: replica, effects in order
-//!             tree, status, learners … ◀── ServerState (reads)       │
+//!   clients:  ask, hand_over           ──▶ SharedServerState (queues) ──▶ turn: replica, effects in order
+//!             tree, status, learners … ◀── SharedServerState (reads)       │
 //!             what came of it          ◀─────────────────────────────┘   (zookeeper_member::turn)
 //! ```
 //!
@@ -15,8 +15,8 @@
 use super::config::Config;
 use super::disk::UploadReader;
 use super::engine::{Protocol, Replica, Tree};
-use super::links::Links;
-use super::metrics::Metrics;
+use super::links::LinkStates;
+use super::metrics::MemberCounters;
 use super::peer_infos::PeerInfos;
 use super::quorum::QuorumTransport;
 use super::turn::AdminRequest;
@@ -32,21 +32,21 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use tokio::sync::oneshot;
 use zookeeper::config::Ensemble;
-use zookeeper_member::{Outcome, ReplicaRequests};
+use zookeeper_member::{Outcome, QueuedReplicaRequests};
 
 /// The state shared by the member side and the client side.
-pub(crate) struct ServerState {
+pub(crate) struct SharedServerState {
     config: Rc<Config>,
     clock: Clock,
     pub(super) replica: RefCell<Replica>,
-    asked: RefCell<ClientCommands>,
+    asked: RefCell<CommandsFromClients>,
     waker: Cell<Option<Waker>>,
     next_token: Cell<u64>,
     /// The list of servers in force.
     servers: RefCell<Ensemble>,
     pub(super) serving: Cell<bool>,
     /// What the member's half counts.
-    pub(crate) metrics: RefCell<Metrics>,
+    pub(crate) metrics: RefCell<MemberCounters>,
     /// Of what is to go on for as long as the server lives.
     pub(crate) panic_watch: PanicWatch,
     quorum: OnceCell<Rc<QuorumTransport>>,
@@ -54,7 +54,7 @@ pub(crate) struct ServerState {
     /// Who led in the last minutes.
     pub(crate) reigns: RefCell<LeaderHistory>,
     /// What stands between this server and the others.
-    pub(crate) links: Links,
+    pub(crate) links: LinkStates,
     /// Snapshots that operators bring.
     pub(crate) uploads: UploadReader,
     /// One of them is on its way into force.
@@ -78,15 +78,15 @@ pub(crate) struct LoggedDecision {
 
 /// Commands queued by the client side for the next turn.
 #[derive(Default)]
-pub(crate) struct ClientCommands {
-    pub(crate) requests: ReplicaRequests,
+pub(crate) struct CommandsFromClients {
+    pub(crate) requests: QueuedReplicaRequests,
     pub(crate) hand_over: Vec<(Token, oneshot::Sender<Outcome>)>,
     pub(crate) orders: Vec<AdminRequest>,
     /// To be written down.
     pub(crate) news: Vec<&'static str>,
 }
 
-impl ClientCommands {
+impl CommandsFromClients {
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.hand_over.is_empty() && self.orders.is_empty() && self.news.is_empty()
     }
@@ -120,9 +120,9 @@ pub(crate) struct Learner {
     pub(crate) synced: bool,
 }
 
-impl ServerState {
-    pub(crate) fn new(config: Rc<Config>, clock: Clock, replica: Replica, uploads: UploadReader) -> Rc<ServerState> {
-        Rc::new(ServerState {
+impl SharedServerState {
+    pub(crate) fn new(config: Rc<Config>, clock: Clock, replica: Replica, uploads: UploadReader) -> Rc<SharedServerState> {
+        Rc::new(SharedServerState {
             servers: RefCell::new(config.ensemble.clone()),
             config,
             clock,
@@ -136,7 +136,7 @@ impl ServerState {
             quorum: OnceCell::new(),
             decisions: RefCell::default(),
             reigns: RefCell::default(),
-            links: Links::default(),
+            links: LinkStates::default(),
             uploads,
             is_restoring: Cell::new(false),
             installs: Cell::new(0),
@@ -187,7 +187,7 @@ impl ServerState {
     }
 
     /// Clients want this of the replica.
-    pub(crate) fn ask(&self, requests: ReplicaRequests) {
+    pub(crate) fn ask(&self, requests: QueuedReplicaRequests) {
         self.asked.borrow_mut().requests.append(requests);
         self.wake();
     }
@@ -270,7 +270,7 @@ impl ServerState {
     }
 
     /// What was asked for since the last turn.
-    pub(crate) fn poll_asked(&self, cx: &mut Context<'_>) -> Poll<ClientCommands> {
+    pub(crate) fn poll_asked(&self, cx: &mut Context<'_>) -> Poll<CommandsFromClients> {
         let asked = self.asked.take();
         if !asked.is_empty() {
             return Poll::Ready(asked);

@@ -9,13 +9,13 @@ mod text;
 
 pub(crate) use process::process;
 
-pub(crate) use tally::MetricsState;
+pub(crate) use tally::MetricsTransitionTracker;
 use text::Value;
 use zookeeper_member::{Counters, Distribution, PacketSizes};
 
 /// The member side's metrics since startup or `srst`. For the client side, see [`Counters`].
 #[derive(Default)]
-pub(crate) struct Metrics {
+pub(crate) struct MemberCounters {
     /// How often this server looked for a leader.
     pub(crate) looking_count: u64,
     /// Learners that were sent a snapshot.
@@ -62,11 +62,11 @@ macro_rules! each {
 }
 
 /// Values that are sampled on request instead of counted: `name`, value.
-pub(crate) type Gauges = Vec<(&'static str, Gauge)>;
+pub(crate) type Gauges = Vec<(&'static str, GaugeValue)>;
 
 /// A sampled value.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum Gauge {
+pub(crate) enum GaugeValue {
     /// A whole number.
     Whole(i64),
     /// Another one.
@@ -80,7 +80,7 @@ pub(crate) struct MetricsInput<'a> {
     /// What the clients' half has counted.
     pub(crate) of_clients: &'a Counters,
     /// What the member's half has counted.
-    pub(crate) of_member: &'a Metrics,
+    pub(crate) of_member: &'a MemberCounters,
 }
 
 impl MetricsInput<'_> {
@@ -108,7 +108,7 @@ impl MetricsInput<'_> {
     }
 
     /// `mntr`'s lines after the first ones, as `key`, value: a summary is five of them, a distribution nine.
-    pub(crate) fn flat(&self) -> Vec<(String, Gauge)> {
+    pub(crate) fn flat(&self) -> Vec<(String, GaugeValue)> {
         let mut lines = Vec::new();
         self.each(&mut |name, value| text::flatten(name, value, &mut lines));
         lines

@@ -3,7 +3,7 @@
 //! A Java server that gets its leader's snapshot keeps its old log. When it leads later, it brings others up to date from that log
 //! (`LearnerHandler.syncFollower`), in which nothing tells of a restore. A server that missed the restore would go on with the old tree.
 
-use super::member::ServerState;
+use super::member::SharedServerState;
 use consensus::{NodeId, SmallMap};
 use std::cell::RefCell;
 use zookeeper::config::Ensemble;
@@ -33,7 +33,7 @@ impl PeerInfos {
     }
 }
 
-impl ServerState {
+impl SharedServerState {
     /// All other servers: those on the list, and any other learners of this server.
     pub(crate) fn others(&self) -> Vec<NodeId> {
         let (servers, protocol) = (self.servers(), self.protocol());

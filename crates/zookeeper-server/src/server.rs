@@ -12,10 +12,10 @@ use super::clients::{ClientPorts, Clients};
 use super::config::Config;
 use super::disk::{self, SnapshotTransfers, TreeLoader, UploadReader};
 use super::election::ElectionTransport;
-use super::error::{RunError, StartError, StopError};
+use super::error::{FatalError, StartError, StartOrFatalError};
 use super::inbox::Inbox;
 use super::lists::ServerLists;
-use super::member::ServerState;
+use super::member::SharedServerState;
 use super::quorum::QuorumTransport;
 use super::reconfig::DynamicConfigFiles;
 use super::turn::{Inputs, Outputs, ServerLoop};
@@ -57,11 +57,11 @@ pub(crate) fn run_until<'a>(
     config: Config,
     stop: StopSignal<'a>,
     questions: ActivityRequests,
-) -> Pin<Box<dyn Future<Output = Result<(), RunError>> + 'a>> {
+) -> Pin<Box<dyn Future<Output = Result<(), StartOrFatalError>> + 'a>> {
     Box::pin(run(config, stop, questions))
 }
 
-async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) -> Result<(), RunError> {
+async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) -> Result<(), StartOrFatalError> {
     let disk = if config.lossy_disk {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
         Disk::lossy
@@ -84,11 +84,11 @@ async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) 
         }
     })?;
     let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
-    if panicked { Err(StopError::Panicked.into()) } else { Ok(stopped?) }
+    if panicked { Err(FatalError::Panicked.into()) } else { Ok(stopped?) }
 }
 
 /// How a server stopped, and the disk's threads, to be waited for.
-type ServerEnd = (Result<(), StopError>, Vec<JoinHandle<()>>);
+type ServerEnd = (Result<(), FatalError>, Vec<JoinHandle<()>>);
 
 async fn live(
     data: Disk,
@@ -119,12 +119,12 @@ async fn live(
     let RunningServer { core, turns, clients, threads } = assemble(&config, lists, restorer, store, ports, questions)?;
     let mut turns = tokio::task::spawn_local(turns);
     let stopped = tokio::select! {
-        stopped = &mut turns => Err(stopped.unwrap_or(StopError::Panicked)),
-        () = core.panic_watch.panicked() => Err(StopError::Panicked),
+        stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
+        () = core.panic_watch.panicked() => Err(FatalError::Panicked),
         () = stop => {
             core.tell("was told to stop");
             tokio::select! {
-                stopped = &mut turns => Err(stopped.unwrap_or(StopError::Panicked)),
+                stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
                 () = farewell(&core, &clients) => Ok(()),
             }
         }
@@ -165,7 +165,7 @@ impl Ports {
 
 /// The running parts of a server.
 struct RunningServer<T> {
-    core: Rc<ServerState>,
+    core: Rc<SharedServerState>,
     turns: T,
     clients: Rc<Clients>,
     threads: Vec<JoinHandle<()>>,
@@ -179,13 +179,13 @@ fn assemble(
     store: Store,
     ports: Ports,
     questions: ActivityRequests,
-) -> Result<RunningServer<impl Future<Output = StopError> + use<>>, StartError> {
+) -> Result<RunningServer<impl Future<Output = FatalError> + use<>>, StartError> {
     let clock = Clock::new();
     let reading = format!("reading the newest snapshot in {}", config.data_dir.display());
     let tree = busy(reading, || assemble::tree(&store, &restorer)).map_err(|error| StartError::Data(error.to_string()))?;
     let Store { recovered, log, newest, snapshots, journal, lock, .. } = store;
     let replica = assemble::replica(config, &lists, recovered, tree, clock);
-    let core = ServerState::new(config.clone(), clock, replica, UploadReader::new(snapshots.clone(), restorer.clone()));
+    let core = SharedServerState::new(config.clone(), clock, replica, UploadReader::new(snapshots.clone(), restorer.clone()));
 
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
@@ -227,7 +227,7 @@ async fn answer(clients: Rc<Clients>, mut questions: ActivityRequests) {
 }
 
 /// Leaves nobody waiting: another server leads before this one is gone, and answers that are on their way arrive.
-async fn farewell(core: &ServerState, clients: &Clients) {
+async fn farewell(core: &SharedServerState, clients: &Clients) {
     if core.status().role == Role::Leader && !core.config().is_standalone() {
         match timeout(HANDOVER, core.hand_over()).await {
             Ok(Ok(outcome)) => info!(?outcome, "handed leadership over"),

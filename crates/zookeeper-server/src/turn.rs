@@ -14,19 +14,19 @@ use super::clients::Clients;
 use super::disk::{DataCommand, DiskEvent, LogCommand, SnapshotTransfers};
 use super::election::ElectionTransport;
 use super::engine::{Effect, Event};
-use super::error::StopError;
+use super::error::FatalError;
 use super::extended::TtlNodeCheck;
 use super::inbox::{ConnectionId, PeerEvent};
 use super::lists::ServerLists;
-use super::member::{ClientCommands, LoggedDecision, ServerState};
-use super::metrics::MetricsState;
+use super::member::{CommandsFromClients, LoggedDecision, SharedServerState};
+use super::metrics::MetricsTransitionTracker;
 use super::quorum::QuorumTransport;
 use super::reconfig::DynamicConfigFiles;
 use admin_requests::AdminRequests;
 use consensus::{Instant, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet, Snapshot, StateMachine};
 use replica::Token;
 use server::clock::{ClockJumpDetector, wall};
-use server::journal_queue::{JournalNote, JournalQueue};
+use server::journal_queue::{JournalLimiter, JournalNote};
 use server::page::wall_ms;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -68,7 +68,7 @@ pub(crate) struct Outputs {
 
 /// The server's event loop.
 pub(crate) struct ServerLoop {
-    core: Rc<ServerState>,
+    core: Rc<SharedServerState>,
     lists: ServerLists,
     inputs: Inputs,
     outputs: Outputs,
@@ -82,7 +82,7 @@ pub(crate) struct ServerLoop {
     fetches: SmallMap<NodeId, consensus::Fetch>,
     handing_over: SmallMap<Token, oneshot::Sender<Outcome>>,
     orders: AdminRequests,
-    notes: JournalQueue,
+    notes: JournalLimiter,
     /// Whom this server heard no more when it led. Whether it hears them look for another leader shows which way its network is closed.
     unheard: SmallSet<NodeId>,
     /// When this turn began.
@@ -95,7 +95,7 @@ pub(crate) struct ServerLoop {
     /// Whatever had arrived when sessions were about to expire was listened to.
     has_listened: bool,
     extended_types: TtlNodeCheck,
-    tally: MetricsState,
+    tally: MetricsTransitionTracker,
     /// If the log may change the list of servers: its files, the versions that they have, and what others said over the connections for elections
     /// that stand. Over the next one they say it again.
     files: Option<DynamicConfigFiles>,
@@ -111,13 +111,13 @@ pub(crate) struct ServerLoop {
 struct Batch {
     peers: Vec<PeerEvent>,
     disk: Vec<DiskEvent>,
-    asked: ClientCommands,
+    asked: CommandsFromClients,
     timeout: bool,
 }
 
 impl ServerLoop {
     pub(crate) fn new(
-        core: Rc<ServerState>,
+        core: Rc<SharedServerState>,
         lists: ServerLists,
         inputs: Inputs,
         outputs: Outputs,
@@ -136,7 +136,7 @@ impl ServerLoop {
             fetches: SmallMap::new(),
             handing_over: SmallMap::new(),
             orders: AdminRequests::default(),
-            notes: JournalQueue::new(),
+            notes: JournalLimiter::new(),
             unheard: SmallSet::new(),
             wall: wall(),
             wall_watch,
@@ -145,7 +145,7 @@ impl ServerLoop {
             was_ready: false,
             has_listened: false,
             extended_types: TtlNodeCheck::default(),
-            tally: MetricsState::default(),
+            tally: MetricsTransitionTracker::default(),
             files,
             kept: Vec::new(),
             theirs: SmallMap::new(),
@@ -156,9 +156,9 @@ impl ServerLoop {
     }
 
     /// Runs until the disk fails or the log holds what cannot be understood.
-    pub(crate) async fn run(mut self) -> StopError {
+    pub(crate) async fn run(mut self) -> FatalError {
         self.begin_journal();
-        let mut batch = Batch { peers: Vec::new(), disk: Vec::new(), asked: ClientCommands::default(), timeout: false };
+        let mut batch = Batch { peers: Vec::new(), disk: Vec::new(), asked: CommandsFromClients::default(), timeout: false };
         loop {
             self.set_timer();
             poll_fn(|cx| self.poll_gather(&mut batch, cx)).await;
@@ -220,7 +220,7 @@ impl ServerLoop {
         }
     }
 
-    fn turn(&mut self, batch: &mut Batch) -> Result<(), StopError> {
+    fn turn(&mut self, batch: &mut Batch) -> Result<(), FatalError> {
         self.wall = wall();
         if let Some(jump) = self.wall_watch.look(self.core.clock().now(), self.wall) {
             info!("{jump}");
@@ -258,7 +258,7 @@ impl ServerLoop {
             self.extended_types.look(&self.core.tree())?;
         }
         self.outputs.clients.settle();
-        if self.has_moved { Err(StopError::Moved) } else { Ok(()) }
+        if self.has_moved { Err(FatalError::Moved) } else { Ok(()) }
     }
 
     fn handle(&mut self, event: Event) {
@@ -291,7 +291,7 @@ impl ServerLoop {
         }
     }
 
-    fn on_disk(&mut self, event: DiskEvent) -> Result<(), StopError> {
+    fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
         match event {
             DiskEvent::Persisted { ticket, took, count } => {
                 self.tally.on_synced(&mut self.core.metrics.borrow_mut(), took, count);
@@ -434,8 +434,8 @@ impl ServerLoop {
         }
     }
 
-    fn on_asked(&mut self, asked: ClientCommands) {
-        let ClientCommands { requests, hand_over, orders, news } = asked;
+    fn on_asked(&mut self, asked: CommandsFromClients) {
+        let CommandsFromClients { requests, hand_over, orders, news } = asked;
         self.orders.add(orders);
         for text in news {
             info!("{text}");
@@ -450,7 +450,7 @@ impl ServerLoop {
         }
     }
 
-    fn carry_out(&mut self) -> Result<(), StopError> {
+    fn carry_out(&mut self) -> Result<(), FatalError> {
         self.keep_memberships()?;
         let mut persists = Vec::new();
         let mut effects = std::mem::take(&mut self.effects);
@@ -471,7 +471,7 @@ impl ServerLoop {
         Ok(())
     }
 
-    fn carry_out_one(&mut self, effect: Effect, persists: &mut Vec<Persist>) -> Result<(), StopError> {
+    fn carry_out_one(&mut self, effect: Effect, persists: &mut Vec<Persist>) -> Result<(), FatalError> {
         match effect {
             Effect::Persist(persist) => {
                 self.tally.on_persist(&mut self.core.metrics.borrow_mut(), &persist);
@@ -532,7 +532,7 @@ impl ServerLoop {
                 let arrived = self.outputs.snapshotting.take_arrived();
                 // The protocol asks once for each that arrived, and a later one arrives only after that.
                 let arrived = arrived.filter(|arrived| arrived.sealed.position() == snapshot.position).ok_or_else(|| {
-                    StopError::Data(format!("the snapshot of {} that was to be put into force is gone", snapshot.position))
+                    FatalError::Data(format!("the snapshot of {} that was to be put into force is gone", snapshot.position))
                 })?;
                 self.tell_data(DataCommand::Merge { arrived, entries });
             }
@@ -575,12 +575,12 @@ impl ServerLoop {
                     _ => std::mem::take(&mut self.unheard),
                 };
             }
-            Effect::Stop(why) => return Err(StopError::Data(why)),
+            Effect::Stop(why) => return Err(FatalError::Data(why)),
         }
         Ok(())
     }
 
-    fn serve(&mut self, serving: bool) -> Result<(), StopError> {
+    fn serve(&mut self, serving: bool) -> Result<(), FatalError> {
         if serving {
             if self.files.is_some() {
                 self.show_list();

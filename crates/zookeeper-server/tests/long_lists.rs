@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
-use znodes::{Acl, CreateMode, Id, Op, Permissions, ReadOp};
-use zookeeper::client::Call;
+use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp};
+use zookeeper::client::RequestWithHeader;
 
 /// Several pages.
 const MANY: i32 = 5_000;
@@ -18,7 +18,7 @@ fn server() -> Standalone {
 /// Watches these, which need not be there.
 fn watch(client: &mut Client, paths: impl Iterator<Item = String>) {
     for (xid, path) in (1..).zip(paths) {
-        client.send(&Call::read(xid, ReadOp::Exists { path }, true));
+        client.send(&RequestWithHeader::read(xid, QueryOp::Exists { path }, true));
         client.frame().expect("an answer");
     }
 }
@@ -38,7 +38,7 @@ fn long_lists_are_whole() {
     let mode = CreateMode::Ephemeral { sequential: false };
     let paths: Vec<String> = (0..MANY).map(|number| format!("/a-node-of-this-session-{number:05}")).collect();
     for (xid, path) in (1..).zip(&paths) {
-        client.send(&Call::write(xid, Op::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 }));
+        client.send(&RequestWithHeader::write(xid, Op::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 }));
     }
     paths.iter().for_each(|_| drop(client.frame().expect("it was created")));
     watch(&mut client, paths.iter().cloned());

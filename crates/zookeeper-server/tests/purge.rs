@@ -5,7 +5,7 @@ use std::fs::read_dir;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
 use znodes::{CreateMode, Op};
-use zookeeper::client::Call;
+use zookeeper::client::RequestWithHeader;
 use zookeeper::opcode;
 
 fn count(folder: &TempDir, kind: &str) -> usize {
@@ -32,8 +32,10 @@ fn write(server: &Standalone, folder: &TempDir, many: usize) {
             permissions: znodes::Permissions::ALL,
             id: znodes::Id { scheme: "world".to_owned(), id: "anyone".to_owned() },
         };
-        client
-            .send(&Call::write(xid, Op::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE }));
+        client.send(&RequestWithHeader::write(
+            xid,
+            Op::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE },
+        ));
         client.frame().expect("an answer");
         count(folder, "snapshot.") > many
     });

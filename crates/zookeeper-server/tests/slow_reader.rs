@@ -3,8 +3,8 @@
 use crate::support::standalone::{Client, Standalone};
 use bytes::Bytes;
 use std::num::NonZeroUsize;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, ReadOp};
-use zookeeper::client::Call;
+use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp};
+use zookeeper::client::RequestWithHeader;
 
 const DATA: usize = 500_000;
 const READS: i32 = 200;
@@ -20,10 +20,10 @@ fn read_late(threads: NonZeroUsize) {
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mode = CreateMode::Persistent { sequential: false };
     let create = Op::Create { path: "/big".to_owned(), data: Some(Bytes::from(vec![7; DATA])), acl, mode, op: 1 };
-    late.send(&Call::write(1, create));
+    late.send(&RequestWithHeader::write(1, create));
     late.frame().expect("it was created");
 
-    let read = |xid| Call::read(xid, ReadOp::GetData { path: "/big".to_owned() }, false);
+    let read = |xid| RequestWithHeader::read(xid, QueryOp::GetData { path: "/big".to_owned() }, false);
     (0..READS).for_each(|xid| late.send(&read(xid)));
     let mut other = Client::new(server.clients);
     other.send(&read(1));

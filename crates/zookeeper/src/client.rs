@@ -12,7 +12,7 @@ mod connect;
 mod incoming;
 mod reply;
 
-pub use call::{Call, ClientRequest};
+pub use call::{RequestBody, RequestWithHeader};
 pub use connect::{ConnectRequest, ConnectResponse};
 pub use incoming::{Incoming, Reply, decode};
 pub use reply::{

@@ -41,7 +41,7 @@ pub struct AuthenticatedUser {
 
 /// The response to a challenge.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ChallengeResponse {
+pub struct ComputedDigestResponse {
     /// The answer.
     pub text: Vec<u8>,
     /// The reply expected from a server that knows the password.
@@ -89,7 +89,7 @@ impl Service {
     }
 
     /// Answers a challenge. `None`: it is none of DIGEST-MD5.
-    pub fn answer(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ChallengeResponse> {
+    pub fn answer(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ComputedDigestResponse> {
         let challenge = Directives::read(challenge)?;
         let nonce = challenge.get("nonce")?;
         let proof = DigestInput { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
@@ -101,7 +101,7 @@ impl Service {
             quoted(user),
             quoted(&String::from_utf8_lossy(nonce)),
         );
-        Some(ChallengeResponse { text: text.into_bytes(), reply: format!("rspauth={reply}") })
+        Some(ComputedDigestResponse { text: text.into_bytes(), reply: format!("rspauth={reply}") })
     }
 
     fn uri(&self) -> String {

@@ -3,8 +3,8 @@
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use zab::{Packet, State};
-use znodes::{Change, Kind, Op, ReadOp, WatchEventKind};
-use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, ConnectResponse, Incoming, Reply};
+use znodes::{Change, Kind, Op, QueryOp, WatchEventKind};
+use zookeeper::client::{self, ConnectRequest, ConnectResponse, Incoming, Reply, RequestBody, RequestWithHeader};
 use zookeeper::config::Ensemble;
 use zookeeper::election::{self, InitialMessage};
 use zookeeper::jute::DEFAULT_LIMIT;
@@ -169,8 +169,8 @@ fn a_clients_session() {
 
     let mut operations = BTreeMap::new();
     while let Some(frame) = client::frame(&mut said, client::FRAME_LIMIT).unwrap() {
-        let call = Call::decode(&frame, DEFAULT_LIMIT).unwrap();
-        let refused = matches!(call.request, ClientRequest::Refused(_) | ClientRequest::Write(Op::Refused { .. }));
+        let call = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap();
+        let refused = matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(Op::Refused { .. }));
         assert!(!refused, "{call:?}");
         let mut again = BytesMut::new();
         call.encode(&mut again);
@@ -178,7 +178,8 @@ fn a_clients_session() {
         operations.insert(call.xid, call);
     }
     assert!(said.is_empty());
-    let watched = |call: &Call| matches!(call.request, ClientRequest::Read { op: ReadOp::GetData { .. }, watch: true });
+    let watched =
+        |call: &RequestWithHeader| matches!(call.request, RequestBody::Read { op: QueryOp::GetData { .. }, watch: true });
     assert!(operations.values().any(watched));
 
     let mut events = Vec::new();

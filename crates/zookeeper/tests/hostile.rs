@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zookeeper::client::{self, Call, ConnectRequest, ConnectResponse};
+use zookeeper::client::{self, ConnectRequest, ConnectResponse, RequestWithHeader};
 use zookeeper::config::Ensemble;
 use zookeeper::election::{self, InitialMessage};
 use zookeeper::quorum::{self, snapshot};
@@ -28,9 +28,9 @@ proptest! {
 
     #[test]
     fn from_clients(op in -12..110i32, said in bytes()) {
-        let _ = Call::decode(&with_number(1, &with_number(op, &said)), LIMIT);
+        let _ = RequestWithHeader::decode(&with_number(1, &with_number(op, &said)), LIMIT);
         let said = Bytes::from(said);
-        let _ = Call::decode(&said, LIMIT);
+        let _ = RequestWithHeader::decode(&said, LIMIT);
         let _ = ConnectRequest::decode(&said);
         let _ = client::frame(&mut BytesMut::from(&said[..]), LIMIT);
     }

@@ -5,10 +5,10 @@ use consensus::{Entry, EntryKind, Position};
 use std::collections::BTreeMap;
 use zab::Packet;
 use znodes::{
-    Acl, Answer, Change, CreateMode, Header, Id, Kind, Op, OpAnswer, Permissions, ReadOp, SetWatches, Stat, TreeDigest, Txn,
-    WatchEventKind,
+    Acl, Change, CreateMode, Header, Id, Kind, MultiOpResult, Op, OpResponse, Permissions, QueryOp, SetWatches, Stat, TreeDigest,
+    Txn, WatchEventKind,
 };
-use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, Incoming, Reconfig, Reply};
+use zookeeper::client::{self, ConnectRequest, Incoming, Reconfig, Reply, RequestBody, RequestWithHeader};
 use zookeeper::jute::DEFAULT_LIMIT;
 use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
 use zookeeper::{opcode, request, txn};
@@ -56,9 +56,9 @@ fn framed(record: &Bytes) -> Bytes {
     frame.freeze()
 }
 
-fn call(name: &str, expected: Call) {
+fn call(name: &str, expected: RequestWithHeader) {
     let record = java(name);
-    let decoded = Call::decode(&record, DEFAULT_LIMIT).unwrap();
+    let decoded = RequestWithHeader::decode(&record, DEFAULT_LIMIT).unwrap();
     assert_eq!(decoded, expected, "{name}");
     let mut out = BytesMut::new();
     decoded.encode(&mut out);
@@ -80,17 +80,17 @@ fn a_connect_request() {
 
 #[test]
 fn calls() {
-    call("call_create2", Call::write(7, create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"))));
-    call("call_create_ttl", Call::write(8, create(CreateMode::Ttl { ttl: 1000, sequential: false }, 21, None)));
+    call("call_create2", RequestWithHeader::write(7, create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"))));
+    call("call_create_ttl", RequestWithHeader::write(8, create(CreateMode::Ttl { ttl: 1000, sequential: false }, 21, None)));
     let multi = Op::Multi(vec![
         create(CreateMode::Persistent { sequential: false }, 1, Some("x")),
         Op::Check { path: "/b".into(), version: 3 },
         Op::SetData { path: "/c".into(), data: Some("y".into()), version: -1 },
         Op::Delete { path: "/d".into(), version: 2 },
     ]);
-    call("call_multi", Call::write(9, multi));
-    let reads = vec![ReadOp::GetData { path: "/a".into() }, ReadOp::GetChildren { path: "/b".into() }];
-    call("call_multi_read", Call::read(10, ReadOp::MultiRead(reads), false));
+    call("call_multi", RequestWithHeader::write(9, multi));
+    let reads = vec![QueryOp::GetData { path: "/a".into() }, QueryOp::GetChildren { path: "/b".into() }];
+    call("call_multi_read", RequestWithHeader::read(10, QueryOp::MultiRead(reads), false));
     let watched = SetWatches {
         relative_zxid: 5,
         data: vec!["/a".into()],
@@ -99,14 +99,14 @@ fn calls() {
         persistent: vec!["/d".into()],
         persistent_recursive: vec!["/e".into()],
     };
-    call("call_set_watches2", Call { xid: -8, op: opcode::SET_WATCHES2, request: ClientRequest::SetWatches(watched) });
-    let auth = ClientRequest::Auth { scheme: "digest".into(), auth: Some("u:p".into()) };
-    call("call_auth", Call { xid: -4, op: opcode::AUTH, request: auth });
+    call("call_set_watches2", RequestWithHeader { xid: -8, op: opcode::SET_WATCHES2, request: RequestBody::SetWatches(watched) });
+    let auth = RequestBody::Auth { scheme: "digest".into(), auth: Some("u:p".into()) };
+    call("call_auth", RequestWithHeader { xid: -4, op: opcode::AUTH, request: auth });
     let reconfig = Reconfig { joining: Some("server.4=h:1:2".into()), leaving: None, members: None, from_version: -1 };
-    call("call_reconfig", Call { xid: 11, op: opcode::RECONFIG, request: ClientRequest::Reconfig(reconfig) });
+    call("call_reconfig", RequestWithHeader { xid: 11, op: opcode::RECONFIG, request: RequestBody::Reconfig(reconfig) });
 }
 
-fn reply(name: &str, op: i32, xid: i32, zxid: i64, expected: Answer) {
+fn reply(name: &str, op: i32, xid: i32, zxid: i64, expected: OpResponse) {
     let record = java(name);
     let decoded = client::decode(&record, |_| Some(op)).unwrap();
     assert_eq!(decoded, Incoming::Reply { xid, zxid, reply: Ok(Reply::Answer(expected.clone())) }, "{name}");
@@ -117,21 +117,21 @@ fn reply(name: &str, op: i32, xid: i32, zxid: i64, expected: Answer) {
 
 #[test]
 fn replies() {
-    let created = |path: &str, stat| Answer::Created { path: path.into(), stat };
+    let created = |path: &str, stat| OpResponse::Created { path: path.into(), stat };
     reply("reply_create2", opcode::CREATE2, 7, 0x1_0000_0003, created("/a0000000001", stat()));
-    reply("reply_data_null", opcode::GET_DATA, 7, 9, Answer::Data { data: None, stat: stat() });
-    reply("reply_acl", opcode::GET_ACL, 3, 4, Answer::Acl { acl: open(), stat: stat() });
-    let done = |kind, answer| OpAnswer::Done { kind, answer };
+    reply("reply_data_null", opcode::GET_DATA, 7, 9, OpResponse::Data { data: None, stat: stat() });
+    reply("reply_acl", opcode::GET_ACL, 3, 4, OpResponse::Acl { acl: open(), stat: stat() });
+    let done = |kind, answer| MultiOpResult::Done { kind, answer };
     let results = vec![
         done(1, created("/a", Stat::default())),
         done(15, created("/t", stat())),
-        done(13, Answer::Deleted),
-        done(5, Answer::Stat(stat())),
-        done(2, Answer::Deleted),
+        done(13, OpResponse::Deleted),
+        done(5, OpResponse::Stat(stat())),
+        done(2, OpResponse::Deleted),
     ];
-    reply("reply_multi", opcode::MULTI, 9, 4, Answer::Multi(results));
-    let failed = [0, -101, -2].map(|code| OpAnswer::Failed { code });
-    reply("reply_multi_failed", opcode::MULTI, 9, 4, Answer::Multi(failed.into()));
+    reply("reply_multi", opcode::MULTI, 9, 4, OpResponse::Multi(results));
+    let failed = [0, -101, -2].map(|code| MultiOpResult::Failed { code });
+    reply("reply_multi_failed", opcode::MULTI, 9, 4, OpResponse::Multi(failed.into()));
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn children_are_written_alike_wherever_they_stand() {
     for op in [opcode::GET_CHILDREN, opcode::GET_CHILDREN2] {
         let (mut gathered, mut listed) = (BytesMut::new(), BytesMut::new());
         client::encode_children(3, 9, op, children.iter().map(String::as_str), &stat, &mut listed);
-        client::encode_answer(3, 9, op, &Ok(Answer::Children { children: children.clone(), stat }), &mut gathered);
+        client::encode_answer(3, 9, op, &Ok(OpResponse::Children { children: children.clone(), stat }), &mut gathered);
         assert_eq!(listed, gathered);
     }
 }

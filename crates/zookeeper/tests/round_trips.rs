@@ -5,8 +5,8 @@ use consensus::{Entry, EntryKind, Position, SessionNote};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zab::{Notification, Packet, State, Vote};
-use znodes::{Acl, Change, CreateMode, Header, Id, Kind, Op, Permissions, ReadOp, Request, TreeDigest, Txn};
-use zookeeper::client::{Call, ClientRequest};
+use znodes::{Acl, Change, CreateMode, Header, Id, Kind, Op, Permissions, QueryOp, Request, TreeDigest, Txn};
+use zookeeper::client::{RequestBody, RequestWithHeader};
 use zookeeper::election::{self, InitialMessage};
 use zookeeper::jute::DEFAULT_LIMIT;
 use zookeeper::quorum::{self, SenderInfo};
@@ -67,17 +67,17 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn query() -> impl Strategy<Value = ReadOp> {
+fn query() -> impl Strategy<Value = QueryOp> {
     prop_oneof![
-        path().prop_map(|path| ReadOp::Exists { path }),
-        path().prop_map(|path| ReadOp::GetData { path }),
-        path().prop_map(|path| ReadOp::GetChildren { path }),
-        path().prop_map(|path| ReadOp::GetAcl { path }),
-        path().prop_map(|path| ReadOp::GetAllChildrenNumber { path }),
-        path().prop_map(|prefix| ReadOp::GetEphemerals { prefix }),
-        path().prop_map(|path| ReadOp::Sync { path: Some(path) }),
-        Just(ReadOp::WhoAmI),
-        vec(path().prop_map(|path| ReadOp::GetData { path }), 0..4).prop_map(ReadOp::MultiRead),
+        path().prop_map(|path| QueryOp::Exists { path }),
+        path().prop_map(|path| QueryOp::GetData { path }),
+        path().prop_map(|path| QueryOp::GetChildren { path }),
+        path().prop_map(|path| QueryOp::GetAcl { path }),
+        path().prop_map(|path| QueryOp::GetAllChildrenNumber { path }),
+        path().prop_map(|prefix| QueryOp::GetEphemerals { prefix }),
+        path().prop_map(|path| QueryOp::Sync { path: Some(path) }),
+        Just(QueryOp::WhoAmI),
+        vec(path().prop_map(|path| QueryOp::GetData { path }), 0..4).prop_map(QueryOp::MultiRead),
     ]
 }
 
@@ -188,19 +188,19 @@ proptest! {
 
     #[test]
     fn writes_of_clients(xid: i32, op in op()) {
-        let call = Call::write(xid, op);
+        let call = RequestWithHeader::write(xid, op);
         let mut out = BytesMut::new();
         call.encode(&mut out);
-        prop_assert_eq!(Call::decode(&out.freeze().slice(4..), DEFAULT_LIMIT).unwrap(), call);
+        prop_assert_eq!(RequestWithHeader::decode(&out.freeze().slice(4..), DEFAULT_LIMIT).unwrap(), call);
     }
 
     #[test]
     fn reads_of_clients(xid: i32, op in query(), watch: bool) {
-        let watchable = matches!(op, ReadOp::Exists { .. } | ReadOp::GetData { .. } | ReadOp::GetChildren { .. });
-        let call = Call::read(xid, op, watch && watchable);
+        let watchable = matches!(op, QueryOp::Exists { .. } | QueryOp::GetData { .. } | QueryOp::GetChildren { .. });
+        let call = RequestWithHeader::read(xid, op, watch && watchable);
         let mut out = BytesMut::new();
         call.encode(&mut out);
-        prop_assert_eq!(Call::decode(&out.freeze().slice(4..), DEFAULT_LIMIT).unwrap(), call);
+        prop_assert_eq!(RequestWithHeader::decode(&out.freeze().slice(4..), DEFAULT_LIMIT).unwrap(), call);
     }
 
     #[test]
@@ -280,7 +280,7 @@ fn what_lacks_a_name_reaches_a_leader_as_a_whole_record() {
         (opcode::SET_ACL, nobody),
     ] {
         let frame = Bytes::from([&[0, 0, 0, 1], &op.to_be_bytes()[..], record].concat());
-        let ClientRequest::Write(refused) = Call::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
+        let RequestBody::Write(refused) = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
             panic!("operation {op} is answered without the log")
         };
         assert_eq!(refused, Op::Refused { op, error: znodes::ErrorCode::MarshallingError });
@@ -300,9 +300,9 @@ fn what_clients_may_not_ask_for_is_refused() {
         let mut frame = BytesMut::from(&[0, 0, 0, 1][..]);
         frame.extend_from_slice(&op.to_be_bytes());
         frame.extend_from_slice(record);
-        match Call::decode(&frame.freeze(), DEFAULT_LIMIT).unwrap().request {
-            ClientRequest::Refused(error) => error,
-            ClientRequest::Write(Op::Refused { error, .. }) => error,
+        match RequestWithHeader::decode(&frame.freeze(), DEFAULT_LIMIT).unwrap().request {
+            RequestBody::Refused(error) => error,
+            RequestBody::Write(Op::Refused { error, .. }) => error,
             other => panic!("{other:?}"),
         }
     };

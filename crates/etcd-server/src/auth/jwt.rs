@@ -1,7 +1,7 @@
 //! JSON Web Tokens (RFC 7519). Each names its user and is signed with a key that all members have (etcd: jwt.go, options.go).
 
 use super::keys::{of_certificate, of_ec_private_key, of_public_key, pem};
-use super::options::TokenError;
+use super::options::TokenOptionError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
@@ -108,11 +108,16 @@ impl Claims {
 
 impl JwtKeys {
     /// From the content of the key files; for HMAC the private one alone counts, as it is.
-    pub(super) fn new(method: &str, public: Option<&[u8]>, private: Option<&[u8]>, ttl: Duration) -> Result<JwtKeys, TokenError> {
-        let how = SigningMethod::of(method).ok_or_else(|| TokenError::Method(method.to_owned()))?;
+    pub(super) fn new(
+        method: &str,
+        public: Option<&[u8]>,
+        private: Option<&[u8]>,
+        ttl: Duration,
+    ) -> Result<JwtKeys, TokenOptionError> {
+        let how = SigningMethod::of(method).ok_or_else(|| TokenOptionError::Method(method.to_owned()))?;
         let (signer, verifier) = match how {
             SigningMethod::Hmac(algorithm) => {
-                let key = private.filter(|key| !key.is_empty()).ok_or(TokenError::NoKey("priv-key"))?;
+                let key = private.filter(|key| !key.is_empty()).ok_or(TokenOptionError::NoKey("priv-key"))?;
                 let key = hmac::Key::new(algorithm, key);
                 (Some(Signer::Hmac(key.clone())), Verifier::Hmac(key))
             }
@@ -123,9 +128,9 @@ impl JwtKeys {
                 if let (Some(one), Some(other)) = (&of_private, &public)
                     && one != other
                 {
-                    return Err(TokenError::KeyMismatch);
+                    return Err(TokenOptionError::KeyMismatch);
                 }
-                let key = of_private.or(public).ok_or(TokenError::NoKey("priv-key or pub-key"))?;
+                let key = of_private.or(public).ok_or(TokenOptionError::NoKey("priv-key or pub-key"))?;
                 let algorithm: &'static dyn VerificationAlgorithm = match how {
                     SigningMethod::Rsa(_, algorithm) | SigningMethod::Ecdsa(_, algorithm) => algorithm,
                     SigningMethod::Ed25519 | SigningMethod::Hmac(_) => &sign::ED25519,
@@ -257,8 +262,8 @@ fn public_key(how: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
     fits.then(|| key.to_vec())
 }
 
-fn unfit(option: &'static str, method: &str) -> TokenError {
-    TokenError::Unfit { option, method: method.to_owned() }
+fn unfit(option: &'static str, method: &str) -> TokenOptionError {
+    TokenOptionError::Unfit { option, method: method.to_owned() }
 }
 
 fn encode(part: &impl Serialize) -> String {

@@ -21,7 +21,7 @@ pub enum TokenKind {
 
 /// An error in `--auth-token`.
 #[derive(Debug, thiserror::Error)]
-pub enum TokenError {
+pub enum TokenOptionError {
     /// It is neither.
     #[error("{0:?} is no kind of token; expected simple, or jwt with its options: jwt,sign-method=RS256,priv-key=FILE")]
     Kind(String),
@@ -66,17 +66,17 @@ const NAMES: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
 
 impl TokenKind {
     /// Reads the option, and the files that it names. `span` reads a time as etcd's flags have it.
-    pub fn read(option: &str, span: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenError> {
+    pub fn read(option: &str, span: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenOptionError> {
         let mut parts = option.split(',');
         match parts.next() {
             // In etcd an empty value means that no token is valid. An operator who sets it does not intend to use tokens.
             Some("simple" | "") => return Ok(TokenKind::Simple),
             Some("jwt") => {}
-            _ => return Err(TokenError::Kind(option.to_owned())),
+            _ => return Err(TokenOptionError::Kind(option.to_owned())),
         }
         let mut values: [Option<&str>; NAMES.len()] = [None; NAMES.len()];
         for part in parts {
-            let unknown = || TokenError::Option(part.to_owned());
+            let unknown = || TokenOptionError::Option(part.to_owned());
             let (name, value) = part.split_once('=').ok_or_else(unknown)?;
             let place = NAMES.iter().position(|known| *known == name).ok_or_else(unknown)?;
             if values[place].replace(value).is_some() {
@@ -85,12 +85,12 @@ impl TokenKind {
         }
         let [method, private, public, ttl] = values.map(|value| value.filter(|value| !value.is_empty()));
         let ttl = match ttl {
-            Some(text) => span(text).ok_or_else(|| TokenError::Ttl(text.to_owned()))?,
+            Some(text) => span(text).ok_or_else(|| TokenOptionError::Ttl(text.to_owned()))?,
             None => TTL,
         };
         let read = |option: &'static str, path: Option<&str>| {
-            let file =
-                path.map(|path| std::fs::read(path).map_err(|source| TokenError::File { option, path: path.into(), source }));
+            let file = path
+                .map(|path| std::fs::read(path).map_err(|source| TokenOptionError::File { option, path: path.into(), source }));
             file.transpose()
         };
         let (private, public) = (read("priv-key", private)?, read("pub-key", public)?);

@@ -19,17 +19,17 @@ const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX
 const FEW: usize = 1024;
 
 /// This member's record of logged-in users, and whether authentication is enabled.
-pub(crate) struct AuthState {
+pub(crate) struct Authenticator {
     kind: TokenKind,
     enabled: AtomicBool,
     alarmed: AtomicBool,
     revision: AtomicU64,
-    tokens: Mutex<Tokens>,
+    tokens: Mutex<SimpleTokenTable>,
     patience: Duration,
 }
 
 #[derive(Default)]
-struct Tokens {
+struct SimpleTokenTable {
     /// By their letters.
     known: HashMap<Bytes, Login>,
     /// With so many, those that have run out are looked for.
@@ -52,11 +52,11 @@ pub(crate) enum TokenLookup {
     Invalid,
 }
 
-impl AuthState {
+impl Authenticator {
     /// Nobody has logged in yet. A token is forgotten when it was not used for `patience`.
-    pub(crate) fn new(kind: TokenKind, patience: Duration, store: &AuthStore) -> AuthState {
+    pub(crate) fn new(kind: TokenKind, patience: Duration, store: &AuthStore) -> Authenticator {
         let (enabled, alarmed, revision) = Default::default();
-        let logins = AuthState { kind, enabled, alarmed, revision, tokens: Mutex::default(), patience };
+        let logins = Authenticator { kind, enabled, alarmed, revision, tokens: Mutex::default(), patience };
         logins.note(store, Vec::new());
         logins
     }
@@ -160,13 +160,13 @@ impl AuthState {
         }
     }
 
-    fn tokens(&self) -> MutexGuard<'_, Tokens> {
+    fn tokens(&self) -> MutexGuard<'_, SimpleTokenTable> {
         self.tokens.lock().expect("nobody panics while holding it")
     }
 }
 
 /// Without the tokens.
-impl fmt::Debug for AuthState {
+impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Logins").field("enabled", &self.enabled).field("revision", &self.revision).finish_non_exhaustive()
     }
@@ -176,11 +176,11 @@ impl fmt::Debug for AuthState {
 mod tests {
     use super::*;
 
-    fn logins(patience: Duration) -> AuthState {
-        AuthState::new(TokenKind::Simple, patience, &AuthStore::default())
+    fn logins(patience: Duration) -> Authenticator {
+        Authenticator::new(TokenKind::Simple, patience, &AuthStore::default())
     }
 
-    fn log_in(logins: &AuthState, user: &'static str) -> String {
+    fn log_in(logins: &Authenticator, user: &'static str) -> String {
         let token = logins.begin_token();
         logins.note(&AuthStore::default(), vec![LoginEvent::In { user: user.into(), token: token.clone() }]);
         logins.finish_token(&token, user, 1, 7).unwrap()

@@ -8,7 +8,7 @@ use super::SnapshotTransfers;
 use crate::priority::give_way;
 use bolt::Writer;
 use bytes::Bytes;
-use etcd::backend::{Bucket, KEYS, before_keys, behind_keys};
+use etcd::backend::{BucketContents, KEYS, before_keys, behind_keys};
 use etcd::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
@@ -37,7 +37,7 @@ pub enum ExportError {
 }
 
 /// A complete snapshot, ready to be sent to a client or a Go member.
-pub(crate) struct BoltSnapshot {
+pub(crate) struct BoltSnapshotStream {
     /// Who is in the cluster as of its last entry.
     cluster: Membership,
     /// How much is left to be taken.
@@ -50,7 +50,7 @@ pub(crate) struct BoltSnapshot {
 
 impl SnapshotTransfers {
     /// Writes a snapshot of what the data file holds now. One at a time, for each takes as much room as all data.
-    pub(crate) async fn export(&self) -> Result<BoltSnapshot, ExportError> {
+    pub(crate) async fn export(&self) -> Result<BoltSnapshotStream, ExportError> {
         let turn = self.exporting.clone().acquire_owned().await;
         let (folder, file) = (self.folder.clone(), self.file());
         let (tell, written) = oneshot::channel();
@@ -61,7 +61,7 @@ impl SnapshotTransfers {
             match written.and_then(|(file, cluster)| Ok((file.length()?, file, cluster))) {
                 Ok((bytes, file, cluster)) => {
                     let (feed, reads) = mpsc::channel(READS);
-                    let snapshot = BoltSnapshot { cluster, remaining: bytes, waiting: Bytes::new(), reads };
+                    let snapshot = BoltSnapshotStream { cluster, remaining: bytes, waiting: Bytes::new(), reads };
                     if tell.send(Ok(snapshot)).is_ok() {
                         read_all(&file, bytes, &feed);
                     }
@@ -132,7 +132,7 @@ pub(crate) fn write_moment<W: Write + Seek>(mut moment: PinnedSnapshot, mut writ
     Ok(writer.finish()?)
 }
 
-fn write_bucket<W: Write + Seek>(writer: &mut Writer<W>, bucket: &Bucket) -> io::Result<()> {
+fn write_bucket<W: Write + Seek>(writer: &mut Writer<W>, bucket: &BucketContents) -> io::Result<()> {
     writer.bucket(bucket.name.as_bytes())?;
     bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
 }
@@ -149,7 +149,7 @@ fn read(file: &UnnamedFile, at: u64, length: usize) -> io::Result<Bytes> {
     Ok(buffer.into())
 }
 
-impl BoltSnapshot {
+impl BoltSnapshotStream {
     /// Who is in the cluster, and the last entry whose effect this holds.
     pub(crate) fn cluster(&self) -> &Membership {
         &self.cluster

@@ -1,6 +1,6 @@
 //! The thread for slow writes: the data file and the journal.
 
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::super::metrics::Metrics;
 use super::{DiskEvent, failed};
 use etcd_member::DataFileId;
@@ -47,7 +47,7 @@ pub(crate) fn start(
                 DataCommand::Flush { .. } => None,
             });
         }
-        Ok::<(), StopError>(())
+        Ok::<(), FatalError>(())
     })
 }
 
@@ -56,7 +56,7 @@ fn write(
     commands: &Receiver<DataCommand>,
     events: &UnboundedSender<DiskEvent>,
     metrics: &Metrics,
-) -> Result<(), StopError> {
+) -> Result<(), FatalError> {
     // The file whose space is to be released, and when.
     let mut release: Option<(DataFile, Instant)> = None;
     let mut waiting = VecDeque::new();
@@ -88,7 +88,7 @@ fn release_space(
     data: &DataFile,
     commands: &Receiver<DataCommand>,
     waiting: &mut VecDeque<DataCommand>,
-) -> Result<(), StopError> {
+) -> Result<(), FatalError> {
     let (begun, mut waits_since) = (Instant::now(), None);
     let released = data.release_space(&mut || {
         match commands.try_recv() {

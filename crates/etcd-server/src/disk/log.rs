@@ -1,6 +1,6 @@
 //! The thread that writes the log.
 
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::super::metrics::Metrics;
 use super::{DiskEvent, failed};
 use consensus::{Births, Persist, Snapshot, Ticket};
@@ -34,7 +34,7 @@ pub(crate) fn start(
     let failed = failed(events.clone());
     DiskThread::start(format!("{name}-log"), failed, move |commands| {
         let _lock = lock;
-        write_log(&mut LogWorker { log, events, metrics }, commands).map_err(StopError::from)
+        write_log(&mut LogWorker { log, events, metrics }, commands).map_err(FatalError::from)
     })
 }
 

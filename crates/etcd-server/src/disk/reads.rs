@@ -3,13 +3,13 @@
 //!
 //! Each read has a bound in bytes, and nothing is written or synced here: no reader waits for a slow disk's writes.
 
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::{DiskEvent, failed};
 use consensus::Fetch;
 use etcd_member::DataFileId;
 use keyspace::PageRequest;
 use server::disk_thread::DiskThread;
-use storage::{LogReader, PageReader};
+use storage::{HistoryReader, LogReader};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the read thread. Commands run in order.
@@ -17,7 +17,7 @@ pub(crate) enum ReadCommand {
     /// Old entries.
     Fetch(Fetch),
     /// A page of the history.
-    Page { file: DataFileId, reader: PageReader, want: PageRequest },
+    Page { file: DataFileId, reader: HistoryReader, want: PageRequest },
 }
 
 /// Starts the reading thread.
@@ -32,7 +32,7 @@ pub(crate) fn start(name: &str, log: LogReader, events: UnboundedSender<DiskEven
     })
 }
 
-fn carry_out(log: &LogReader, command: ReadCommand) -> Result<DiskEvent, StopError> {
+fn carry_out(log: &LogReader, command: ReadCommand) -> Result<DiskEvent, FatalError> {
     Ok(match command {
         ReadCommand::Fetch(Fetch { reader, first, last, budget }) => {
             DiskEvent::Fetched { reader, entries: log.read(first, last, budget)? }

@@ -5,7 +5,7 @@
 
 use super::ImportError;
 use consensus::{Entry, NodeId, Position, Promise};
-use etcd::wal::{Record, Segment, WalError, WalReader, segment_name};
+use etcd::wal::{Record, SegmentReader, WalError, WalReader, segment_name};
 use std::fs::{self, File};
 use std::io::{self, BufReader};
 use std::ops::RangeInclusive;
@@ -15,7 +15,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// A summary of a Go member's log.
 #[derive(Debug)]
-pub(super) struct GoLog {
+pub(super) struct GoLogSummary {
     /// In order.
     segments: Vec<PathBuf>,
     pub(super) member: NodeId,
@@ -39,9 +39,9 @@ struct GoLogTerms {
     begun: bool,
 }
 
-impl GoLog {
+impl GoLogSummary {
     /// Reads all of it.
-    pub(super) fn read(folder: &Path) -> Result<GoLog, ImportError> {
+    pub(super) fn read(folder: &Path) -> Result<GoLogSummary, ImportError> {
         let segments = segments(folder)?;
         let (mut owner, mut promise, mut snapshots) = (None, Promise::default(), Vec::new());
         let mut history = GoLogTerms::default();
@@ -95,7 +95,7 @@ impl GoLog {
             // The vote of that term would have been synced before it was given, so none was.
             promise = Promise { epoch: last.epoch, vote: None, ..promise };
         }
-        Ok(GoLog { segments, member, cluster, promise, snapshots, history })
+        Ok(GoLogSummary { segments, member, cluster, promise, snapshots, history })
     }
 
     /// The entry at an index, or what the log begins after; `None` if neither is there.
@@ -205,7 +205,7 @@ fn each(segments: &[PathBuf], mut take: impl FnMut(&Path, Record) -> Result<(), 
         let disk = |source: io::Error| ImportError::Disk { what: "read", path: path.clone(), source };
         let file = File::open(path).map_err(disk)?;
         let length = file.metadata().map_err(disk)?.len();
-        let mut segment = Segment::new(BufReader::with_capacity(BUFFER_BYTES, file), length, number + 1 == segments.len());
+        let mut segment = SegmentReader::new(BufReader::with_capacity(BUFFER_BYTES, file), length, number + 1 == segments.len());
         let damaged = |source: WalError| ImportError::Log { path: path.clone(), what: source.to_string() };
         while let Some(record) = reader.next(&mut segment).map_err(damaged)? {
             take(path, record)?;

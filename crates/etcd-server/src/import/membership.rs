@@ -3,7 +3,7 @@
 //! Up to 3.5 only the old store has all that is known of them, and that is on disk as of the newest `*.snap`. What came after it is in the log.
 
 use super::ImportError;
-use super::go_log::GoLog;
+use super::go_log::GoLogSummary;
 use consensus::{Position, RestoreError, SmallSet, StateMachine};
 use etcd::backend::BackendMetadata;
 use etcd::v2_store::{Membership, membership};
@@ -13,7 +13,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Puts the members as of `contents.applied` into `contents`. `is_exact`: those that the keys' file has are of that moment, and have to be the same.
-pub(super) fn complete(contents: &mut BackendMetadata, folder: &Path, log: &GoLog, is_exact: bool) -> Result<(), ImportError> {
+pub(super) fn complete(
+    contents: &mut BackendMetadata,
+    folder: &Path,
+    log: &GoLogSummary,
+    is_exact: bool,
+) -> Result<(), ImportError> {
     let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
     let before = newest(folder, log)?;
     let Position { index: from, .. } = before.position;
@@ -61,7 +66,7 @@ pub(super) fn complete(contents: &mut BackendMetadata, folder: &Path, log: &GoLo
 }
 
 /// What the newest `*.snap` says that the log knows of; nobody, before the first.
-fn newest(folder: &Path, log: &GoLog) -> Result<Membership, ImportError> {
+fn newest(folder: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> {
     let disk = |path: &Path| {
         let path = path.to_owned();
         move |source| ImportError::Disk { what: "read", path, source }

@@ -3,7 +3,7 @@
 use super::*;
 use bolt::Writer;
 use consensus::NodeId;
-use etcd::backend::Bucket;
+use etcd::backend::BucketContents;
 use etcd::wal::{Record, WalWriter};
 
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);
@@ -31,7 +31,7 @@ const ENTRIES: [(u64, EntryKind, &[u8]); 5] = [
 
 /// Its keys as of the last entry. `meta` has `storageVersion` since 3.6, and `cluster` holds `downgrade` once an operator has
 /// requested one.
-fn buckets() -> Vec<Bucket> {
+fn buckets() -> Vec<BucketContents> {
     let row = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
     let member = br#"{"id":10419811193559455905,"peerURLs":["http://127.0.0.1:12203"],"name":"m1","clientURLs":["http://127.0.0.1:12202"]}"#;
     let buckets = [
@@ -54,7 +54,7 @@ fn buckets() -> Vec<Bucket> {
             ],
         ),
     ];
-    buckets.into_iter().map(|(name, rows)| Bucket { name, rows }).collect()
+    buckets.into_iter().map(|(name, rows)| BucketContents { name, rows }).collect()
 }
 
 /// Writes it. `restored`: keys were there before the first command, as `snapshot restore` leaves it.
@@ -73,7 +73,7 @@ fn write(folder: &Path, restored: bool) {
         }
     }
     let mut file = Writer::new(File::create(snap.join("db")).expect("a file")).expect("a file");
-    for Bucket { name, rows } in buckets() {
+    for BucketContents { name, rows } in buckets() {
         file.bucket(name.as_bytes()).expect("a bucket");
         rows.iter().for_each(|(key, value)| file.put(key, value).expect("a row"));
     }

@@ -47,16 +47,16 @@ pub(crate) struct PortAcceptor {
 }
 
 /// A member's TLS acceptors and its connector to peers.
-pub(crate) struct TlsEndpoints {
+pub(crate) struct TlsAcceptorsAndConnector {
     pub(crate) clients: PortAcceptor,
     pub(crate) peers: PortAcceptor,
     /// The way to other members.
     pub(crate) connector: Connector,
 }
 
-impl TlsEndpoints {
+impl TlsAcceptorsAndConnector {
     /// Reads all certificates; makes those that the member is to make itself.
-    pub(crate) fn open(config: &Config) -> Result<TlsEndpoints, StartError> {
+    pub(crate) fn open(config: &Config) -> Result<TlsAcceptorsAndConnector, StartError> {
         let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
         let own = |name: &str, urls: &[&Vec<Url>], good_for: Option<Duration>, given: &Settings| {
             let Some(good_for) = good_for.filter(|_| given.own.is_none()) else { return Ok(given.clone()) };
@@ -79,7 +79,7 @@ impl TlsEndpoints {
             Acceptor::new(Settings { application_protocols: protocols, ..settings.clone() }, thread).map(Some)
         };
         let entrance = |acceptor, refusal| PortAcceptor { acceptor, refusal, told: Arc::default() };
-        Ok(TlsEndpoints {
+        Ok(TlsAcceptorsAndConnector {
             clients: entrance(
                 acceptor(&clients, &clients_thread, &["h2", "http/1.1"])?,
                 "rejected connection on client endpoint",

@@ -4,30 +4,30 @@
 
 use super::super::auth::PasswordError;
 use super::super::handle::Operation;
-use super::caller::CallerPort;
-use super::context::{AnsweredBy, ClientPort, known, mixed_up};
+use super::caller::CallContext;
+use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up};
 use bytes::Bytes;
 use etcd::error::KnownError;
 use etcd::pb::authpb;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::auth_server::Auth;
-use keyspace::{Answer, AuthAnswer, AuthRequest, Command, Credentials, PasswordHash, Privilege, Query};
+use keyspace::{Answer, AuthAnswer, AuthRequest, Command, PasswordHash, Privilege, Query, StoredPasswordHash};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tracing::warn;
 
 /// The Auth service: users and roles.
 #[derive(Clone)]
-pub(super) struct AuthService(pub(super) Arc<ClientPort>);
+pub(super) struct AuthService(pub(super) Arc<ClientServiceContext>);
 
 /// The header and the answer of an auth request, or an error.
 type AuthReply = Result<(Option<pb::ResponseHeader>, AuthAnswer), Status>;
 
 impl AuthService {
     /// The port for the caller of this request, if this member may answer it.
-    fn admitted<T>(&self, request: &Request<T>) -> Result<CallerPort, Status> {
-        self.0.admit(request.metadata(), AnsweredBy::Voter)?;
-        Ok(CallerPort::of(&self.0, request))
+    fn admitted<T>(&self, request: &Request<T>) -> Result<CallContext, Status> {
+        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        Ok(CallContext::of(&self.0, request))
     }
 
     /// Submits an auth request and returns its answer, for a caller that needs the answer's content.
@@ -54,7 +54,7 @@ impl AuthService {
     }
 }
 
-fn answered(port: &ClientPort, answer: Answer) -> AuthReply {
+fn answered(port: &ClientServiceContext, answer: Answer) -> AuthReply {
     match answer {
         Answer::Auth { revision, answer } => Ok((Some(port.header().at(revision)), answer)),
         other => Err(mixed_up(&other)),
@@ -84,12 +84,12 @@ impl Auth for AuthService {
         request: Request<pb::AuthenticateRequest>,
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
         let port = &self.0;
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let user = Bytes::from(name.clone());
         let mut compared = None;
         loop {
-            let Answer::Credentials(Credentials { password: hash, revision }) =
+            let Answer::Credentials(StoredPasswordHash { password: hash, revision }) =
                 port.read(Query::Credentials(user.clone()), false).await?
             else {
                 return Err(mixed_up(&Answer::Done));

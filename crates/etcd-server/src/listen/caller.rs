@@ -10,7 +10,7 @@
 use super::super::auth::TokenLookup;
 use super::super::handle::Operation;
 use super::super::unread::AnswerReservation;
-use super::context::{ClientPort, known, mixed_up};
+use super::context::{ClientServiceContext, known, mixed_up};
 use bytes::Bytes;
 use etcd::error::KnownError;
 use keyspace::{Answer, Caller, Command, Privilege, Query, TxnAnswer, TxnRequest};
@@ -55,30 +55,30 @@ impl CallerIdentity {
 
 /// The client port together with the caller's credentials.
 #[derive(Clone)]
-pub(super) struct CallerPort {
-    port: Arc<ClientPort>,
+pub(super) struct CallContext {
+    port: Arc<ClientServiceContext>,
     credentials: Credentials,
 }
 
-impl Deref for CallerPort {
-    type Target = ClientPort;
+impl Deref for CallContext {
+    type Target = ClientServiceContext;
 
-    fn deref(&self) -> &ClientPort {
+    fn deref(&self) -> &ClientServiceContext {
         &self.port
     }
 }
 
-impl CallerPort {
+impl CallContext {
     /// The port for the caller of this request.
-    pub(super) fn of<T>(port: &Arc<ClientPort>, request: &Request<T>) -> CallerPort {
-        CallerPort::from_call(port, request.metadata(), request.extensions())
+    pub(super) fn of<T>(port: &Arc<ClientServiceContext>, request: &Request<T>) -> CallContext {
+        CallContext::from_call(port, request.metadata(), request.extensions())
     }
 
-    fn from_call(port: &Arc<ClientPort>, metadata: &MetadataMap, extensions: &Extensions) -> CallerPort {
+    fn from_call(port: &Arc<ClientServiceContext>, metadata: &MetadataMap, extensions: &Extensions) -> CallContext {
         let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
         let name = extensions.get::<ConnectionUser>().map(|ConnectionUser(name)| name.clone());
-        CallerPort { port: port.clone(), credentials: Credentials { token, name } }
+        CallContext { port: port.clone(), credentials: Credentials { token, name } }
     }
 
     /// Who calls; `None` while that does not matter.

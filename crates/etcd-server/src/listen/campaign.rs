@@ -15,7 +15,7 @@
 use super::super::handle::Operation;
 use super::super::quota;
 use super::super::watch::{StreamMessage, WatchCommand, WatchHandle};
-use super::caller::{CallerIdentity, CallerPort};
+use super::caller::{CallContext, CallerIdentity};
 use super::context::mixed_up;
 use bytes::Bytes;
 use etcd::codec;
@@ -23,9 +23,9 @@ use etcd::error::KnownError;
 use etcd::request_id::RequestIds;
 use etcd_member::WatchStreamRequest;
 use keyspace::{
-    Answer, Change, Command, Compare, DeleteRangeRequest, KeyValue, LeaseGrantRequest, Op, OpAnswer, Operand, Privilege, Query,
-    RangeAnswer, RangeRequest, Relation, SortOrder, SortTarget, StreamId, TxnAnswer, TxnRequest, WatchEvent, WatchPayload,
-    WatchRefusal, WatchRequest, check_txn,
+    Answer, Change, Command, Compare, CreateWatchRequest, DeleteRangeRequest, KeyValue, LeaseGrantRequest, Op, OpAnswer, Operand,
+    Privilege, Query, RangeAnswer, RangeRequest, Relation, SortOrder, SortTarget, StreamId, TxnAnswer, TxnRequest, WatchEvent,
+    WatchPayload, WatchRefusal, check_txn,
 };
 use server::task::spawn;
 use std::collections::VecDeque;
@@ -39,12 +39,12 @@ const TTL: i64 = 60;
 /// The campaign for one lock or election name.
 #[derive(Clone)]
 pub(super) struct Campaign {
-    pub(super) port: CallerPort,
+    pub(super) port: CallContext,
     prefix: Bytes,
 }
 
 impl Campaign {
-    pub(super) fn new(port: CallerPort, name: &[u8]) -> Campaign {
+    pub(super) fn new(port: CallContext, name: &[u8]) -> Campaign {
         Campaign { port, prefix: [name, b"/"].concat().into() }
     }
 
@@ -95,7 +95,7 @@ impl Campaign {
 }
 
 /// The candidate's lease: the one that it supplied, or a new one that lasts a minute and is not kept alive.
-pub(super) async fn lease(port: &CallerPort, ids: &Mutex<RequestIds>, given: i64) -> Result<i64, Status> {
+pub(super) async fn lease(port: &CallContext, ids: &Mutex<RequestIds>, given: i64) -> Result<i64, Status> {
     if given != 0 {
         return Ok(given);
     }
@@ -110,7 +110,7 @@ pub(super) async fn lease(port: &CallerPort, ids: &Mutex<RequestIds>, given: i64
 
 /// Does `then` if `key` was created at `created` (0: if it does not exist), else `otherwise`.
 pub(super) async fn if_created(
-    port: &CallerPort,
+    port: &CallContext,
     key: &Bytes,
     created: i64,
     then: Vec<Op>,
@@ -127,7 +127,7 @@ pub(super) async fn if_created(
     port.write_txn(request).await.map(|(answer, _)| answer).map_err(|status| unknown(status.message()))
 }
 
-pub(super) async fn range(port: &CallerPort, request: RangeRequest) -> Result<RangeAnswer, Status> {
+pub(super) async fn range(port: &CallContext, request: RangeRequest) -> Result<RangeAnswer, Status> {
     match ask(port, Operation::Read(Query::Range(request))).await? {
         Answer::Range(answer) => Ok(answer),
         other => Err(mixed_up(&other)),
@@ -135,7 +135,7 @@ pub(super) async fn range(port: &CallerPort, request: RangeRequest) -> Result<Ra
 }
 
 /// Deletes a key; returns the revision.
-pub(super) async fn delete(port: &CallerPort, key: Bytes) -> Result<i64, Status> {
+pub(super) async fn delete(port: &CallContext, key: Bytes) -> Result<i64, Status> {
     let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
     match ask(port, Operation::Write(Command::DeleteRange(request))).await? {
         Answer::DeleteRange(answer) => Ok(answer.revision),
@@ -160,12 +160,12 @@ pub(super) fn unknown(text: impl Into<String>) -> Status {
     Status::unknown(text)
 }
 
-async fn ask(port: &CallerPort, what: Operation) -> Result<Answer, Status> {
+async fn ask(port: &CallContext, what: Operation) -> Result<Answer, Status> {
     port.ask(what).await.map_err(|status| unknown(status.message()))
 }
 
 /// A request to create a watch for `caller`. Permissions are checked when the watch starts, even if auth was enabled only just now.
-pub(super) fn watch_for(caller: Option<CallerIdentity>, request: WatchRequest) -> WatchStreamRequest {
+pub(super) fn watch_for(caller: Option<CallerIdentity>, request: CreateWatchRequest) -> WatchStreamRequest {
     let CallerIdentity { user, revision } = caller.unwrap_or_else(CallerIdentity::nobody);
     WatchStreamRequest::CreateFor { user, revision, request }
 }
@@ -181,11 +181,11 @@ pub(super) struct LocalWatch {
 
 impl LocalWatch {
     /// What happens to a key or a range from `revision` on.
-    pub(super) async fn of(port: &CallerPort, key: Bytes, range_end: Bytes, revision: i64) -> Result<LocalWatch, Status> {
+    pub(super) async fn of(port: &CallContext, key: Bytes, range_end: Bytes, revision: i64) -> Result<LocalWatch, Status> {
         let caller = port.identify().await.map_err(|status| unknown(status.message()))?;
         let handle = &port.watches;
         let (id, hears) = port.open_watch()?;
-        let request = WatchRequest { key, range_end, start_revision: revision, ..WatchRequest::default() };
+        let request = CreateWatchRequest { key, range_end, start_revision: revision, ..CreateWatchRequest::default() };
         handle.tell(WatchCommand::Request(id, watch_for(caller, request)));
         Ok(LocalWatch { id, handle: handle.clone(), hears, events: VecDeque::new() })
     }
@@ -220,15 +220,15 @@ impl Drop for LocalWatch {
 }
 
 /// Deletes a candidate's key if the client leaves while it waits, so that other candidates do not wait for that key.
-pub(super) struct CampaignKey {
-    port: CallerPort,
+pub(super) struct CampaignKeyGuard {
+    port: CallContext,
     key: Option<Bytes>,
     created: i64,
 }
 
-impl CampaignKey {
-    pub(super) fn taken(port: &CallerPort, key: Bytes, created: i64) -> CampaignKey {
-        CampaignKey { port: port.clone(), key: Some(key), created }
+impl CampaignKeyGuard {
+    pub(super) fn taken(port: &CallContext, key: Bytes, created: i64) -> CampaignKeyGuard {
+        CampaignKeyGuard { port: port.clone(), key: Some(key), created }
     }
 
     /// The key stays.
@@ -237,7 +237,7 @@ impl CampaignKey {
     }
 }
 
-impl Drop for CampaignKey {
+impl Drop for CampaignKeyGuard {
     fn drop(&mut self) {
         let Some(key) = self.key.take() else { return };
         let (port, created) = (self.port.clone(), self.created);

@@ -1,6 +1,6 @@
 //! Shared state and helpers for answering clients.
 
-use super::super::auth::{AuthState, PasswordWorkers};
+use super::super::auth::{Authenticator, PasswordWorkers};
 use super::super::config::Config;
 use super::super::disk::SnapshotTransfers;
 use super::super::handle::{NoAnswer, Operation, ReplicaHandle};
@@ -31,7 +31,7 @@ pub(super) const API_VERSION: &str = "client-api-version";
 pub(super) const HAS_LEADER: &str = "hasleader";
 
 /// The client port's view of the member.
-pub(crate) struct ClientPort {
+pub(crate) struct ClientServiceContext {
     pub(super) config: Arc<Config>,
     pub(super) me: NodeId,
     cluster: u64,
@@ -46,7 +46,7 @@ pub(crate) struct ClientPort {
     pub(super) metrics: Arc<Metrics>,
     pub(super) meter: ClientBudgets,
     pub(super) strangers: RejectedPeers,
-    pub(super) logins: Arc<AuthState>,
+    pub(super) logins: Arc<Authenticator>,
     pub(super) passwords: PasswordWorkers,
     quota: Arc<Quota>,
 }
@@ -65,20 +65,20 @@ pub(crate) struct ClientBackend {
     pub(crate) quota: Arc<Quota>,
     pub(crate) unsent: UnreadAnswers,
     pub(crate) strangers: RejectedPeers,
-    pub(crate) logins: Arc<AuthState>,
+    pub(crate) logins: Arc<Authenticator>,
 }
 
 /// Which members may answer a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum AnsweredBy {
+pub(super) enum WhoMayAnswer {
     /// A member that votes.
     Voter,
     /// Any member.
     Anyone,
 }
 
-impl ClientPort {
-    pub(crate) fn new(config: Arc<Config>, me: NodeId, cluster: u64, inside: ClientBackend) -> ClientPort {
+impl ClientServiceContext {
+    pub(crate) fn new(config: Arc<Config>, me: NodeId, cluster: u64, inside: ClientBackend) -> ClientServiceContext {
         let ClientBackend {
             handle,
             views,
@@ -96,7 +96,7 @@ impl ClientPort {
         } = inside;
         let meter = ClientBudgets::new(unsent);
         let passwords = PasswordWorkers::new(config.bcrypt_cost);
-        ClientPort {
+        ClientServiceContext {
             config,
             me,
             cluster,
@@ -127,7 +127,7 @@ impl ClientPort {
     }
 
     /// Whether this member may answer a request with this metadata (etcd's unary interceptor).
-    pub(super) fn admit(&self, metadata: &MetadataMap, by: AnsweredBy) -> Result<(), Status> {
+    pub(super) fn admit(&self, metadata: &MetadataMap, by: WhoMayAnswer) -> Result<(), Status> {
         if self.admitted(metadata, by, "unary")? && self.board.status().leader.is_none() {
             return Err(known(KnownError::NoLeader));
         }
@@ -141,7 +141,7 @@ impl ClientPort {
     /// by then the streams that it had are open elsewhere; ours notice at once, just when all of those arrive. A client cancels a
     /// watch permanently on a "no leader" error, so new streams wait for a leader as long as open ones do.
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
-        let needs_leader = self.admitted(metadata, AnsweredBy::Voter, "stream")?;
+        let needs_leader = self.admitted(metadata, WhoMayAnswer::Voter, "stream")?;
         if needs_leader && is_abandoned(self) {
             return Err(known(KnownError::NoLeader));
         }
@@ -149,15 +149,15 @@ impl ClientPort {
     }
 
     /// Whether this member may begin a stream of answers that ends by itself: a snapshot, or a range in pieces.
-    pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: AnsweredBy) -> Result<(), Status> {
+    pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: WhoMayAnswer) -> Result<(), Status> {
         let needs_leader = self.admitted(metadata, by, "stream")?;
         if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
     }
 
     /// Whether a request that may be answered here needs a leader.
-    fn admitted(&self, metadata: &MetadataMap, by: AnsweredBy, kind: &'static str) -> Result<bool, Status> {
+    fn admitted(&self, metadata: &MetadataMap, by: WhoMayAnswer, kind: &'static str) -> Result<bool, Status> {
         let status = self.board.status();
-        if by == AnsweredBy::Voter && matches!(status.role, Role::Learner { .. }) {
+        if by == WhoMayAnswer::Voter && matches!(status.role, Role::Learner { .. }) {
             return Err(known(KnownError::NotSupportedForLearner));
         }
         let said = |key| metadata.get(key).and_then(|value| value.to_str().ok());

@@ -1,8 +1,8 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::caller::CallerPort;
-use super::campaign::{Campaign, CampaignKey, LocalWatch, found, if_created, lease, one, range, unknown};
-use super::context::{AnsweredBy, ClientPort};
+use super::caller::CallContext;
+use super::campaign::{Campaign, CampaignKeyGuard, LocalWatch, found, if_created, lease, one, range, unknown};
+use super::context::{ClientServiceContext, WhoMayAnswer};
 use super::leaderless::led;
 use bytes::Bytes;
 use etcd::pb::mvccpb;
@@ -18,12 +18,12 @@ use tonic::{Request, Response, Status};
 /// The Election service.
 #[derive(Clone)]
 pub(super) struct ElectionService {
-    port: Arc<ClientPort>,
+    port: Arc<ClientServiceContext>,
     ids: Arc<Mutex<RequestIds>>,
 }
 
 impl ElectionService {
-    pub(super) fn new(port: Arc<ClientPort>, ids: Arc<Mutex<RequestIds>>) -> ElectionService {
+    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIds>>) -> ElectionService {
         ElectionService { port, ids }
     }
 
@@ -33,21 +33,21 @@ impl ElectionService {
 }
 
 /// Gives the leader's key another value, if it is still his; returns the revision.
-async fn say(port: &CallerPort, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
+async fn say(port: &CallContext, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
     let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
     let txn = if_created(port, key, created, vec![put], Vec::new()).await?;
     if txn.succeeded { Ok(txn.revision) } else { Err(unknown("election: not leader")) }
 }
 
-async fn resigned(port: &CallerPort, key: Bytes, created: i64) -> Result<i64, Status> {
+async fn resigned(port: &CallContext, key: Bytes, created: i64) -> Result<i64, Status> {
     let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
     Ok(if_created(port, &key, created, vec![delete], Vec::new()).await?.revision)
 }
 
 impl Election for ElectionService {
     async fn campaign(&self, request: Request<pb::CampaignRequest>) -> Result<Response<pb::CampaignResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let pb::CampaignRequest { name, lease: given, value } = request.into_inner();
         let campaign = Campaign::new(port.clone(), &name);
         let lease = lease(port, &self.ids, given).await?;
@@ -57,7 +57,7 @@ impl Election for ElectionService {
         let txn = if_created(port, &key, 0, vec![put], vec![Op::Range(one(&key))]).await?;
         let before = found(&txn, 0);
         let rev = before.map_or(txn.revision, |before| before.create_revision);
-        let place = CampaignKey::taken(port, key.clone(), rev);
+        let place = CampaignKeyGuard::taken(port, key.clone(), rev);
         if before.is_some_and(|before| before.value != value) {
             say(port, &key, rev, lease, value).await?;
         }
@@ -70,8 +70,8 @@ impl Election for ElectionService {
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let pb::ProclaimRequest { leader, value } = request.into_inner();
         let pb::LeaderKey { key, rev, lease: given, .. } = leader.ok_or_else(no_leader_key)?;
         let lease = lease(port, &self.ids, given).await?;
@@ -80,8 +80,8 @@ impl Election for ElectionService {
     }
 
     async fn leader(&self, request: Request<pb::LeaderRequest>) -> Result<Response<pb::LeaderResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let campaign = Campaign::new(port.clone(), &request.into_inner().name);
         let answer = range(port, campaign.oldest()).await?;
         match answer.kvs.into_iter().next() {
@@ -95,7 +95,7 @@ impl Election for ElectionService {
 
     async fn observe(&self, request: Request<pb::LeaderRequest>) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
-        let port = CallerPort::of(&self.port, &request);
+        let port = CallContext::of(&self.port, &request);
         let campaign = Campaign::new(port, &request.into_inner().name);
         let observing = ObserveStream { campaign, leader: None };
         let service = self.clone();
@@ -111,8 +111,8 @@ impl Election for ElectionService {
     }
 
     async fn resign(&self, request: Request<pb::ResignRequest>) -> Result<Response<pb::ResignResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let pb::LeaderKey { key, rev, .. } = request.into_inner().leader.ok_or_else(no_leader_key)?;
         let revision = resigned(port, key, rev).await?;
         Ok(Response::new(pb::ResignResponse { header: self.header(revision) }))

@@ -2,7 +2,7 @@
 
 use super::auth::AuthService;
 use super::cluster::ClusterService;
-use super::context::ClientPort;
+use super::context::ClientServiceContext;
 use super::election::ElectionService;
 use super::grpc_health::HealthService;
 use super::kv::KvService;
@@ -11,7 +11,7 @@ use super::lock::LockService;
 use super::maintenance::MaintenanceService;
 use super::messages::MessageCounter;
 use super::metered::weigh;
-use super::rpcs::{CountedRpc, RpcTable, RpcTimer};
+use super::rpcs::{CallMetricsGuard, MethodMetrics, RpcTable};
 use super::watch::WatchService;
 use etcd::grpc::server::Method;
 use etcd::pb::NOT_BUILT;
@@ -38,7 +38,7 @@ pub(super) const LEASE: &str = "etcdserverpb.Lease";
 
 /// All gRPC services.
 pub(super) struct Services {
-    pub(super) port: Arc<ClientPort>,
+    pub(super) port: Arc<ClientServiceContext>,
     kv: Arc<KvService>,
     cluster: Arc<ClusterService>,
     maintenance: Arc<MaintenanceService>,
@@ -54,7 +54,7 @@ pub(super) struct Services {
 }
 
 impl Services {
-    pub(super) fn new(port: Arc<ClientPort>) -> Services {
+    pub(super) fn new(port: Arc<ClientServiceContext>) -> Services {
         let ids = Arc::new(Mutex::new(RequestIds::new(port.me, wall().0)));
         let streams = usize::try_from(port.config.max_concurrent_streams).unwrap_or(usize::MAX);
         Services {
@@ -101,8 +101,8 @@ impl Services {
         call.follow(weigh(mend_size_limit(self.route(request).await)).await)
     }
 
-    pub(super) fn begin(&self, rpc: &Arc<CountedRpc>) -> RpcTimer {
-        RpcTimer::begin(rpc.clone(), self.port.config.extensive_metrics)
+    pub(super) fn begin(&self, rpc: &Arc<MethodMetrics>) -> CallMetricsGuard {
+        CallMetricsGuard::begin(rpc.clone(), self.port.config.extensive_metrics)
     }
 
     async fn route(&self, request: Request<Body>) -> Response<Body> {
@@ -134,7 +134,7 @@ impl Services {
     }
 }
 
-fn message_bytes_max(port: &ClientPort) -> usize {
+fn message_bytes_max(port: &ClientServiceContext) -> usize {
     port.config.max_request_bytes.saturating_add(OVERHEAD)
 }
 

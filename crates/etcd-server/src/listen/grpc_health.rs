@@ -1,7 +1,7 @@
 //! grpc.health.v1.Health: whether a server serves. As in etcd, only the server as a whole has an answer, and it is always yes; but a learner
 //! does not answer, nor a member without a leader if the client asks for one.
 
-use super::context::{AnsweredBy, ClientPort};
+use super::context::{ClientServiceContext, WhoMayAnswer};
 use super::leaderless::led;
 use etcd::grpc::server::Answer;
 use etcd::pb::health::health_check_response::ServingStatus;
@@ -13,11 +13,11 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 /// The gRPC Health service.
-pub(super) struct HealthService(pub(super) Arc<ClientPort>);
+pub(super) struct HealthService(pub(super) Arc<ClientServiceContext>);
 
 impl Health for HealthService {
     async fn check(&self, request: Request<HealthCheckRequest>) -> Answer<HealthCheckResponse> {
-        self.0.admit(request.metadata(), AnsweredBy::Voter)?;
+        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
         match status(&request) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
             known => Ok(Response::new(answer(known))),

@@ -1,6 +1,6 @@
 //! Health checks of this member and its cluster.
 
-use super::context::ClientPort;
+use super::context::ClientServiceContext;
 use super::maintenance::name;
 use bytes::Bytes;
 use consensus::Role;
@@ -40,7 +40,7 @@ impl HealthCheck {
     }
 
     /// Ok, or what is wrong.
-    pub(super) async fn run(self, port: &ClientPort) -> Result<(), String> {
+    pub(super) async fn run(self, port: &ClientServiceContext) -> Result<(), String> {
         match self {
             HealthCheck::DataCorruption => match alarms(port).await {
                 Ok(alarms) if alarms.contains(&AlarmKind::Corrupt) => Err("alarm activated: CORRUPT".to_owned()),
@@ -58,12 +58,12 @@ impl HealthCheck {
 }
 
 /// Why this member may have no leader though others run, if it knows.
-fn alone_because(port: &ClientPort) -> String {
+fn alone_because(port: &ClientServiceContext) -> String {
     port.strangers.all().into_iter().map(|(_, why)| format!("; {why}")).collect()
 }
 
 /// `/health`.
-pub(super) async fn is_well(port: &ClientPort, excluded: &[&str], serializable: bool) -> Health {
+pub(super) async fn is_well(port: &ClientServiceContext, excluded: &[&str], serializable: bool) -> Health {
     match alarms(port).await {
         Ok(alarms) => {
             if let Some(alarm) = alarms.into_iter().find(|&alarm| !excluded.contains(&name(alarm))) {
@@ -81,7 +81,7 @@ pub(super) async fn is_well(port: &ClientPort, excluded: &[&str], serializable: 
     }
 }
 
-async fn alarms(port: &ClientPort) -> Result<Vec<AlarmKind>, Status> {
+async fn alarms(port: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
     match port.read(Query::Status, true).await? {
         Answer::Status(status) => Ok(status.alarms.into_iter().map(|alarm| alarm.alarm).collect()),
         _ => Ok(Vec::new()),
@@ -89,7 +89,7 @@ async fn alarms(port: &ClientPort) -> Result<Vec<AlarmKind>, Status> {
 }
 
 /// Any read will do: that of a key which nobody has.
-async fn read(port: &ClientPort, here: bool) -> Result<(), String> {
+async fn read(port: &ClientServiceContext, here: bool) -> Result<(), String> {
     let request = RangeRequest { key: Bytes::from_static(b"\0"), keys_only: true, limit: 1, ..RangeRequest::default() };
     port.read(Query::Range(request), here).await.map(drop).map_err(|status| status.message().to_owned())
 }

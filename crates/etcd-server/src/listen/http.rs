@@ -3,7 +3,7 @@
 use super::super::handle::Operation;
 use super::super::metrics::Metrics;
 use super::super::peer::seen::PeerStatus;
-use super::context::ClientPort;
+use super::context::ClientServiceContext;
 use super::health::{HealthCheck, LIVE, READY, is_well};
 use super::page;
 use bytes::Bytes;
@@ -64,7 +64,7 @@ fn beside_get(method: &Method) -> Option<Response<Body>> {
 }
 
 /// Answers a request; `whole`: with everything, not only metrics and health.
-pub(super) async fn answer(request: &Request<()>, port: &ClientPort, whole: bool) -> Response<Body> {
+pub(super) async fn answer(request: &Request<()>, port: &ClientServiceContext, whole: bool) -> Response<Body> {
     let path = request.uri().path();
     if *request.method() == Method::OPTIONS
         && let Some(answer) = beside_get(request.method())
@@ -126,7 +126,7 @@ fn checks(path: &str) -> Option<(&'static str, Vec<HealthCheck>)> {
     all.iter().find(|check| check.name() == wanted).map(|&check| (kind, vec![check]))
 }
 
-async fn run_checks(port: &ClientPort, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
+async fn run_checks(port: &ClientServiceContext, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
     let Some((kind, checks)) = checks(path) else { return not_found() };
     let excluded = query.all("exclude");
     let mut results = Vec::new();
@@ -142,7 +142,7 @@ async fn run_checks(port: &ClientPort, path: &str, query: &QueryParameters<'_>) 
     said(health::report(&results, query.has("verbose")))
 }
 
-async fn metrics(port: &ClientPort, open: bool) -> Response<Body> {
+async fn metrics(port: &ClientServiceContext, open: bool) -> Response<Body> {
     let kind = if open { OPENMETRICS } else { CLASSIC };
     if let Ok(Ok(Answer::LeaseCounts(tally))) = port.handle.ask(Operation::ReadHere(Query::LeaseCounts)).await {
         port.metrics.leases.set(*tally);
@@ -157,7 +157,7 @@ async fn metrics(port: &ClientPort, open: bool) -> Response<Body> {
     }
 }
 
-async fn version(port: &ClientPort) -> Response<Body> {
+async fn version(port: &ClientServiceContext) -> Response<Body> {
     let cluster = port.handle.cluster_version().await.unwrap_or_else(|| UNDECIDED.to_owned());
     text(StatusCode::OK, JSON, json::to_string(&Versions { server: SERVER.to_owned(), cluster }))
 }
@@ -209,7 +209,7 @@ struct DecisionJson {
     text: String,
 }
 
-fn status(port: &ClientPort) -> String {
+fn status(port: &ClientServiceContext) -> String {
     let status = port.board.status();
     let decisions = port.board.decisions().into_iter().map(|told| DecisionJson {
         time: json::rfc3339(Duration::from_millis(told.wall_ms)),

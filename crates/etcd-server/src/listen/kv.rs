@@ -2,8 +2,8 @@
 
 use super::super::handle::Operation;
 use super::super::quota;
-use super::caller::CallerPort;
-use super::context::{AnsweredBy, ClientPort, known, mixed_up, refused};
+use super::caller::CallContext;
+use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, refused};
 use super::long_range::{FirstPiece, LongRange, first_piece};
 use super::metered::{AnswerPermit, is_large, is_large_txn};
 use super::range_stream;
@@ -27,7 +27,7 @@ const MANY_KEYS: usize = 4_096;
 
 /// The KV service.
 #[derive(Clone)]
-pub(super) struct KvService(pub(super) Arc<ClientPort>);
+pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 
 /// The answer to a range.
 pub(super) enum RangeReply {
@@ -37,13 +37,13 @@ pub(super) enum RangeReply {
 
 /// `KV.Range`. `in_pieces`: the caller can send an answer that is not there as a whole.
 pub(super) async fn range(
-    port: &Arc<ClientPort>,
+    port: &Arc<ClientServiceContext>,
     request: Request<pb::RangeRequest>,
     in_pieces: bool,
 ) -> Result<RangeReply, Status> {
-    let port = &CallerPort::of(port, &request);
+    let port = &CallContext::of(port, &request);
     let here = request.get_ref().serializable;
-    port.admit(request.metadata(), if here { AnsweredBy::Anyone } else { AnsweredBy::Voter })?;
+    port.admit(request.metadata(), if here { WhoMayAnswer::Anyone } else { WhoMayAnswer::Voter })?;
     let request = RangeRequest::from(request.into_inner());
     check_range(&request).map_err(refused)?;
     port.metrics.range();
@@ -84,15 +84,15 @@ impl Kv for KvService {
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<BoxStream<pb::RangeStreamResponse>>, Status> {
-        let port = CallerPort::of(&self.0, &request);
-        let by = if request.get_ref().serializable { AnsweredBy::Anyone } else { AnsweredBy::Voter };
+        let port = CallContext::of(&self.0, &request);
+        let by = if request.get_ref().serializable { WhoMayAnswer::Anyone } else { WhoMayAnswer::Voter };
         port.admit_answers(request.metadata(), by)?;
         range_stream::begin(port, request.into_inner().into()).await.map(Response::new)
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let size = request.get_ref().encoded_len();
         let request = PutRequest::from(request.into_inner());
         port.afford(quota::of_put(&request)).await?;
@@ -105,8 +105,8 @@ impl Kv for KvService {
     }
 
     async fn delete_range(&self, request: Request<pb::DeleteRangeRequest>) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let size = request.get_ref().encoded_len();
         let request = DeleteRangeRequest::from(request.into_inner());
         check_delete_range(&request).map_err(refused)?;
@@ -122,8 +122,8 @@ impl Kv for KvService {
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let size = request.get_ref().encoded_len();
         let request = TxnRequest::from(request.into_inner());
         port.afford(quota::of_txn(&request)).await?;
@@ -151,8 +151,8 @@ impl Kv for KvService {
     }
 
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::Root).await?;
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;

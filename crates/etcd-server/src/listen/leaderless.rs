@@ -1,7 +1,7 @@
 //! Ends the streams that require a leader when there has been no leader for a while.
 
 use super::super::status::{Leadership, StatusBoard};
-use super::context::{ClientPort, known};
+use super::context::{ClientServiceContext, known};
 use etcd::error::KnownError;
 use etcd_member::Options;
 use futures_util::stream::{self, Stream, StreamExt};
@@ -12,7 +12,10 @@ use tonic::Status;
 use tonic::codegen::BoxStream;
 
 /// Such a stream.
-pub(super) fn led<T>(port: &ClientPort, answers: impl Stream<Item = Result<T, Status>> + Send + 'static) -> BoxStream<T> {
+pub(super) fn led<T>(
+    port: &ClientServiceContext,
+    answers: impl Stream<Item = Result<T, Status>> + Send + 'static,
+) -> BoxStream<T> {
     let mut abandoned = Box::pin(abandoned(port.board.clone(), port.config.election_timeout));
     let mut answers = Box::pin(answers);
     Box::pin(stream::poll_fn(move |cx| {
@@ -24,7 +27,7 @@ pub(super) fn led<T>(port: &ClientPort, answers: impl Stream<Item = Result<T, St
 }
 
 /// Whether nobody has led for so long that no such stream lives here any more.
-pub(super) fn is_abandoned(port: &ClientPort) -> bool {
+pub(super) fn is_abandoned(port: &ClientServiceContext) -> bool {
     let leaderless = port.board.leadership().borrow().leaderless;
     leaderless.is_some_and(|since| Options::default().ends_led_streams(since.elapsed(), port.config.election_timeout))
 }

@@ -3,8 +3,8 @@
 use super::super::handle::Operation;
 use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
 use super::super::quota::LEASE_BYTES;
-use super::caller::CallerPort;
-use super::context::{AnsweredBy, ClientPort, known, mixed_up};
+use super::caller::CallContext;
+use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up};
 use super::grpc::mend_status;
 use super::leaderless::led;
 use etcd::error::KnownError;
@@ -25,17 +25,17 @@ const RENEWED_AT_A_TIME: usize = 256;
 /// The Lease service.
 #[derive(Clone)]
 pub(super) struct LeaseService {
-    port: Arc<ClientPort>,
+    port: Arc<ClientServiceContext>,
     ids: Arc<Mutex<RequestIds>>,
 }
 
 impl LeaseService {
     /// `ids` gives leases their ids when clients do not.
-    pub(super) fn new(port: Arc<ClientPort>, ids: Arc<Mutex<RequestIds>>) -> LeaseService {
+    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIds>>) -> LeaseService {
         LeaseService { port, ids }
     }
 
-    async fn keep_alive(port: &CallerPort, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
+    async fn keep_alive(port: &CallContext, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
         // The revision is taken before the lease is renewed: a client must not see a renewal at a revision at which the lease had
         // ended already.
         let header = Some(port.header().at(port.board.revision()));
@@ -50,8 +50,8 @@ impl LeaseService {
 
 impl Lease for LeaseService {
     async fn lease_grant(&self, request: Request<pb::LeaseGrantRequest>) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.afford(LEASE_BYTES).await?;
         port.require(Privilege::LoggedIn).await?;
         let &pb::LeaseGrantRequest { ttl, id } = request.get_ref();
@@ -66,8 +66,8 @@ impl Lease for LeaseService {
     }
 
     async fn lease_revoke(&self, request: Request<pb::LeaseRevokeRequest>) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::LoggedIn).await?;
         let id = request.get_ref().id;
         match port.ask(Operation::Write(Command::LeaseRevoke { id })).await? {
@@ -83,7 +83,7 @@ impl Lease for LeaseService {
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
-        let port = CallerPort::of(&self.port, &request);
+        let port = CallContext::of(&self.port, &request);
         let renewals =
             request.into_inner().map(move |request| {
                 let port = port.clone();
@@ -99,8 +99,8 @@ impl Lease for LeaseService {
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let &pb::LeaseTimeToLiveRequest { id, keys } = request.get_ref();
         let right = if keys { Privilege::ReadLease(id) } else { Privilege::LoggedIn };
         port.require(right.clone()).await?;
@@ -121,8 +121,8 @@ impl Lease for LeaseService {
     }
 
     async fn lease_leases(&self, request: Request<pb::LeaseLeasesRequest>) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::ReadLeases).await?;
         match port.read(Query::Leases, true).await? {
             Answer::Leases { revision, ids } => {

@@ -1,8 +1,8 @@
 //! v3lockpb.Lock: see [`super::campaign`].
 
-use super::caller::CallerPort;
-use super::campaign::{Campaign, CampaignKey, delete, found, if_created, lease, one, range, unknown};
-use super::context::{AnsweredBy, ClientPort};
+use super::caller::CallContext;
+use super::campaign::{Campaign, CampaignKeyGuard, delete, found, if_created, lease, one, range, unknown};
+use super::context::{ClientServiceContext, WhoMayAnswer};
 use bytes::Bytes;
 use etcd::pb::v3lockpb as pb;
 use etcd::pb::v3lockpb::lock_server::Lock;
@@ -14,20 +14,20 @@ use tonic::{Request, Response, Status};
 /// The Lock service.
 #[derive(Clone)]
 pub(super) struct LockService {
-    port: Arc<ClientPort>,
+    port: Arc<ClientServiceContext>,
     ids: Arc<Mutex<RequestIds>>,
 }
 
 impl LockService {
-    pub(super) fn new(port: Arc<ClientPort>, ids: Arc<Mutex<RequestIds>>) -> LockService {
+    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIds>>) -> LockService {
         LockService { port, ids }
     }
 }
 
 impl Lock for LockService {
     async fn lock(&self, request: Request<pb::LockRequest>) -> Result<Response<pb::LockResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let pb::LockRequest { name, lease: given } = request.into_inner();
         let campaign = Campaign::new(port.clone(), &name);
         let lease = lease(port, &self.ids, given).await?;
@@ -43,7 +43,7 @@ impl Lock for LockService {
         if found(&txn, 1).is_none_or(|owner| owner.create_revision == mine) {
             return locked(txn.revision, key);
         }
-        let place = CampaignKey::taken(port, key.clone(), mine);
+        let place = CampaignKeyGuard::taken(port, key.clone(), mine);
         campaign.wait_for_older(mine).await?;
         // The lease may have ended meanwhile, and the key with it.
         let held = range(port, one(&key)).await?;
@@ -55,8 +55,8 @@ impl Lock for LockService {
     }
 
     async fn unlock(&self, request: Request<pb::UnlockRequest>) -> Result<Response<pb::UnlockResponse>, Status> {
-        let port = &CallerPort::of(&self.port, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.port, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let key = request.into_inner().key;
         if key.is_empty() {
             return Err(unknown(etcd::error::KnownError::EmptyKey.text()));

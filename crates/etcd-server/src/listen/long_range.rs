@@ -7,8 +7,8 @@
 //!   length │ header │ keys of the first piece │ next piece │ … │ more, count
 //! ```
 
-use super::caller::CallerPort;
-use super::context::ClientPort;
+use super::caller::CallContext;
+use super::context::ClientServiceContext;
 use super::metered::too_many;
 use super::reads::checked;
 use crate::unread::AnswerReservation;
@@ -58,7 +58,7 @@ pub(super) struct LongRange {
 }
 
 /// Reads the beginning of a range, in the state here.
-pub(super) async fn first_piece(port: &CallerPort, request: RangeRequest) -> Result<FirstPiece, Status> {
+pub(super) async fn first_piece(port: &CallContext, request: RangeRequest) -> Result<FirstPiece, Status> {
     let bytes = request.bytes();
     let query = port.signed_query(Query::Range(request)).await?;
     let is_signed = matches!(query, Query::By { .. });
@@ -78,7 +78,7 @@ pub(super) async fn first_piece(port: &CallerPort, request: RangeRequest) -> Res
 impl LongRange {
     /// Measures the rest of an answer.
     pub(super) async fn measure(
-        port: &ClientPort,
+        port: &ClientServiceContext,
         first: RangeAnswer,
         held: AnswerReservation,
         (view, cursor): (Arc<ReadView>, RangeCursor),
@@ -110,7 +110,7 @@ impl LongRange {
     }
 
     /// Sends the message. After an error it is incomplete.
-    pub(super) async fn send(mut self, port: &ClientPort, responder: &mut Responder) -> Result<(), Status> {
+    pub(super) async fn send(mut self, port: &ClientServiceContext, responder: &mut Responder) -> Result<(), Status> {
         let mut outdated_since = None;
         loop {
             if tokio::time::timeout(PATIENCE, poll_fn(|cx| responder.poll_send(cx, &mut self.piece.0))).await.is_err() {

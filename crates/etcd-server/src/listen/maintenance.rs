@@ -1,15 +1,15 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots, and the hand-over of leadership.
 
-use super::super::disk::{BoltSnapshot, ExportError};
+use super::super::disk::{BoltSnapshotStream, ExportError};
 use super::super::handle::Operation;
-use super::caller::CallerPort;
-use super::context::{AnsweredBy, ClientPort, known, mixed_up, no_answer};
+use super::caller::CallContext;
+use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, no_answer};
 use consensus::{NodeId, Role};
 use etcd::error::KnownError;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd::version::SERVER;
-use etcd_member::ChecksumRequest;
+use etcd_member::ChecksumScope;
 use futures_util::stream::{self, Stream};
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Privilege, Query};
 use std::sync::Arc;
@@ -25,12 +25,12 @@ const PAGE_BYTES: i64 = 4096;
 
 /// The Maintenance service.
 #[derive(Clone)]
-pub(super) struct MaintenanceService(pub(super) Arc<ClientPort>);
+pub(super) struct MaintenanceService(pub(super) Arc<ClientServiceContext>);
 
 impl Maintenance for MaintenanceService {
     async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Anyone)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Anyone)?;
         port.require(Privilege::LoggedIn).await?;
         let Answer::Status(machine) = port.read(Query::Status, true).await? else { return Err(mixed_up(&Answer::Done)) };
         let status = port.board.status();
@@ -55,8 +55,8 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Result<Response<pb::AlarmResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         let request = alarm_request(request.get_ref())?;
         port.require(if request.action == AlarmAction::Get { Privilege::LoggedIn } else { Privilege::Root }).await?;
         let Answer::Alarm(alarms) = port.ask(Operation::Write(Command::Alarm(request))).await? else {
@@ -69,11 +69,11 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<Response<pb::HashKvResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::Root).await?;
         let revision = request.get_ref().revision;
-        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumRequest::History(revision))).await? else {
+        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumScope::History(revision))).await? else {
             return Err(mixed_up(&Answer::Done));
         };
         Ok(Response::new(pb::HashKvResponse {
@@ -87,8 +87,8 @@ impl Maintenance for MaintenanceService {
     /// Space that becomes free is used again by itself. But who follows etcd's guide compacts, defragments and disarms the alarm: by then what the
     /// compaction took has to be free, or the alarm would be raised again.
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::Root).await?;
         port.handle.swept().await;
         Ok(Response::new(pb::DefragmentResponse::default()))
@@ -96,18 +96,18 @@ impl Maintenance for MaintenanceService {
 
     /// Of the whole file that a Go member would have (see `etcd::buckets`).
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::Root).await?;
-        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumRequest::Everything)).await? else {
+        let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumScope::Everything)).await? else {
             return Err(mixed_up(&Answer::Done));
         };
         Ok(Response::new(pb::HashResponse { header: Some(port.header().at(answer.revision)), hash: answer.hash }))
     }
 
     async fn snapshot(&self, request: Request<pb::SnapshotRequest>) -> Result<Response<BoxStream<pb::SnapshotResponse>>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit_answers(request.metadata(), AnsweredBy::Anyone)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit_answers(request.metadata(), WhoMayAnswer::Anyone)?;
         port.require(Privilege::Root).await?;
         // Whatever a client was told before is in it, unless there is no quorum to ask: then it is what this member has, as etcd's always is.
         if port.board.status().leader.is_some()
@@ -122,8 +122,8 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn move_leader(&self, request: Request<pb::MoveLeaderRequest>) -> Result<Response<pb::MoveLeaderResponse>, Status> {
-        let port = &CallerPort::of(&self.0, &request);
-        port.admit(request.metadata(), AnsweredBy::Voter)?;
+        let port = &CallContext::of(&self.0, &request);
+        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
         port.require(Privilege::Root).await?;
         let target = NodeId(request.get_ref().target_id);
         if port.board.status().role != Role::Leader {
@@ -135,7 +135,7 @@ impl Maintenance for MaintenanceService {
 }
 
 /// The file in pieces, and then the checksum of it (etcd: maintenanceServer.Snapshot).
-fn pieces(snapshot: BoltSnapshot) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
+fn pieces(snapshot: BoltSnapshotStream) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     stream::try_unfold(Some(snapshot), |left| async move {
         let Some(mut snapshot) = left else { return Ok(None) };
         let piece = snapshot.next_piece(PIECE_BYTES).await.map_err(|why| unsaved(&why))?;
@@ -144,7 +144,7 @@ fn pieces(snapshot: BoltSnapshot) -> impl Stream<Item = Result<pb::SnapshotRespo
         } else {
             (piece, Some(snapshot))
         };
-        let remaining_bytes = left.as_ref().map_or(0, BoltSnapshot::remaining_bytes);
+        let remaining_bytes = left.as_ref().map_or(0, BoltSnapshotStream::remaining_bytes);
         Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, ..pb::SnapshotResponse::default() }, left)))
     })
 }

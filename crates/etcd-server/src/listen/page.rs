@@ -2,7 +2,7 @@
 //! protocol does. It shows no keys, values or users.
 
 use super::super::peer::seen::PeerStatus;
-use super::context::ClientPort;
+use super::context::ClientServiceContext;
 use bytes::Bytes;
 use consensus::{NodeId, Role, SmallMap};
 use http_body_util::Full;
@@ -37,7 +37,7 @@ pub(super) fn waiting(why: &str) -> ClusterView {
 }
 
 /// What this member knows of itself and of the others.
-pub(super) fn view(port: &ClientPort) -> ClusterView {
+pub(super) fn view(port: &ClientServiceContext) -> ClusterView {
     let now = wall_ms();
     let (status, logs, me) = (port.board.status(), port.board.look_at_logs(), port.config.name.clone());
     let log = |id| logs.get(&id).map(u64::to_string).unwrap_or_default();

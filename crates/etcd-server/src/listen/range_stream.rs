@@ -3,7 +3,7 @@
 //! Each piece is a range with a limit, and is read when the client has taken the one before. Merged, the pieces are the answer of `KV.Range`:
 //! the last one has the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
-use super::caller::CallerPort;
+use super::caller::CallContext;
 use super::context::{mixed_up, refused};
 use crate::unread::AnswerReservation;
 use etcd::kv;
@@ -21,7 +21,7 @@ const FIRST_KEYS: i64 = 8;
 const KEYS_MAX: i64 = 512;
 
 /// Begins a stream. What is wrong with the request is the call's own error.
-pub(super) async fn begin(port: CallerPort, request: RangeRequest) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
+pub(super) async fn begin(port: CallContext, request: RangeRequest) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
     port.metrics.range();
     let left = if request.limit > 0 { request.limit } else { i64::MAX };
@@ -45,7 +45,7 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
 
 /// The unsent rest of a streamed range.
 struct RangeStream {
-    port: CallerPort,
+    port: CallContext,
     /// From the next key on.
     request: RangeRequest,
     /// So many keys more are wanted …

@@ -3,7 +3,7 @@
 //!
 //! A quick read is answered on its connection's thread. Any other goes to a worker, so quick ones never wait behind it.
 
-use super::context::{ClientPort, known, no_answer, refused};
+use super::context::{ClientServiceContext, known, no_answer, refused};
 use super::metered::too_many;
 use crate::handle::Operation;
 use crate::unread::{AnswerReservation, UnreadAnswers};
@@ -18,7 +18,7 @@ use tonic::Status;
 /// A smaller answer is not counted before it waits for its client.
 const COUNTED_BYTES: usize = 4 << 10;
 
-impl ClientPort {
+impl ClientServiceContext {
     /// Answers a query: serializable if `here`, otherwise linearizable. The answer counts as unread until its `AnswerReservation` is dropped.
     pub(super) async fn read_much(&self, query: Query, here: bool) -> Result<(Answer, AnswerReservation), Status> {
         if !query.is_about_keys() {

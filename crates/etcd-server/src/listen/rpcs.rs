@@ -93,11 +93,11 @@ const RPCS: [(&str, RpcName); 48] = [
 
 /// All counted RPCs. The counters that every call updates are looked up only once.
 pub(super) struct RpcTable {
-    counted: [Arc<CountedRpc>; RPCS.len()],
+    counted: [Arc<MethodMetrics>; RPCS.len()],
 }
 
 /// An RPC and its counters.
-pub(super) struct CountedRpc {
+pub(super) struct MethodMetrics {
     metrics: Arc<Metrics>,
     pub(super) name: RpcName,
     started: Counter,
@@ -111,19 +111,19 @@ impl RpcTable {
     pub(super) fn new(metrics: &Arc<Metrics>) -> RpcTable {
         let counted = |(_, name)| {
             let RpcCounters { started, done, received, sent } = metrics.rpc(name);
-            Arc::new(CountedRpc { metrics: metrics.clone(), name, started, done, received, sent })
+            Arc::new(MethodMetrics { metrics: metrics.clone(), name, started, done, received, sent })
         };
         RpcTable { counted: RPCS.map(counted) }
     }
 
     /// The RPC at a path.
-    pub(super) fn find(&self, path: &[u8]) -> Option<&Arc<CountedRpc>> {
+    pub(super) fn find(&self, path: &[u8]) -> Option<&Arc<MethodMetrics>> {
         let at = RPCS.iter().position(|(known, _)| known.as_bytes() == path)?;
         Some(&self.counted[at])
     }
 }
 
-impl CountedRpc {
+impl MethodMetrics {
     /// Whether it has one request and one answer.
     pub(super) fn is_unary(&self) -> bool {
         self.name.grpc_type == UNARY
@@ -136,18 +136,18 @@ impl CountedRpc {
 }
 
 /// Tracks a call from start to end. The call is counted when this is dropped.
-pub(super) struct RpcTimer {
-    rpc: Arc<CountedRpc>,
+pub(super) struct CallMetricsGuard {
+    rpc: Arc<MethodMetrics>,
     /// When it began; for the histogram, if that is wanted.
     began: Option<Instant>,
     code: &'static str,
 }
 
-impl RpcTimer {
-    pub(super) fn begin(rpc: Arc<CountedRpc>, timed: bool) -> RpcTimer {
+impl CallMetricsGuard {
+    pub(super) fn begin(rpc: Arc<MethodMetrics>, timed: bool) -> CallMetricsGuard {
         rpc.started.inc();
         // A call that is dropped before its end counts as canceled.
-        RpcTimer { rpc, began: timed.then(Instant::now), code: "Canceled" }
+        CallMetricsGuard { rpc, began: timed.then(Instant::now), code: "Canceled" }
     }
 
     /// The only message of the answer is on its way, and the call has ended well.
@@ -169,9 +169,9 @@ impl RpcTimer {
     }
 }
 
-impl Drop for RpcTimer {
+impl Drop for CallMetricsGuard {
     fn drop(&mut self) {
-        let RpcTimer { rpc, began, code } = self;
+        let CallMetricsGuard { rpc, began, code } = self;
         match *code {
             OK => drop(rpc.done.inc()),
             code => rpc.metrics.rpc_failed(rpc.name, code),
@@ -185,7 +185,7 @@ impl Drop for RpcTimer {
 /// A response body that ends with a gRPC status code.
 struct CountedResponseBody {
     body: Body,
-    call: RpcTimer,
+    call: CallMetricsGuard,
     bytes: Counter,
     messages: MessageCounter,
 }

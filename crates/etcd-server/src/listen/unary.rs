@@ -9,7 +9,7 @@ use super::kv::{self, RangeReply};
 use super::long_range::{LongRange, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
 use super::router::{Router, is_grpc};
-use super::rpcs::CountedRpc;
+use super::rpcs::MethodMetrics;
 use crate::budget::BudgetShare;
 use crate::workers::make;
 use bytes::{Bytes, BytesMut};
@@ -30,10 +30,10 @@ static TRAILERS: LazyLock<HeaderBlock> =
     LazyLock::new(|| HeaderBlock::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
 
 /// A unary call on the fast path.
-pub(super) struct UnaryRpc<'a> {
+pub(super) struct FastPathCall<'a> {
     router: &'a Router,
     services: &'a Services,
-    rpc: &'a Arc<CountedRpc>,
+    rpc: &'a Arc<MethodMetrics>,
     /// Of the request's message, with its prefix.
     bytes: usize,
 }
@@ -46,7 +46,7 @@ enum Reply {
 }
 
 /// Whether a call takes the short way. Nothing of it is read here.
-pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &RequestBody) -> Option<UnaryRpc<'a>> {
+pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &RequestBody) -> Option<FastPathCall<'a>> {
     let services = router.grpc()?;
     let rpc = services.rpcs.find(head.path()).filter(|rpc| rpc.is_unary())?;
     let field = |wanted: &str| head.fields().iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value);
@@ -58,10 +58,10 @@ pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &Reques
     let [0, length @ ..] = poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx)).await? else { return None };
     let length = u32::from_be_bytes(length) as usize;
     let fits = length <= services.request_bytes_max(rpc.name.grpc_service == LEASE);
-    fits.then_some(UnaryRpc { router, services, rpc, bytes: PREFIX_BYTES + length })
+    fits.then_some(FastPathCall { router, services, rpc, bytes: PREFIX_BYTES + length })
 }
 
-impl UnaryRpc<'_> {
+impl FastPathCall<'_> {
     pub(super) async fn answer(self, head: Head, body: &mut RequestBody, mut responder: Responder) {
         let call = self.services.begin(self.rpc);
         let (message, share) = match self.perform(head, body).await {

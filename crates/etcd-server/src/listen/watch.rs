@@ -5,9 +5,9 @@
 //! either, and nothing of it moves.
 
 use super::super::watch::{StreamMessage, WatchCommand, WatchHandle};
-use super::caller::CallerPort;
+use super::caller::CallContext;
 use super::campaign::watch_for;
-use super::context::{ClientPort, known};
+use super::context::{ClientServiceContext, known};
 use super::grpc::mend_status;
 use super::leaderless::led;
 use etcd::error::KnownError;
@@ -17,7 +17,7 @@ use etcd::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd::pb::etcdserverpb::watch_server::Watch;
 use etcd::watch::{fragments, watch_request, watch_response};
 use etcd_member::WatchStreamRequest;
-use keyspace::{StreamId, WatchOptions, WatchPayload, WatchRefusal, WatchResponse};
+use keyspace::{StreamId, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -33,14 +33,14 @@ const OVERHEAD: usize = 512 << 10;
 
 /// The Watch service.
 #[derive(Clone)]
-pub(super) struct WatchService(pub(super) Arc<ClientPort>);
+pub(super) struct WatchService(pub(super) Arc<ClientServiceContext>);
 
 impl Watch for WatchService {
     async fn watch(
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<BoxStream<pb::WatchResponse>>, Status> {
-        let port = CallerPort::of(&self.0, &request);
+        let port = CallContext::of(&self.0, &request);
         let needs_leader = port.admit_stream(request.metadata())?;
         // Catch up if needed: the client may have logged in at a member that is ahead of this one. If the token is still unknown,
         // each watch request gets an error.
@@ -53,7 +53,7 @@ impl Watch for WatchService {
             unanswered: 0,
             fragments: None,
             untold: 0,
-            told_every: WatchOptions::default().room_min / 4,
+            told_every: WatchServerSettings::default().room_min / 4,
             ended: false,
             handle: port.watches.clone(),
             port,
@@ -77,7 +77,7 @@ struct WatchStream {
     /// Whether it was said how it ended.
     ended: bool,
     handle: WatchHandle,
-    port: CallerPort,
+    port: CallContext,
 }
 
 impl WatchStream {

@@ -107,7 +107,7 @@ impl<D> PeerLabel<D> {
 }
 
 /// A direction, as etcd labels it.
-trait Direction {
+trait DirectionMarker {
     const LABEL: &'static str;
 }
 
@@ -117,15 +117,15 @@ struct RecipientLabel;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct SenderLabel;
 
-impl Direction for RecipientLabel {
+impl DirectionMarker for RecipientLabel {
     const LABEL: &'static str = "To";
 }
 
-impl Direction for SenderLabel {
+impl DirectionMarker for SenderLabel {
     const LABEL: &'static str = "From";
 }
 
-impl<D: Direction + Clone + PartialEq + Eq + std::hash::Hash + fmt::Debug> EncodeLabelSet for PeerLabel<D> {
+impl<D: DirectionMarker + Clone + PartialEq + Eq + std::hash::Hash + fmt::Debug> EncodeLabelSet for PeerLabel<D> {
     fn encode(&self, encoder: &mut LabelSetEncoder<'_>) -> fmt::Result {
         [(D::LABEL, self.peer.to_string())].encode(encoder)
     }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use consensus::NodeId;
 use etcd::Malformed;
 use etcd::peer::ReceivedMessage;
-use etcd::peer::http::{RAFT_TO, Refusal, SERVER_VERSION, Stream};
+use etcd::peer::http::{RAFT_TO, Refusal, SERVER_VERSION, StreamType};
 use etcd::url::Url;
 use etcd::version::Version;
 use http_body_util::{BodyExt, Empty, Limited};
@@ -92,7 +92,7 @@ impl DialError {
 }
 
 /// Keeps one stream to `peer` open, for ever.
-pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, kind: Stream) {
+pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
     let mut last_error = String::new();
     let mut strange = 0;
     for round in 0.. {
@@ -137,7 +137,7 @@ pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, k
 }
 
 /// Opens the stream and reads it to its end.
-async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, url: &Url) -> Result<(), DialError> {
+async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, url: &Url) -> Result<(), DialError> {
     let socket = timeout(shared.dial_timeout, connect(url))
         .await
         .map_err(|_| DialError::TimedOut(shared.dial_timeout))?
@@ -163,7 +163,7 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, url:
     }
 }
 
-fn request(shared: &TransportState, peer: &Peer, kind: Stream, url: &Url) -> Request<Empty<Bytes>> {
+fn request(shared: &TransportState, peer: &Peer, kind: StreamType, url: &Url) -> Request<Empty<Bytes>> {
     let mut request = Request::new(Empty::new());
     *request.uri_mut() = kind.path(shared.identity.me).parse().expect("hex digits make a path");
     let headers = request.headers_mut();
@@ -199,7 +199,7 @@ async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>
 }
 
 /// Reads frames until the stream ends.
-async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: Stream, answer: Response<Incoming>) {
+async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answer: Response<Incoming>) {
     let standing = peer.link.stand(incarnation(answer.headers()));
     info!(peer = %peer.id, stream = ?kind, "reading from peer");
     let received = shared.metrics.peer_received(peer.id);

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use consensus::NodeId;
 use etcd::Malformed;
-use etcd::peer::http::Stream;
+use etcd::peer::http::StreamType;
 use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
 
 /// The writing end of a new connection.
@@ -14,10 +14,10 @@ pub(crate) enum Encoder {
 }
 
 impl Encoder {
-    pub(crate) fn new(kind: Stream) -> Encoder {
+    pub(crate) fn new(kind: StreamType) -> Encoder {
         match kind {
-            Stream::MsgApp => Encoder::MsgApp(msgapp::Encoder::new()),
-            Stream::Message => Encoder::Message,
+            StreamType::MsgApp => Encoder::MsgApp(msgapp::Encoder::new()),
+            StreamType::Message => Encoder::Message,
         }
     }
 
@@ -44,10 +44,10 @@ pub(crate) enum Decoder {
 }
 
 impl Decoder {
-    pub(crate) fn new(kind: Stream, me: NodeId, peer: NodeId) -> Decoder {
+    pub(crate) fn new(kind: StreamType, me: NodeId, peer: NodeId) -> Decoder {
         match kind {
-            Stream::MsgApp => Decoder::MsgApp(msgapp::Decoder::new(me, peer)),
-            Stream::Message => Decoder::Message(frame::Decoder::new(peer)),
+            StreamType::MsgApp => Decoder::MsgApp(msgapp::Decoder::new(me, peer)),
+            StreamType::Message => Decoder::Message(frame::Decoder::new(peer)),
         }
     }
 

@@ -14,7 +14,7 @@ use etcd::peer::http::{LEASES, LEASES_INTERNAL, PROTOBUF};
 use etcd::url::Url;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
-use keyspace::LeaseAnswer;
+use keyspace::TimeToLiveAnswer;
 use prost::Message;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -44,7 +44,7 @@ pub(crate) async fn ask(shared: &TransportState, leader: NodeId, url: &Url, ques
 
 fn lease(answer: pb::LeaseTimeToLiveResponse) -> LeaderReply {
     let pb::LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = answer;
-    LeaderReply::Lease(LeaseAnswer { id, granted_ttl, remaining_ttl: 0, left: Some(ttl), keys })
+    LeaderReply::Lease(TimeToLiveAnswer { id, granted_ttl, remaining_ttl: 0, left: Some(ttl), keys })
 }
 
 /// The word that an answer or a refusal stands for, if there is one.
@@ -110,7 +110,7 @@ pub(super) async fn looked(body: Bytes, lessor: &Lessor) -> LeaseReply {
     else {
         return Err(NOT_FOUND);
     };
-    let LeaseAnswer { granted_ttl, left, keys, .. } = lease;
+    let TimeToLiveAnswer { granted_ttl, left, keys, .. } = lease;
     let header = Some(pb::ResponseHeader::default());
     let answer = pb::LeaseTimeToLiveResponse { header, id, ttl: left.unwrap_or_default(), granted_ttl, keys };
     Ok(LeaseInternalResponse { lease_time_to_live_response: Some(answer) }.encode_to_vec().into())

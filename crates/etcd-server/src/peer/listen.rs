@@ -24,7 +24,7 @@ use etcd::error::KnownError;
 use etcd::json::{self, Member, Probe, Versions};
 use etcd::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
-    SNAPSHOT, Stream, TAKEN, VERSION,
+    SNAPSHOT, StreamType, TAKEN, VERSION,
 };
 use etcd::peer::{ReceivedMessage, message};
 use etcd::version::{SERVER, UNDECIDED};
@@ -245,7 +245,7 @@ async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Re
 async fn stream(request: &Request<Incoming>, port: &PeerPort, timed_out: WriteTimedOutFlag) -> Result<StreamBody, Refusal> {
     let shared = &port.transport.shared;
     shared.identity.check(request.headers())?;
-    let (stream, from) = Stream::parse(request.uri().path())?;
+    let (stream, from) = StreamType::parse(request.uri().path())?;
     let Some(peer) = port.transport.peer(from) else {
         return Err(if port.transport.is_removed(from) { Refusal::Removed } else { Refusal::SenderNotFound });
     };

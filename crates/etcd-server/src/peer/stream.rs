@@ -7,7 +7,7 @@ use super::watchdog::WriteTimedOutFlag;
 use super::{Peer, TransportState};
 use bytes::{Bytes, BytesMut};
 use etcd::peer::Envelope;
-use etcd::peer::http::Stream;
+use etcd::peer::http::StreamType;
 use hyper::body::{Body, Frame};
 use prometheus_client::metrics::counter::Counter;
 use std::convert::Infallible;
@@ -40,7 +40,7 @@ impl StreamBody {
     pub(crate) fn new(
         shared: Arc<TransportState>,
         peer: Arc<Peer>,
-        kind: Stream,
+        kind: StreamType,
         incarnation: u64,
         timed_out: WriteTimedOutFlag,
     ) -> StreamBody {

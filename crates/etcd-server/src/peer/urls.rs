@@ -9,19 +9,19 @@ use std::sync::{RwLock, RwLockReadGuard};
 /// peer. Its process stays at the old ones until the operator restarts it at the new ones.
 #[derive(Debug)]
 pub(crate) struct UrlPicker {
-    at: RwLock<UrlState>,
+    at: RwLock<CurrentAndPreviousUrls>,
     picked: AtomicUsize,
 }
 
 #[derive(Debug)]
-struct UrlState {
+struct CurrentAndPreviousUrls {
     now: PeerUrls,
     before: Vec<Url>,
 }
 
 impl UrlPicker {
     pub(super) fn new(now: PeerUrls) -> UrlPicker {
-        UrlPicker { at: RwLock::new(UrlState { now, before: Vec::new() }), picked: AtomicUsize::new(0) }
+        UrlPicker { at: RwLock::new(CurrentAndPreviousUrls { now, before: Vec::new() }), picked: AtomicUsize::new(0) }
     }
 
     pub(crate) fn all(&self) -> Vec<Url> {
@@ -68,7 +68,7 @@ impl UrlPicker {
         let _ = self.picked.compare_exchange(failed, failed.wrapping_add(1), Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    fn at(&self) -> RwLockReadGuard<'_, UrlState> {
+    fn at(&self) -> RwLockReadGuard<'_, CurrentAndPreviousUrls> {
         self.at.read().expect("nobody panics while holding it")
     }
 }

@@ -198,7 +198,7 @@ fn text(bytes: &[u8]) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Bucket, before_keys, behind_keys};
+    use super::super::{BucketContents, before_keys, behind_keys};
     use super::*;
     use keyspace::{PasswordHash, Permission, PermissionKind, Role, User};
 
@@ -233,7 +233,7 @@ mod tests {
         assert_eq!((head.revision, written.head(3).revision), (20, 17));
         let leases: Vec<_> = written.leases.clone().into_iter().collect();
         let mut read = BackendMetadata::default();
-        for Bucket { name, rows } in before_keys(&head).into_iter().chain(behind_keys(&head, &leases)) {
+        for BucketContents { name, rows } in before_keys(&head).into_iter().chain(behind_keys(&head, &leases)) {
             assert!(rows.is_sorted());
             rows.iter().for_each(|(key, value)| read.take(name, key, value).unwrap());
         }

@@ -13,12 +13,12 @@ use tonic::codegen::{Body as HttpBody, StdError};
 use tonic::{IntoRequest, IntoStreamingRequest, Request, Response, Status};
 
 /// A connection that can carry gRPC calls.
-pub trait Connection:
+pub trait GrpcTransport:
     GrpcService<Body, Error: Into<StdError>, ResponseBody: HttpBody<Data = Bytes, Error: Into<StdError> + Send> + Send + 'static>
 {
 }
 
-impl<T> Connection for T where
+impl<T> GrpcTransport for T where
     T: GrpcService<
             Body,
             Error: Into<StdError>,
@@ -31,7 +31,7 @@ impl<T> Connection for T where
 #[derive(Clone, Debug)]
 pub struct Client<T>(Grpc<T>);
 
-impl<T: Connection> Client<T> {
+impl<T: GrpcTransport> Client<T> {
     /// Calls over a connection that knows its own address.
     pub fn new(connection: T) -> Client<T> {
         Client(Grpc::new(connection))

@@ -22,14 +22,14 @@ pub enum Method {
     /// One request, one answer. It can be called without tonic.
     Unary(UnaryCall),
     /// Any other.
-    Streams(StreamCall),
+    Streams(StreamingHandler),
 }
 
 /// The handler of a unary call.
 pub type UnaryCall = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
 
 /// The handler of a streaming call.
-pub struct StreamCall(Call);
+pub struct StreamingHandler(Call);
 
 type Call = Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
 
@@ -66,13 +66,13 @@ impl Method {
     }
 
     fn of(call: Call) -> Method {
-        Method::Streams(StreamCall(call))
+        Method::Streams(StreamingHandler(call))
     }
 
     /// Answers a call. A request longer than `bytes_max` is refused; one that is compressed with gzip is read, too.
     pub fn answer(self, request: http::Request<Body>, bytes_max: usize) -> ResponseFuture {
         let call: Call = match self {
-            Method::Streams(StreamCall(call)) => call,
+            Method::Streams(StreamingHandler(call)) => call,
             Method::Unary(call) => Box::new(|requests| {
                 Box::pin(async { Ok(call(first(requests).await?).await?.map(|message| ErasedResponses::One(Some(message)))) })
             }),
@@ -80,7 +80,7 @@ impl Method {
         Box::pin(async move {
             let grpc = Grpc::new(ProtobufCodec).accept_compressed(CompressionEncoding::Gzip);
             let mut grpc = grpc.max_decoding_message_size(bytes_max).max_encoding_message_size(usize::MAX);
-            grpc.streaming(Service(Some(call)), request).await
+            grpc.streaming(SingleCallService(Some(call)), request).await
         })
     }
 }
@@ -130,9 +130,9 @@ impl Stream for ErasedResponses {
 }
 
 /// tonic's services may be called many times; ours are made for one call, and gone after it.
-struct Service(Option<Call>);
+struct SingleCallService(Option<Call>);
 
-impl StreamingService<Bytes> for Service {
+impl StreamingService<Bytes> for SingleCallService {
     type Response = OutgoingMessage;
     type ResponseStream = ErasedResponses;
     type Future = BoxFuture<Response<ErasedResponses>, Status>;

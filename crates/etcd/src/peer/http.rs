@@ -56,16 +56,16 @@ pub fn promote_path(id: u64) -> String {
 
 /// The two streams that a member opens to each other member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Stream {
+pub enum StreamType {
     /// Appends ([`super::msgapp`]).
     MsgApp,
     /// Everything else ([`super::frame`]).
     Message,
 }
 
-impl Stream {
+impl StreamType {
     /// Both.
-    pub const ALL: [Stream; 2] = [Stream::MsgApp, Stream::Message];
+    pub const ALL: [StreamType; 2] = [StreamType::MsgApp, StreamType::Message];
 
     /// What `from` asks for with GET, to read from it what the other side says.
     pub fn path(self, from: NodeId) -> String {
@@ -74,15 +74,15 @@ impl Stream {
 
     fn prefix(self) -> &'static str {
         match self {
-            Stream::MsgApp => "/raft/stream/msgapp",
-            Stream::Message => "/raft/stream/message",
+            StreamType::MsgApp => "/raft/stream/msgapp",
+            StreamType::Message => "/raft/stream/message",
         }
     }
 
     /// Which stream is asked for, and by whom.
-    pub fn parse(path: &str) -> Result<(Stream, NodeId), Refusal> {
+    pub fn parse(path: &str) -> Result<(StreamType, NodeId), Refusal> {
         let (prefix, from) = path.rsplit_once('/').ok_or(Refusal::InvalidPath)?;
-        let stream = Stream::ALL.into_iter().find(|stream| stream.prefix() == prefix).ok_or(Refusal::InvalidPath)?;
+        let stream = StreamType::ALL.into_iter().find(|stream| stream.prefix() == prefix).ok_or(Refusal::InvalidPath)?;
         Ok((stream, parse_id(from).ok_or(Refusal::InvalidFrom)?))
     }
 }
@@ -208,15 +208,15 @@ mod tests {
     #[test]
     fn streams_are_asked_for_by_path() {
         let from = NodeId(0x8e9e_05c5_2164_694d);
-        assert_eq!(Stream::MsgApp.path(from), "/raft/stream/msgapp/8e9e05c52164694d");
-        for stream in Stream::ALL {
-            assert_eq!(Stream::parse(&stream.path(from)), Ok((stream, from)));
+        assert_eq!(StreamType::MsgApp.path(from), "/raft/stream/msgapp/8e9e05c52164694d");
+        for stream in StreamType::ALL {
+            assert_eq!(StreamType::parse(&stream.path(from)), Ok((stream, from)));
         }
-        assert_eq!(Stream::parse("/raft/stream/msgapp/0008"), Ok((Stream::MsgApp, NodeId(8))));
-        assert_eq!(Stream::parse("/raft/stream/mail/8"), Err(Refusal::InvalidPath));
-        assert_eq!(Stream::parse("nonsense"), Err(Refusal::InvalidPath));
+        assert_eq!(StreamType::parse("/raft/stream/msgapp/0008"), Ok((StreamType::MsgApp, NodeId(8))));
+        assert_eq!(StreamType::parse("/raft/stream/mail/8"), Err(Refusal::InvalidPath));
+        assert_eq!(StreamType::parse("nonsense"), Err(Refusal::InvalidPath));
         for from in ["", "+8", "-8", "g", "11111111111111111"] {
-            assert_eq!(Stream::parse(&format!("/raft/stream/message/{from}")), Err(Refusal::InvalidFrom), "{from}");
+            assert_eq!(StreamType::parse(&format!("/raft/stream/message/{from}")), Err(Refusal::InvalidFrom), "{from}");
         }
     }
 

@@ -38,7 +38,7 @@ impl<'de> Visitor<'de> for ObjectVisitor {
                 continue;
             };
             let field = &fields[place];
-            let Some(bytes) = map.next_value_seed(FieldValue { field, is_item: false })? else { continue };
+            let Some(bytes) = map.next_value_seed(FieldVisitor { field, is_item: false })? else { continue };
             if let Some(group) = field.oneof
                 && fields.iter().zip(&encoded).any(|(other, set)| other.oneof == field.oneof && !set.is_empty())
             {
@@ -52,12 +52,12 @@ impl<'de> Visitor<'de> for ObjectVisitor {
 
 /// Reads what a field holds, or one item of its list, and gives it encoded; `None` for nothing.
 #[derive(Clone, Copy)]
-struct FieldValue {
+struct FieldVisitor {
     field: &'static Field,
     is_item: bool,
 }
 
-impl FieldValue {
+impl FieldVisitor {
     /// What is expected, unless that is a list.
     fn kind(self) -> Option<Kind> {
         (self.is_item || !self.field.is_repeated).then_some(self.field.kind)
@@ -87,7 +87,7 @@ impl FieldValue {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for FieldValue {
+impl<'de> DeserializeSeed<'de> for FieldVisitor {
     type Value = Option<Vec<u8>>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
@@ -95,7 +95,7 @@ impl<'de> DeserializeSeed<'de> for FieldValue {
     }
 }
 
-impl<'de> Visitor<'de> for FieldValue {
+impl<'de> Visitor<'de> for FieldVisitor {
     type Value = Option<Vec<u8>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -169,7 +169,7 @@ impl<'de> Visitor<'de> for FieldValue {
             return Err(A::Error::invalid_type(Unexpected::Seq, &self));
         }
         let mut encoded = Vec::new();
-        while let Some(item) = list.next_element_seed(FieldValue { is_item: true, ..self })? {
+        while let Some(item) = list.next_element_seed(FieldVisitor { is_item: true, ..self })? {
             encoded.append(&mut item.unwrap_or_default());
         }
         Ok(Some(encoded))

@@ -15,7 +15,7 @@ pub struct MessageType {
 
 /// A method of a service.
 #[derive(Clone, Copy, Debug)]
-pub struct MethodType {
+pub struct MethodDescriptor {
     /// What it takes.
     pub input: &'static MessageType,
     /// What it answers with.
@@ -92,9 +92,9 @@ impl MessageType {
     }
 }
 
-impl MethodType {
+impl MethodDescriptor {
     /// The one with this path: `etcdserverpb.KV/Put`.
-    pub fn named(path: &str) -> Option<MethodType> {
+    pub fn named(path: &str) -> Option<MethodDescriptor> {
         let (service, name) = path.split_once('/')?;
         let (package, service) = service.rsplit_once('.')?;
         let files = parts(DESCRIPTORS, 1).filter(|file| text(file, 2) == package);
@@ -102,7 +102,7 @@ impl MethodType {
         let method = parts(service, 2).find(|found| text(found, 1) == name)?;
         let message = |field| MessageType::named(text(method, field).trim_start_matches('.'));
         let is_set = |field| number(method, field) == Some(1);
-        Some(MethodType { input: message(2)?, output: message(3)?, takes_many: is_set(5), answers_many: is_set(6) })
+        Some(MethodDescriptor { input: message(2)?, output: message(3)?, takes_many: is_set(5), answers_many: is_set(6) })
     }
 }
 

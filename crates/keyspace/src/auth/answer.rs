@@ -31,7 +31,7 @@ pub enum AuthAnswer {
 
 /// The stored credentials that a password is checked against.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Credentials {
+pub struct StoredPasswordHash {
     /// The hash.
     pub password: PasswordHash,
     /// The auth revision at which it was looked up.

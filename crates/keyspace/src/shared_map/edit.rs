@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 /// A leaf, to be changed. Its keys must stay in order and before `next`, and one entry may be added, for the key that was asked for.
-pub struct Leaf<'a, K, V> {
+pub struct LeafMut<'a, K, V> {
     /// Its entries.
     pub entries: &'a mut Vec<(K, V)>,
     /// Where the key that was asked for is, or would be.
@@ -20,7 +20,7 @@ pub struct Leaf<'a, K, V> {
 
 impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
     /// Lets `change` change the leaf that `key` belongs in.
-    pub fn edit<T>(&mut self, key: &K, change: impl FnOnce(Leaf<'_, K, V>) -> T) -> T {
+    pub fn edit<T>(&mut self, key: &K, change: impl FnOnce(LeafMut<'_, K, V>) -> T) -> T {
         let (mut change, mut result) = (Some(change), None);
         self.edit_with(key, &mut |leaf| result = change.take().map(|change| change(leaf)));
         result.expect("every key belongs in a leaf")
@@ -35,7 +35,7 @@ impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
         });
     }
 
-    fn edit_with(&mut self, key: &K, change: &mut dyn FnMut(Leaf<'_, K, V>)) {
+    fn edit_with(&mut self, key: &K, change: &mut dyn FnMut(LeafMut<'_, K, V>)) {
         // Most keys of etcd that are written again have few revisions.
         let root = self.0.get_or_insert_with(|| Arc::new(Node::Leaf(Vec::with_capacity(1))));
         if let Some(right) = Arc::make_mut(root).edit(key, None, &mut LiveCount::default(), change) {
@@ -60,7 +60,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
         key: &K,
         next: Option<&K>,
         counted: &mut LiveCount,
-        change: &mut dyn FnMut(Leaf<'_, K, V>),
+        change: &mut dyn FnMut(LeafMut<'_, K, V>),
     ) -> Option<Child<K, V>> {
         let place = match self {
             Node::Leaf(entries) => {
@@ -68,7 +68,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
                 let is_last = next.is_none() && entries.last().is_none_or(|(last, _)| last < key);
                 let found = if is_last { Err(entries.len()) } else { entries.binary_search_by(|(other, _)| other.cmp(key)) };
                 let (Ok(at) | Err(at)) = found;
-                change(Leaf { entries, at, has_key: found.is_ok(), next, counted });
+                change(LeafMut { entries, at, has_key: found.is_ok(), next, counted });
                 at
             }
             Node::Branch(children) => {

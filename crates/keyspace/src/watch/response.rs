@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// A request to watch, as etcd's WatchCreateRequest has it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct WatchRequest {
+pub struct CreateWatchRequest {
     /// The key, or the first of the range. Empty: the smallest key.
     pub key: Bytes,
     /// The end of the range: see [`crate::KeyRange`].

@@ -1,7 +1,7 @@
 //! A watcher, and the table of all watchers.
 
 use super::interest::WatchTarget;
-use super::response::{WatchEvent, WatchRequest};
+use super::response::{CreateWatchRequest, WatchEvent};
 use super::stream::StreamId;
 use crate::Change;
 use alloc::sync::Arc;
@@ -48,7 +48,7 @@ impl Watcher {
         stream: StreamId,
         id: i64,
         interest: WatchTarget,
-        request: &WatchRequest,
+        request: &CreateWatchRequest,
         cursor: i64,
         pace: SyncState,
     ) -> Watcher {

@@ -1,7 +1,7 @@
 //! A cluster of processes on free ports of loopback, in a folder of its own, that ends with this process.
 
 use super::member::{Member, peer};
-use crate::certificates::Certificates;
+use crate::certificates::CertificateFolder;
 use crate::cli::TlsArgs;
 use crate::client::{self, reach, status_of};
 use crate::processes::{free_ports, this_program};
@@ -20,7 +20,7 @@ const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 pub(super) struct Cluster {
     members: Vec<Member>,
     /// How clients reach them.
-    reached: Vec<client::Member>,
+    reached: Vec<client::MemberEndpoint>,
     folder: PathBuf,
 }
 
@@ -39,9 +39,9 @@ impl Cluster {
         fs::create_dir_all(&folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         let count = usize::from(count);
         let ports = free_ports(2 * count).map_err(|error| format!("there are not enough free ports: {error}"))?;
-        let certificates = tls.then(|| Certificates::of(&folder));
-        certificates.as_ref().map_or(Ok(()), Certificates::prepare)?;
-        let secured = certificates.as_ref().map(Certificates::member_flags).unwrap_or_default();
+        let certificates = tls.then(|| CertificateFolder::of(&folder));
+        certificates.as_ref().map_or(Ok(()), CertificateFolder::prepare)?;
+        let secured = certificates.as_ref().map(CertificateFolder::member_flags).unwrap_or_default();
         let url = |port: u16| format!("{}://127.0.0.1:{port}", if tls { "https" } else { "http" });
         let initial: Vec<String> = (0..count).map(|i| format!("m{}={}", i + 1, url(ports[2 * i + 1]))).collect();
         let members = (0..count).map(|i| {
@@ -62,7 +62,7 @@ impl Cluster {
         });
         let members: Vec<Member> = members.collect();
         let urls = members.iter().map(|member| member.client.clone()).collect();
-        let reached = client::Member::all(urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
+        let reached = client::MemberEndpoint::all(urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
         let mut cluster = Cluster { members, reached, folder: folder.clone() };
         for index in 0..count {
             cluster.spawn(index)?;
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     /// The members, as clients reach them.
-    pub(super) fn reached(&self) -> Vec<client::Member> {
+    pub(super) fn reached(&self) -> Vec<client::MemberEndpoint> {
         self.reached.clone()
     }
 
@@ -129,7 +129,7 @@ impl Cluster {
     }
 }
 
-async fn status(member: &client::Member) -> Option<StatusResponse> {
+async fn status(member: &client::MemberEndpoint) -> Option<StatusResponse> {
     let patience = Duration::from_millis(500);
     status_of(&reach(member, patience).await.ok()?, patience).await.ok()
 }

@@ -8,7 +8,7 @@
 //!   the longest wait is that of the write, sent around or after the kill, that waited longest for any answer
 //! ```
 
-use super::figures::{FailoverResults, FailoverRound, Timing};
+use super::figures::{FailoverResults, FailoverRound, TimeoutSettings};
 use super::target::ClusterUnderTest;
 use crate::cli::{self, FailoverServerKind};
 use rustix::process::Signal;
@@ -53,11 +53,12 @@ pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResul
         hang: options.hang,
         members: options.members,
         timing: match options.peer {
-            FailoverServerKind::Quorate | FailoverServerKind::Etcd => {
-                Timing::Etcd { heartbeat_interval: options.heartbeat_interval, election_timeout: options.election_timeout }
-            }
+            FailoverServerKind::Quorate | FailoverServerKind::Etcd => TimeoutSettings::Etcd {
+                heartbeat_interval: options.heartbeat_interval,
+                election_timeout: options.election_timeout,
+            },
             FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => {
-                Timing::ZooKeeper { tick_time: options.tick_time, sync_limit: options.sync_limit }
+                TimeoutSettings::ZooKeeper { tick_time: options.tick_time, sync_limit: options.sync_limit }
             }
         },
         rounds: measured?,

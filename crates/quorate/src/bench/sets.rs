@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use znodes::{Acl, CreateMode, Id, Op, Permissions};
-use zookeeper::client::Call;
+use zookeeper::client::RequestWithHeader;
 use zookeeper::opcode;
 
 /// Longer than any election that is waited for.
@@ -59,7 +59,7 @@ impl Writer {
                     out.clear();
                     let data = Some(Bytes::from(n.to_string()));
                     // Below are the numbers of the client's own first requests.
-                    Call::write(n.saturating_add(1000), Op::SetData { path: path(&self.session), data, version: -1 }).encode(&mut out);
+                    RequestWithHeader::write(n.saturating_add(1000), Op::SetData { path: path(&self.session), data, version: -1 }).encode(&mut out);
                     self.under_way.push_back(Instant::now());
                     connection.send(&out).await.err()
                 }

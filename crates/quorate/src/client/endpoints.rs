@@ -3,7 +3,7 @@
 //! A running `quorate dev` leaves a note of its members in the folder for this user's running programs, so that
 //! `quorate get` needs no `--endpoints` beside it.
 
-use super::member::Member;
+use super::member::MemberEndpoint;
 use crate::cli::TlsArgs;
 use serde::{Deserialize, Serialize};
 use std::env;
@@ -32,35 +32,37 @@ pub(crate) struct DevState {
     pub(crate) endpoints: Vec<String>,
     /// With what the members are spoken to, if they speak TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) tls: Option<DevFiles>,
+    pub(crate) tls: Option<DevTlsFiles>,
 }
 
 /// The files that a client needs for a dev cluster with TLS.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct DevFiles {
+pub(crate) struct DevTlsFiles {
     pub(crate) cacert: String,
     pub(crate) cert: String,
     pub(crate) key: String,
 }
 
-impl From<DevFiles> for TlsArgs {
-    fn from(files: DevFiles) -> TlsArgs {
-        let DevFiles { cacert, cert, key } = files;
+impl From<DevTlsFiles> for TlsArgs {
+    fn from(files: DevTlsFiles) -> TlsArgs {
+        let DevTlsFiles { cacert, cert, key } = files;
         TlsArgs { cacert: Some(cacert), cert: Some(cert), key: Some(key), ..TlsArgs::default() }
     }
 }
 
 /// The members to ask, in order: those given, else a running dev's, else etcd's default.
-pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<Member>, String> {
+pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberEndpoint>, String> {
     let given: Vec<&String> = given.iter().filter(|endpoint| !endpoint.is_empty()).collect();
     if !given.is_empty() {
         let urls: Result<_, String> = given.into_iter().map(|endpoint| url(endpoint, tls)).collect();
-        return Member::all(urls?, tls);
+        return MemberEndpoint::all(urls?, tls);
     }
     match read_dev(&note_path(Product::Etcd)) {
-        Some(DevState { endpoints, tls: Some(files), .. }) if *tls == TlsArgs::default() => Member::all(endpoints, &files.into()),
-        Some(DevState { endpoints, .. }) => Member::all(endpoints, tls),
-        None => Member::all(vec![url(DEFAULT, tls)?], tls),
+        Some(DevState { endpoints, tls: Some(files), .. }) if *tls == TlsArgs::default() => {
+            MemberEndpoint::all(endpoints, &files.into())
+        }
+        Some(DevState { endpoints, .. }) => MemberEndpoint::all(endpoints, tls),
+        None => MemberEndpoint::all(vec![url(DEFAULT, tls)?], tls),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Logging in: a connection that sends the user's auth token.
 
-use super::member::Member;
+use super::member::MemberEndpoint;
 use super::reach::{ClientError, said};
 use crate::cli;
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
@@ -36,28 +36,28 @@ impl Interceptor for Token {
 /// The members to contact, and the credentials to log in with.
 #[derive(Clone, Default)]
 pub(super) struct Endpoints {
-    members: Vec<Member>,
+    members: Vec<MemberEndpoint>,
     /// Name and password.
     login: Option<(String, String)>,
 }
 
-impl From<Vec<Member>> for Endpoints {
-    fn from(members: Vec<Member>) -> Endpoints {
+impl From<Vec<MemberEndpoint>> for Endpoints {
+    fn from(members: Vec<MemberEndpoint>) -> Endpoints {
         Endpoints { members, login: None }
     }
 }
 
 impl Deref for Endpoints {
-    type Target = [Member];
+    type Target = [MemberEndpoint];
 
-    fn deref(&self) -> &[Member] {
+    fn deref(&self) -> &[MemberEndpoint] {
         &self.members
     }
 }
 
 impl Endpoints {
     /// Asks for the password, if there is a name without one.
-    pub(super) fn new(members: Vec<Member>, login: &cli::LoginArgs) -> Result<Endpoints, ClientError> {
+    pub(super) fn new(members: Vec<MemberEndpoint>, login: &cli::LoginArgs) -> Result<Endpoints, ClientError> {
         let given = |secret: &Option<cli::Secret>| secret.as_ref().map(|secret| secret.0.clone()).filter(|text| !text.is_empty());
         let login = match (given(&login.user), given(&login.password)) {
             (None, _) => None,

@@ -9,29 +9,29 @@ use tonic::transport::{Channel, Endpoint, Error};
 
 /// The endpoint of one member.
 #[derive(Clone, Debug)]
-pub(crate) struct Member {
+pub(crate) struct MemberEndpoint {
     pub(crate) url: String,
     /// If it speaks it.
     pub(crate) tls: Option<Connector>,
 }
 
-impl fmt::Display for Member {
+impl fmt::Display for MemberEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.url)
     }
 }
 
-impl Member {
+impl MemberEndpoint {
     /// One that is spoken to in the clear.
-    pub(crate) fn plain(url: &str) -> Member {
-        Member { url: url.to_owned(), tls: None }
+    pub(crate) fn plain(url: &str) -> MemberEndpoint {
+        MemberEndpoint { url: url.to_owned(), tls: None }
     }
 
     /// The members at these URLs. TLS files are read once, and only if a URL uses https.
-    pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<Member>, String> {
+    pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<MemberEndpoint>, String> {
         let secure = |url: &String| url.starts_with("https://");
         let tls = urls.iter().any(secure).then(|| connector(options)).transpose()?;
-        Ok(urls.into_iter().map(|url| Member { tls: tls.clone().filter(|_| secure(&url)), url }).collect())
+        Ok(urls.into_iter().map(|url| MemberEndpoint { tls: tls.clone().filter(|_| secure(&url)), url }).collect())
     }
 
     /// Why a connection was lost: what the member said before it hung up, else what is known here.

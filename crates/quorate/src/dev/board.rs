@@ -30,7 +30,7 @@ pub(super) struct Member {
     pub(super) name: String,
     pub(super) client: String,
     pub(super) peer: String,
-    pub(super) state: State,
+    pub(super) state: ProcessState,
     /// The cluster goes on without it for good.
     pub(super) removed: bool,
     /// Its id in hex, once it has said it.
@@ -49,7 +49,7 @@ pub(super) struct Member {
 
 /// Whether a member's process is running.
 #[derive(Clone, Debug)]
-pub(super) enum State {
+pub(super) enum ProcessState {
     /// Its process runs.
     Running {
         /// Which.
@@ -106,7 +106,7 @@ impl ClusterView {
             name: name.to_owned(),
             client,
             peer,
-            state: State::Down { why: "not started yet".to_owned(), restart: None },
+            state: ProcessState::Down { why: "not started yet".to_owned(), restart: None },
             removed: false,
             id: String::new(),
             last_pid: 0,
@@ -128,7 +128,7 @@ impl ClusterView {
         let member = &mut self.members[member];
         let again = member.last_pid != 0;
         member.reads_up_to = reads_up_to;
-        member.state = State::Running { pid, ours: true, answers: false };
+        member.state = ProcessState::Running { pid, ours: true, answers: false };
         member.last_pid = pid;
         member.report = None;
         if again {
@@ -141,7 +141,7 @@ impl ClusterView {
     pub(super) fn ended(&mut self, member: usize, why: String, restart: Option<Instant>) {
         let member = &mut self.members[member];
         let text = format!("{} is down: {why}", member.name);
-        member.state = State::Down { why, restart };
+        member.state = ProcessState::Down { why, restart };
         member.report = None;
         self.tell(EventText { wall_ms: wall_ms(), text });
     }
@@ -157,24 +157,26 @@ impl ClusterView {
         let member = &mut self.members[index];
         let Some(report) = report else {
             match &mut member.state {
-                State::Running { answers: answers @ true, ours: true, .. } => {
+                ProcessState::Running { answers: answers @ true, ours: true, .. } => {
                     *answers = false;
                     // One that was removed is about to stop.
                     news.extend((!member.removed).then_some(BoardUpdate::Silent { member: index }));
                 }
                 // Of a process that was started by hand, nothing but its answers is known.
-                State::Running { ours: false, .. } => self.ended(index, "started by hand, and answers no more".to_owned(), None),
+                ProcessState::Running { ours: false, .. } => {
+                    self.ended(index, "started by hand, and answers no more".to_owned(), None)
+                }
                 _ => {}
             }
             return news;
         };
         // If the member was reported as silent, report that it answers again.
-        let was_silent = matches!(member.state, State::Running { answers: false, .. });
+        let was_silent = matches!(member.state, ProcessState::Running { answers: false, .. });
         match &mut member.state {
-            State::Running { answers, .. } => *answers = true,
-            State::Down { .. } if report.pid == member.last_pid => return news,
+            ProcessState::Running { answers, .. } => *answers = true,
+            ProcessState::Down { .. } if report.pid == member.last_pid => return news,
             // The user started it by hand.
-            state @ State::Down { .. } => *state = State::Running { pid: report.pid, ours: false, answers: true },
+            state @ ProcessState::Down { .. } => *state = ProcessState::Running { pid: report.pid, ours: false, answers: true },
         }
         let changed = member
             .report
@@ -214,7 +216,7 @@ impl ClusterView {
             member.stranger = false;
             return None;
         };
-        let is_other_process = matches!(member.state, State::Running { pid, .. } if report.pid != 0 && report.pid != pid);
+        let is_other_process = matches!(member.state, ProcessState::Running { pid, .. } if report.pid != 0 && report.pid != pid);
         let differs = |said: &str, own: &str| !said.is_empty() && !own.is_empty() && said != own;
         // Servers of two ensembles may have the same number, but not the same port for clients.
         let is_other_member =
@@ -304,20 +306,20 @@ impl ClusterView {
 
 impl Member {
     pub(super) fn answers(&self) -> bool {
-        matches!(self.state, State::Running { answers: true, .. })
+        matches!(self.state, ProcessState::Running { answers: true, .. })
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
         match self.state {
-            State::Running { pid, .. } => Some(pid),
-            State::Down { .. } => None,
+            ProcessState::Running { pid, .. } => Some(pid),
+            ProcessState::Down { .. } => None,
         }
     }
 
     /// Its process, if it was started here.
     pub(super) fn own_pid(&self) -> Option<u32> {
         match self.state {
-            State::Running { pid, ours: true, .. } => Some(pid),
+            ProcessState::Running { pid, ours: true, .. } => Some(pid),
             _ => None,
         }
     }
@@ -331,11 +333,11 @@ impl Member {
     /// One word: its role, or why it has none.
     pub(super) fn role(&self) -> &str {
         match (&self.state, &self.report) {
-            (State::Down { .. }, _) => "down",
-            (State::Running { answers: false, .. }, None) => "starting",
-            (State::Running { answers: false, .. }, Some(_)) => "silent",
-            (State::Running { .. }, Some(report)) => &report.role,
-            (State::Running { .. }, None) => "starting",
+            (ProcessState::Down { .. }, _) => "down",
+            (ProcessState::Running { answers: false, .. }, None) => "starting",
+            (ProcessState::Running { answers: false, .. }, Some(_)) => "silent",
+            (ProcessState::Running { .. }, Some(report)) => &report.role,
+            (ProcessState::Running { .. }, None) => "starting",
         }
     }
 }

@@ -1,6 +1,6 @@
 //! User commands for the cluster, from the keyboard or the web page.
 
-use super::board::State;
+use super::board::ProcessState;
 use super::supervisor::Supervisor;
 use super::writer;
 use crate::processes::send;
@@ -58,8 +58,11 @@ impl Supervisor {
 
     /// Starts a dead member now.
     pub(super) fn start_again(&mut self, member: usize) {
-        let is_down =
-            self.board.members.get(member).is_some_and(|member| !member.removed && matches!(member.state, State::Down { .. }));
+        let is_down = self
+            .board
+            .members
+            .get(member)
+            .is_some_and(|member| !member.removed && matches!(member.state, ProcessState::Down { .. }));
         if is_down && self.spawn(member).is_err() {
             self.board.ended(member, "cannot be started".to_owned(), None);
         }

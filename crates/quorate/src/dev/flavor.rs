@@ -1,7 +1,7 @@
 //! The differences between an etcd cluster and a ZooKeeper ensemble.
 
 use super::plan::{MemberPlan, write};
-use crate::certificates::Certificates;
+use crate::certificates::CertificateFolder;
 use crate::cli;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -138,7 +138,7 @@ fn etcd(member: &MemberPlan, members: &[MemberPlan]) -> String {
         member.data.display().to_string(),
         cluster.join(","),
         if member.joins { "existing" } else { "new" },
-        member.tls.as_ref().map(Certificates::configuration).unwrap_or_default()
+        member.tls.as_ref().map(CertificateFolder::configuration).unwrap_or_default()
     )
 }
 

@@ -1,10 +1,10 @@
 //! Line-by-line output of the cluster's state, for people who read a pipe or for programs.
 
-use super::board::{BoardUpdate, ClusterView, EventText, State, wall_ms};
+use super::board::{BoardUpdate, ClusterView, EventText, ProcessState, wall_ms};
 use super::supervisor::{Supervisor, SupervisorEvent};
 use super::{lines_of, suggestions};
-use crate::certificates::Certificates;
-use crate::client::DevFiles;
+use crate::certificates::CertificateFolder;
+use crate::client::DevTlsFiles;
 use serde::Serialize;
 use std::io::Write;
 use std::pin::Pin;
@@ -141,12 +141,12 @@ fn sentence(board: &ClusterView, news: &BoardUpdate) -> Option<EventText> {
 fn down(supervisor: &Supervisor, index: usize) -> String {
     let member = &supervisor.board.members[index];
     match &member.state {
-        State::Down { .. } if member.removed => format!("{} is removed, and has stopped", member.name),
-        State::Down { why, restart: Some(_) } => format!("{} is down ({why}); it is started again in 5 s", member.name),
-        State::Down { why, restart: None } => {
+        ProcessState::Down { .. } if member.removed => format!("{} is removed, and has stopped", member.name),
+        ProcessState::Down { why, restart: Some(_) } => format!("{} is down ({why}); it is started again in 5 s", member.name),
+        ProcessState::Down { why, restart: None } => {
             format!("{} is down ({why}); this starts it again: {}", member.name, supervisor.by_hand(index))
         }
-        State::Running { .. } => format!("{} was down", member.name),
+        ProcessState::Running { .. } => format!("{} was down", member.name),
     }
 }
 
@@ -164,7 +164,7 @@ struct ReadyLine<'a> {
     page: Option<&'a str>,
     /// What clients need, if the members speak TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
-    tls: Option<DevFiles>,
+    tls: Option<DevTlsFiles>,
 }
 
 #[derive(Serialize)]
@@ -195,7 +195,7 @@ impl LineFormat for JsonLines {
             dir: planned.data.display().to_string(),
         });
         let leader = supervisor.board.leader().map(|leader| leader.name.as_str());
-        let tls = supervisor.planned().first().and_then(|member| member.tls.as_ref()).map(Certificates::files);
+        let tls = supervisor.planned().first().and_then(|member| member.tls.as_ref()).map(CertificateFolder::files);
         vec![line(&ReadyLine { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
     }
 

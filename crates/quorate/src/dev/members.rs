@@ -1,6 +1,6 @@
 //! Adds and removes members from the keyboard: `a` adds one, `r` removes the last.
 
-use super::board::State;
+use super::board::ProcessState;
 use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{Supervisor, SupervisorInput};
@@ -9,7 +9,7 @@ use crate::cli::TlsArgs;
 use crate::client::{add_member, remove_member};
 
 /// A requested membership change and its result.
-pub(super) enum Change {
+pub(super) enum MemberChangeResult {
     Added(MemberPlan, Result<(), String>),
     Removed(usize, Result<(), String>),
 }
@@ -20,7 +20,7 @@ impl Supervisor {
         let Some(new) = self.may_change().then(|| plan::next(self.planned())).flatten() else { return };
         let (endpoints, tls, url) = (self.endpoints(), self.tls(), new.peer());
         self.board.say(format!("{} is to join: the cluster is asked to add it", new.name));
-        self.begin_change(move || Change::Added(new, add_member(endpoints, tls, url)));
+        self.begin_change(move || MemberChangeResult::Added(new, add_member(endpoints, tls, url)));
     }
 
     /// Removes the last member from the cluster, which then stops.
@@ -30,7 +30,7 @@ impl Supervisor {
         let (endpoints, tls, name) = (self.endpoints(), self.tls(), self.board.members[last].name.clone());
         let missing = self.board.missing_beside(last);
         self.board.say(format!("{name} is to go: the cluster is asked to remove it{missing}"));
-        self.begin_change(move || Change::Removed(last, remove_member(endpoints, tls, name)));
+        self.begin_change(move || MemberChangeResult::Removed(last, remove_member(endpoints, tls, name)));
     }
 
     fn may_change(&mut self) -> bool {
@@ -40,7 +40,7 @@ impl Supervisor {
         self.board.flavor == ClusterKind::Etcd && !self.changing
     }
 
-    fn begin_change(&mut self, change: impl FnOnce() -> Change + Send + 'static) {
+    fn begin_change(&mut self, change: impl FnOnce() -> MemberChangeResult + Send + 'static) {
         self.changing = true;
         let sender = self.sender.clone();
         std::thread::spawn(move || {
@@ -49,15 +49,15 @@ impl Supervisor {
     }
 
     /// Carries out what the cluster has agreed to.
-    pub(super) fn changed(&mut self, change: Change) {
+    pub(super) fn changed(&mut self, change: MemberChangeResult) {
         self.changing = false;
         let done = match change {
-            Change::Added(_, Err(why)) => Err(format!("no member was added: {why}")),
+            MemberChangeResult::Added(_, Err(why)) => Err(format!("no member was added: {why}")),
             // The member is already known to be removed, so the result of the request does not matter.
-            Change::Removed(member, _) if self.board.members[member].removed => Ok(()),
-            Change::Removed(_, Err(why)) => Err(format!("no member was removed: {why}")),
-            Change::Added(new, Ok(())) => self.start_added(new),
-            Change::Removed(member, Ok(())) => self.let_go(member),
+            MemberChangeResult::Removed(member, _) if self.board.members[member].removed => Ok(()),
+            MemberChangeResult::Removed(_, Err(why)) => Err(format!("no member was removed: {why}")),
+            MemberChangeResult::Added(new, Ok(())) => self.start_added(new),
+            MemberChangeResult::Removed(member, Ok(())) => self.let_go(member),
         };
         if let Err(why) = done {
             self.board.say(why);
@@ -69,7 +69,7 @@ impl Supervisor {
         let left = &mut self.board.members[member];
         left.removed = true;
         let text = format!("{} is removed: the others go on without it, and it stops", left.name);
-        if let State::Down { restart, .. } = &mut left.state {
+        if let ProcessState::Down { restart, .. } = &mut left.state {
             *restart = None;
         }
         self.board.say(text);

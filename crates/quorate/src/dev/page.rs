@@ -56,7 +56,7 @@ pub(super) async fn open(
     Ok(address)
 }
 
-impl web::Page for Page {
+impl web::HttpHandler for Page {
     async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         if !self.guard.is_addressed(request.headers()) {
             return said(StatusCode::MISDIRECTED_REQUEST, "this page is at 127.0.0.1 and localhost only");

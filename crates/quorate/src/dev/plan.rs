@@ -10,7 +10,7 @@
 //! ```
 
 use super::flavor::ClusterKind;
-use crate::certificates::Certificates;
+use crate::certificates::CertificateFolder;
 use crate::cli;
 use crate::member::{FolderContents, contents};
 use crate::processes::{becomes_free, holder};
@@ -38,7 +38,7 @@ pub(super) struct MemberPlan {
     pub(super) config: PathBuf,
     pub(super) log: PathBuf,
     /// If it speaks TLS.
-    pub(super) tls: Option<Certificates>,
+    pub(super) tls: Option<CertificateFolder>,
 }
 
 impl MemberPlan {
@@ -161,7 +161,7 @@ pub(super) fn plan(options: &cli::DevArgs) -> Result<Vec<MemberPlan>, String> {
             data: dir.join(&name),
             config: dir.join(format!("{name}.{}", flavor.extension())),
             log: dir.join(format!("{name}.log")),
-            tls: tls.then(|| Certificates::of(&dir)),
+            tls: tls.then(|| CertificateFolder::of(&dir)),
             name,
         }
     };
@@ -251,7 +251,7 @@ pub(super) fn prepare(options: &cli::DevArgs, members: &[MemberPlan]) -> Result<
     }
     write(&dir.join("cluster.json"), &serde_json::to_string(&shape).expect("it is data"))?;
     if shape.tls {
-        Certificates::of(dir).prepare()?;
+        CertificateFolder::of(dir).prepare()?;
     }
     for member in members {
         shape.flavor.prepare(member)?;

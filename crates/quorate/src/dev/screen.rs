@@ -1,6 +1,6 @@
 //! The cluster on a terminal: a live table, the latest decisions beneath, and what to try.
 
-use super::board::{Member, State};
+use super::board::{Member, ProcessState};
 use super::flavor::ClusterKind;
 use super::supervisor::Supervisor;
 use super::terminal::{Line, Terminal, boxed, fit, plain};
@@ -30,11 +30,11 @@ pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl F
         tokio::select! {
             () = stop.as_mut() => break Ok(()),
             key = keys.recv() => match key {
-                Some(Key::Quit) | None => break Ok(()),
-                Some(Key::Restart(member)) => supervisor.start_again(member),
-                Some(Key::Add) => supervisor.add_member(),
-                Some(Key::Remove) => supervisor.remove_member(),
-                Some(Key::Other) => {}
+                Some(KeyAction::Quit) | None => break Ok(()),
+                Some(KeyAction::Restart(member)) => supervisor.start_again(member),
+                Some(KeyAction::Add) => supervisor.add_member(),
+                Some(KeyAction::Remove) => supervisor.remove_member(),
+                Some(KeyAction::Other) => {}
             },
             _ = supervisor.next() => {}
             () = tokio::time::sleep(REDRAW_EVERY) => {}
@@ -42,7 +42,7 @@ pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl F
     }
 }
 
-enum Key {
+enum KeyAction {
     Quit,
     Restart(usize),
     Add,
@@ -52,21 +52,21 @@ enum Key {
 }
 
 /// Keys as they are pressed. The thread waits for the terminal and ends with the process.
-fn keys() -> mpsc::UnboundedReceiver<Key> {
+fn keys() -> mpsc::UnboundedReceiver<KeyAction> {
     let (sender, receiver) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
         while let Ok(event) = event::read() {
             let key = match event {
                 Event::Key(key) if key.kind == KeyEventKind::Release => continue,
                 Event::Key(key) => match key.code {
-                    KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => Key::Quit,
-                    KeyCode::Char('q') | KeyCode::Esc => Key::Quit,
-                    KeyCode::Char(digit @ '1'..='9') => Key::Restart(digit as usize - '1' as usize),
-                    KeyCode::Char('a') => Key::Add,
-                    KeyCode::Char('r') => Key::Remove,
-                    _ => Key::Other,
+                    KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => KeyAction::Quit,
+                    KeyCode::Char('q') | KeyCode::Esc => KeyAction::Quit,
+                    KeyCode::Char(digit @ '1'..='9') => KeyAction::Restart(digit as usize - '1' as usize),
+                    KeyCode::Char('a') => KeyAction::Add,
+                    KeyCode::Char('r') => KeyAction::Remove,
+                    _ => KeyAction::Other,
                 },
-                _ => Key::Other,
+                _ => KeyAction::Other,
             };
             if sender.send(key).is_err() {
                 return;
@@ -104,12 +104,12 @@ fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     let number = |value: Option<u64>| value.map_or_else(String::new, |value| value.to_string());
     let report = member.report.as_ref().filter(|_| member.answers());
     let endpoint = match &member.state {
-        State::Running { .. } => member.client.clone(),
-        State::Down { restart: Some(at), .. } => {
+        ProcessState::Running { .. } => member.client.clone(),
+        ProcessState::Down { restart: Some(at), .. } => {
             format!("again in {} s, or press {}", at.saturating_duration_since(Instant::now()).as_secs() + 1, index + 1)
         }
-        State::Down { .. } if member.removed => "removed from the cluster".to_owned(),
-        State::Down { restart: None, .. } => format!("press {} to start it", index + 1),
+        ProcessState::Down { .. } if member.removed => "removed from the cluster".to_owned(),
+        ProcessState::Down { restart: None, .. } => format!("press {} to start it", index + 1),
     };
     let (first, second) = match flavor {
         ClusterKind::Etcd => (number(report.map(|report| report.commit)), number(report.map(|report| report.applied))),

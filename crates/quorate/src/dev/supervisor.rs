@@ -1,17 +1,17 @@
 //! Starts the members, watches them, and starts again those that died.
 
-use super::board::{BoardUpdate, ClusterView, State};
+use super::board::{BoardUpdate, ClusterView, ProcessState};
 use super::commands::PageCommand;
 use super::flavor::ClusterKind;
-use super::links::Links;
-use super::members::Change;
+use super::links::LinkCutter;
+use super::members::MemberChangeResult;
 use super::page::Feed;
 use super::plan::MemberPlan;
 use super::report::{MemberReport, StatusClient};
-use super::writer::{BackgroundWrites, FinishedWrite};
-use crate::certificates::Certificates;
+use super::writer::{BackgroundWriterHandle, FinishedWrite};
+use crate::certificates::CertificateFolder;
 use crate::processes::{leashed, send, this_program};
-use etcd_server::StopError;
+use etcd_server::FatalError;
 use etcd_server::cuts::CUT;
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -37,7 +37,7 @@ pub(super) enum SupervisorInput {
     /// Its process ended.
     Ended(usize, ExitStatus),
     /// The cluster has answered to a change of its members.
-    Changed(Change),
+    Changed(MemberChangeResult),
     /// The user sent a command.
     Ordered(PageCommand),
     /// A write of ours has begun, at this time.
@@ -69,13 +69,13 @@ pub(super) struct Supervisor {
     /// The cluster was asked for a change of its members, and has not answered.
     pub(super) changing: bool,
     /// Which links are cut.
-    pub(super) links: Links,
+    pub(super) links: LinkCutter,
     /// What the page shows.
     pub(super) feed: Feed,
     /// Where it is.
     pub(super) page: Option<String>,
     /// Writes that go on by themselves.
-    pub(super) steady: Option<BackgroundWrites>,
+    pub(super) steady: Option<BackgroundWriterHandle>,
 }
 
 impl Supervisor {
@@ -84,7 +84,7 @@ impl Supervisor {
         let (sender, happened) = mpsc::unbounded_channel();
         let flavor = planned.first().map_or(ClusterKind::Etcd, |member| member.flavor);
         let board = ClusterView::new(flavor, planned.iter().map(|member| (member.name.clone(), member.client(), member.peer())));
-        let asker = StatusClient::new(Certificates::connector(planned.first().and_then(|member| member.tls.as_ref()))?);
+        let asker = StatusClient::new(CertificateFolder::connector(planned.first().and_then(|member| member.tls.as_ref()))?);
         let mut supervisor = Supervisor {
             planned,
             board,
@@ -94,7 +94,7 @@ impl Supervisor {
             asker,
             stopping: false,
             changing: false,
-            links: Links::default(),
+            links: LinkCutter::default(),
             feed: Feed::new(),
             page: None,
             steady: None,
@@ -172,7 +172,7 @@ impl Supervisor {
             }
             (Ok(Some(SupervisorInput::Ended(member, status))), _) => {
                 // The member may learn of its removal before the cluster answers us, or another client requested the removal.
-                let is_removed = status.success() && self.last_words(member).contains(&StopError::Removed.to_string());
+                let is_removed = status.success() && self.last_words(member).contains(&FatalError::Removed.to_string());
                 if is_removed
                     && !self.board.members[member].removed
                     && let Err(why) = self.let_go(member)
@@ -213,7 +213,7 @@ impl Supervisor {
     /// The dead member that is to be started next.
     fn due(&self) -> Option<(usize, Instant)> {
         let restarts = self.board.members.iter().enumerate().filter_map(|(index, member)| match member.state {
-            State::Down { restart: Some(at), .. } => Some((index, at)),
+            ProcessState::Down { restart: Some(at), .. } => Some((index, at)),
             _ => None,
         });
         restarts.min_by_key(|(_, at)| *at)

@@ -37,9 +37,9 @@ pub(super) struct FinishedWrite {
 }
 
 /// A handle to continuous background writes. They stop when it is dropped.
-pub(super) struct BackgroundWrites(Arc<AtomicBool>);
+pub(super) struct BackgroundWriterHandle(Arc<AtomicBool>);
 
-impl Drop for BackgroundWrites {
+impl Drop for BackgroundWriterHandle {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -54,7 +54,7 @@ pub(super) fn write_once(target: Target, text: String, told: UnboundedSender<Sup
 }
 
 /// Writes again and again.
-pub(super) fn write_steadily(target: Target, told: UnboundedSender<SupervisorInput>) -> BackgroundWrites {
+pub(super) fn write_steadily(target: Target, told: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
     let is_over = Arc::new(AtomicBool::new(false));
     let ends = is_over.clone();
     thread::spawn(move || {
@@ -67,7 +67,7 @@ pub(super) fn write_steadily(target: Target, told: UnboundedSender<SupervisorInp
             thread::sleep(PAUSE);
         }
     });
-    BackgroundWrites(is_over)
+    BackgroundWriterHandle(is_over)
 }
 
 fn write(target: &Target, text: &str, told: &UnboundedSender<SupervisorInput>) -> FinishedWrite {

@@ -4,7 +4,7 @@ use super::arguments::ParsedCommand;
 use super::fault::Fault;
 use super::password;
 use crate::cli::TlsArgs;
-use crate::client::{Member, reach};
+use crate::client::{MemberEndpoint, reach};
 use etcd::pb::etcdserverpb::AuthenticateRequest;
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
 use std::error::Error as _;
@@ -45,7 +45,7 @@ pub(super) enum RetrySafety {
 
 #[derive(Clone)]
 pub(super) struct Cluster {
-    members: Vec<Member>,
+    members: Vec<MemberEndpoint>,
     /// Name and password.
     login: Option<(String, String)>,
     dial: Duration,
@@ -62,7 +62,7 @@ impl Cluster {
     fn nobody(given: &ParsedCommand, endpoints: &[String]) -> Result<Cluster, Fault> {
         let tls = tls(given)?;
         let urls = endpoints.iter().map(|endpoint| url(endpoint, &tls)).collect::<Result<Vec<_>, _>>()?;
-        let members = Member::all(urls, &tls).map_err(Fault::bad_arguments)?;
+        let members = MemberEndpoint::all(urls, &tls).map_err(Fault::bad_arguments)?;
         Ok(Cluster { members, login: None, dial: given.span("dial-timeout"), command: given.span("command-timeout") })
     }
 

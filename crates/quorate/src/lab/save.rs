@@ -14,7 +14,7 @@ pub(crate) struct SavedRecording {
     pub(crate) step: Option<usize>,
     #[serde(default)]
     pub(crate) moment: Option<usize>,
-    pub(crate) lang: Language,
+    pub(crate) lang: DisplayLanguage,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub(crate) struct Title {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Language {
+pub(crate) enum DisplayLanguage {
     En,
     Zh,
 }

@@ -1,7 +1,7 @@
 //! Shows a simulator seed in the same player, opened where a rule was broken.
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
-use super::save::{self, Language, SavedRecording, Title};
+use super::save::{self, DisplayLanguage, SavedRecording, Title};
 use script::{RecordedStep, ShownRole};
 use sim::{Outcome, SimOptions, Violation};
 use std::collections::BTreeSet;
@@ -17,8 +17,8 @@ pub(crate) fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String
 
 fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> SavedRecording {
     let protocol = match options.protocol {
-        sim::Protocol::Raft | sim::Protocol::Etcd => Protocol::Raft,
-        sim::Protocol::Zab | sim::Protocol::ZooKeeper => Protocol::Zab,
+        sim::SimTarget::Raft | sim::SimTarget::Etcd => Protocol::Raft,
+        sim::SimTarget::Zab | sim::SimTarget::ZooKeeper => Protocol::Zab,
     };
     let steps = steps(protocol, with_those_present(scenes), end(outcome));
     let last = steps.len().saturating_sub(1);
@@ -39,7 +39,7 @@ fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> S
     let step = fault.is_none().then_some(last);
     let film =
         Recording { protocol, era: protocol.era().into(), takes: vec![RecordedRun { steps, ..RecordedRun::default() }], fault };
-    SavedRecording { film, title, take: 0, step, moment: None, lang: Language::En }
+    SavedRecording { film, title, take: 0, step, moment: None, lang: DisplayLanguage::En }
 }
 
 /// A run may have had many members. Who is down all the time and has no vote is not shown.
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_run_is_told_by_its_faults_and_leaders() {
-        for protocol in [sim::Protocol::Raft, sim::Protocol::Zab] {
+        for protocol in [sim::SimTarget::Raft, sim::SimTarget::Zab] {
             let mut options = SimOptions::new(7);
             (options.protocol, options.seconds) = (protocol, 10);
             let kept = filmed(&options);

@@ -8,7 +8,7 @@ use super::fault::ConfigFault;
 use super::flags::{self, FlagKind};
 use super::folder::{FolderContents, contents, log_folder};
 use super::sources::FlagValues;
-use super::value::Value;
+use super::value::ParsedFlagValue;
 use etcd::bootstrap::{ClusterError, MemberSpec, parse_initial_cluster};
 use etcd::url::{Address, Url};
 use etcd_server::{ClusterState, Config, Retention};
@@ -132,11 +132,11 @@ pub(crate) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<C
 fn retention(given: &FlagValues) -> Result<Option<Retention>, ConfigFault> {
     let text = given.text("auto-compaction-retention");
     let revisions = given.text("auto-compaction-mode") == "revision";
-    let retention = match (text.parse::<u64>(), Value::parse(FlagKind::Span, text)) {
+    let retention = match (text.parse::<u64>(), ParsedFlagValue::parse(FlagKind::Span, text)) {
         (Ok(number), _) if revisions => Retention::Revisions(number),
         (Ok(hours), _) => Retention::Period(Duration::from_secs(hours.saturating_mul(3600))),
         (_, _) if text.is_empty() => return Ok(None),
-        (_, Ok(Value::Span(nanoseconds))) if !revisions => {
+        (_, Ok(ParsedFlagValue::Span(nanoseconds))) if !revisions => {
             Retention::Period(Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)))
         }
         _ if revisions => return rule(format!("--auto-compaction-retention={text} must be a number of revisions, such as 1000")),
@@ -216,7 +216,7 @@ fn check_timing(given: &FlagValues) -> Result<(), ConfigFault> {
 /// The advertised URLs. If the flag has its default and the member listens on 0.0.0.0, it advertises this machine's address.
 fn advertised(given: &FlagValues, flag: &'static str, listen: &str, warnings: &mut Vec<String>) -> Vec<Url> {
     let urls = given.urls(flag);
-    let by_default = Value::Urls(urls.clone()) == flags::find(flag).expect("a flag of the table").default_value();
+    let by_default = ParsedFlagValue::Urls(urls.clone()) == flags::find(flag).expect("a flag of the table").default_value();
     let listens = given.urls(listen);
     let Some(listen) = listens.first().filter(|url| by_default && host_port(url).0 == "0.0.0.0") else { return urls };
     let Some(own) = own_address().and_then(|ip| Url::parse(&format!("{}://{ip}:{}", scheme(listen), host_port(listen).1)).ok())

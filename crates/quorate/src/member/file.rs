@@ -3,7 +3,7 @@
 use super::fault::{ConfigFault, Source};
 use super::flags::{self, Flag, FlagKind};
 use super::nearest::nearest;
-use super::value::{ExpectedValue, Value};
+use super::value::{ExpectedValue, ParsedFlagValue};
 use crate::text;
 use saphyr::{Scalar, ScanError, Yaml, YamlLoader};
 use saphyr_parser::Parser;
@@ -13,7 +13,7 @@ use std::path::Path;
 /// Of older samples, about the log. etcd passes over them, as over everything that it does not know.
 const GONE: [&str; 3] = ["debug", "log-package-levels", "log-output"];
 
-type Values = BTreeMap<&'static str, (Value, Source)>;
+type Values = BTreeMap<&'static str, (ParsedFlagValue, Source)>;
 
 /// Reads a file into values by flag.
 pub(super) fn read(path: &str) -> Result<Values, ConfigFault> {
@@ -91,16 +91,16 @@ impl Reader<'_> {
                 return Err(bad(ExpectedValue("text in UTF-8, which this file is not".to_owned())));
             }
             // What etcd's library takes for truth (YAML 1.1).
-            (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(Value::Bool(true)),
-            (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(Value::Bool(false)),
+            (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(ParsedFlagValue::Bool(true)),
+            (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(ParsedFlagValue::Bool(false)),
             // etcd takes nanoseconds here and nothing else; what flags take is as clear.
             (Some(text), FlagKind::Span) => match text.parse() {
-                Ok(nanoseconds) => Ok(Value::Span(nanoseconds)),
-                Err(_) => Value::parse(flag.kind, text),
+                Ok(nanoseconds) => Ok(ParsedFlagValue::Span(nanoseconds)),
+                Err(_) => ParsedFlagValue::parse(flag.kind, text),
             },
             // An empty value leaves etcd's default.
             (Some(text), FlagKind::Urls | FlagKind::Words | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
-            (Some(text), kind) => Value::parse(kind, text),
+            (Some(text), kind) => ParsedFlagValue::parse(kind, text),
         };
         self.values.insert(flag.name, (value.map_err(bad)?, Source::File));
         Ok(())

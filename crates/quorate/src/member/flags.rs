@@ -12,7 +12,7 @@ mod obsolete;
 mod security;
 mod tuning;
 
-use super::value::Value;
+use super::value::ParsedFlagValue;
 
 /// One flag.
 #[derive(Clone, Copy, Debug)]
@@ -85,8 +85,8 @@ impl Flag {
     }
 
     /// Its default, parsed.
-    pub(crate) fn default_value(&self) -> Value {
-        Value::parse(self.kind, self.default).expect("the table's defaults are values of their kinds")
+    pub(crate) fn default_value(&self) -> ParsedFlagValue {
+        ParsedFlagValue::parse(self.kind, self.default).expect("the table's defaults are values of their kinds")
     }
 
     const fn warned(mut self, why: &'static str) -> Flag {
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn every_default_is_a_value_of_its_kind() {
         for flag in all() {
-            let parsed = Value::parse(flag.kind, flag.default);
+            let parsed = ParsedFlagValue::parse(flag.kind, flag.default);
             assert!(parsed.is_ok(), "--{} defaults to {:?}: {parsed:?}", flag.name, flag.default);
         }
     }

@@ -9,7 +9,7 @@ use super::fault::{ConfigFault, Source};
 use super::file;
 use super::flags::{self, Flag, FlagKind, FlagSupport};
 use super::nearest::nearest;
-use super::value::Value;
+use super::value::ParsedFlagValue;
 use etcd::url::Url;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Values by flag; what is absent has its default.
 #[derive(Debug, Default)]
 pub(crate) struct FlagValues {
-    values: BTreeMap<&'static str, (Value, Source)>,
+    values: BTreeMap<&'static str, (ParsedFlagValue, Source)>,
     /// What the operator should know: sentences for the log.
     pub(crate) warnings: Vec<String>,
 }
@@ -125,7 +125,7 @@ impl FlagValues {
     }
 
     fn set(&mut self, flag: &'static Flag, text: &str, source: Source) -> Result<(), ConfigFault> {
-        let value = Value::parse(flag.kind, text).map_err(|wanted| ConfigFault::BadValue {
+        let value = ParsedFlagValue::parse(flag.kind, text).map_err(|wanted| ConfigFault::BadValue {
             flag: flag.name,
             value: text.to_owned(),
             source,
@@ -158,7 +158,7 @@ impl FlagValues {
         self.values.contains_key(name)
     }
 
-    fn value(&self, name: &str) -> Value {
+    fn value(&self, name: &str) -> ParsedFlagValue {
         match self.values.get(name) {
             Some((value, _)) => value.clone(),
             None => flags::find(name).expect("a flag of the table").default_value(),
@@ -168,7 +168,7 @@ impl FlagValues {
     /// A text's value.
     pub(crate) fn text(&self, name: &'static str) -> &str {
         match self.values.get(name) {
-            Some((Value::Text(text), _)) => text,
+            Some((ParsedFlagValue::Text(text), _)) => text,
             _ => flags::find(name).expect("a flag of the table").default,
         }
     }
@@ -176,20 +176,20 @@ impl FlagValues {
     /// A number's value.
     pub(crate) fn number(&self, name: &str) -> u64 {
         match self.value(name) {
-            Value::Number(number) => number,
+            ParsedFlagValue::Number(number) => number,
             other => unreachable!("--{name} is a number, not {other:?}"),
         }
     }
 
     /// A bool's value.
     pub(crate) fn bool(&self, name: &str) -> bool {
-        self.value(name) == Value::Bool(true)
+        self.value(name) == ParsedFlagValue::Bool(true)
     }
 
     /// A number's value, which may be below zero.
     pub(crate) fn signed(&self, name: &str) -> i64 {
         match self.value(name) {
-            Value::Signed(number) => number,
+            ParsedFlagValue::Signed(number) => number,
             other => unreachable!("--{name} is a number, not {other:?}"),
         }
     }
@@ -197,7 +197,7 @@ impl FlagValues {
     /// A span's value; below zero counts as zero.
     pub(crate) fn span(&self, name: &str) -> Duration {
         match self.value(name) {
-            Value::Span(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
+            ParsedFlagValue::Span(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
             other => unreachable!("--{name} is a span, not {other:?}"),
         }
     }
@@ -210,7 +210,7 @@ impl FlagValues {
     /// A list of URLs.
     pub(crate) fn urls(&self, name: &str) -> Vec<Url> {
         match self.value(name) {
-            Value::Urls(urls) => urls,
+            ParsedFlagValue::Urls(urls) => urls,
             other => unreachable!("--{name} is a list of URLs, not {other:?}"),
         }
     }
@@ -218,19 +218,21 @@ impl FlagValues {
     /// A list of words.
     pub(crate) fn words(&self, name: &str) -> Vec<String> {
         match self.value(name) {
-            Value::Words(words) => words,
+            ParsedFlagValue::Words(words) => words,
             other => unreachable!("--{name} is a list of words, not {other:?}"),
         }
     }
 }
 
 /// Values beside the default that also mean "nothing of the kind is wanted".
-fn turned_off(flag: &Flag, value: &Value) -> bool {
+fn turned_off(flag: &Flag, value: &ParsedFlagValue) -> bool {
     match (flag.name, value) {
         // etcd takes an empty list for "any".
-        ("host-whitelist" | "cors", Value::Words(words)) => words.iter().all(String::is_empty) || words.iter().any(|w| w == "*"),
-        ("auto-compaction-retention", Value::Text(text)) => matches!(text.as_str(), "" | "0" | "0s" | "0m" | "0h"),
-        (_, Value::Text(text)) => text.is_empty(),
+        ("host-whitelist" | "cors", ParsedFlagValue::Words(words)) => {
+            words.iter().all(String::is_empty) || words.iter().any(|w| w == "*")
+        }
+        ("auto-compaction-retention", ParsedFlagValue::Text(text)) => matches!(text.as_str(), "" | "0" | "0s" | "0m" | "0h"),
+        (_, ParsedFlagValue::Text(text)) => text.is_empty(),
         _ => false,
     }
 }

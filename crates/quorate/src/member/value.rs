@@ -5,7 +5,7 @@ use etcd::url::Url;
 
 /// A flag's value.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Value {
+pub(crate) enum ParsedFlagValue {
     /// [`FlagKind::Text`] and [`FlagKind::OneOf`].
     Text(String),
     /// [`FlagKind::Bool`].
@@ -26,29 +26,31 @@ pub(crate) enum Value {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ExpectedValue(pub(crate) String);
 
-impl Value {
+impl ParsedFlagValue {
     /// Reads `text` as a value of `kind`.
-    pub(crate) fn parse(kind: FlagKind, text: &str) -> Result<Value, ExpectedValue> {
+    pub(crate) fn parse(kind: FlagKind, text: &str) -> Result<ParsedFlagValue, ExpectedValue> {
         match kind {
-            FlagKind::Text => Ok(Value::Text(text.to_owned())),
-            FlagKind::Bool => bool(text).map(Value::Bool).ok_or_else(|| wanted("true or false")),
+            FlagKind::Text => Ok(ParsedFlagValue::Text(text.to_owned())),
+            FlagKind::Bool => bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| wanted("true or false")),
             FlagKind::Number(max) => match whole(text) {
-                Some(number) if number <= max => Ok(Value::Number(number)),
+                Some(number) if number <= max => Ok(ParsedFlagValue::Number(number)),
                 _ if max == u64::MAX => Err(wanted("a whole number")),
                 _ => Err(ExpectedValue(format!("a whole number from 0 to {max}"))),
             },
             FlagKind::Signed => {
                 let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
                 let number = whole(digits).and_then(|number| i64::try_from(number).ok());
-                number.map(|n| Value::Signed(if negative { -n } else { n })).ok_or_else(|| wanted("a whole number"))
+                number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| wanted("a whole number"))
             }
-            FlagKind::Span => span(text).map(Value::Span).ok_or_else(|| wanted("a span of time such as 100ms, 5s or 1h30m")),
-            FlagKind::Urls => urls(text).map(Value::Urls),
-            FlagKind::Words if text.is_empty() => Ok(Value::Words(Vec::new())),
-            FlagKind::Words => Ok(Value::Words(text.split(',').map(|word| word.trim().to_owned()).collect())),
+            FlagKind::Span => {
+                span(text).map(ParsedFlagValue::Span).ok_or_else(|| wanted("a span of time such as 100ms, 5s or 1h30m"))
+            }
+            FlagKind::Urls => urls(text).map(ParsedFlagValue::Urls),
+            FlagKind::Words if text.is_empty() => Ok(ParsedFlagValue::Words(Vec::new())),
+            FlagKind::Words => Ok(ParsedFlagValue::Words(text.split(',').map(|word| word.trim().to_owned()).collect())),
             // Go takes log levels in capitals, too.
             FlagKind::OneOf(words) => match words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
-                Some(word) => Ok(Value::Text((*word).to_owned())),
+                Some(word) => Ok(ParsedFlagValue::Text((*word).to_owned())),
                 None => Err(ExpectedValue(words.join(" or "))),
             },
         }
@@ -139,8 +141,8 @@ mod tests {
         {
             assert_eq!(whole(text), number, "{text}");
         }
-        assert!(Value::parse(FlagKind::Number(31), "32").is_err());
-        assert_eq!(Value::parse(FlagKind::Signed, "-7"), Ok(Value::Signed(-7)));
+        assert!(ParsedFlagValue::parse(FlagKind::Number(31), "32").is_err());
+        assert_eq!(ParsedFlagValue::parse(FlagKind::Signed, "-7"), Ok(ParsedFlagValue::Signed(-7)));
     }
 
     #[test]

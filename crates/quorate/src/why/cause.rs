@@ -6,7 +6,7 @@ mod process;
 
 use super::journals::Journals;
 use super::leader_period::LeaderPeriod;
-use ending::LeadershipEnd;
+use ending::LeadershipEndEvidence;
 use jiff::Timestamp;
 
 /// Why a member lost leadership, and since when no write could succeed, if that is known.
@@ -20,7 +20,7 @@ pub(super) struct Cause {
 }
 
 /// What the leader itself wrote down comes before what others made of it, and what explains more before what explains less.
-fn find(end: &LeadershipEnd<'_>) -> Option<Cause> {
+fn find(end: &LeadershipEndEvidence<'_>) -> Option<Cause> {
     let own = end.was_removed().or_else(|| end.all_were_down()).or_else(|| end.hung_disk()).or_else(|| end.stood_still());
     let own = own.or_else(|| end.was_stopped()).or_else(|| end.ended_by_itself()).or_else(|| end.handed_over());
     let found = own.or_else(|| end.died()).or_else(|| end.too_far_apart()).or_else(|| end.came_and_went());
@@ -30,7 +30,7 @@ fn find(end: &LeadershipEnd<'_>) -> Option<Cause> {
 impl Cause {
     /// Why `ended` gave way to `next`; without a next one, `None` means that there is no sign of an end.
     pub(super) fn of(journals: &Journals, ended: &LeaderPeriod, next: Option<&LeaderPeriod>) -> Option<Cause> {
-        let end = LeadershipEnd::find(journals, ended, next).filter(|end| next.is_some() || end.is_sure())?;
+        let end = LeadershipEndEvidence::find(journals, ended, next).filter(|end| next.is_some() || end.is_sure())?;
         find(&end).or_else(|| {
             next?;
             let sentence = format!("these journals do not say what became of {}", ended.leader);

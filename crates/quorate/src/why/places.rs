@@ -11,14 +11,14 @@ use std::path::{Path, PathBuf};
 const NAMES: [[&str; 2]; 2] = [["journal.old", "journal"], ["quorate.journal.old", "quorate.journal"]];
 
 /// A member's journal, from one place.
-struct Source {
+struct LoadedJournal {
     place: String,
     entries: Vec<Entry>,
 }
 
 /// The cluster that a journal belongs to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Cluster {
+enum ClusterIdentity {
     /// An etcd cluster has an id. A member of an earlier version does not say it.
     Etcd(Option<String>),
     /// An ensemble has none.
@@ -31,7 +31,7 @@ pub(super) fn read(places: &[PathBuf], tls: &cli::TlsArgs) -> Result<Vec<(Option
     let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
     let mut sources = Vec::new();
     if !urls.is_empty() {
-        sources.extend(running::ask(&urls, tls)?.into_iter().map(|(url, entries)| Source { place: url, entries }));
+        sources.extend(running::ask(&urls, tls)?.into_iter().map(|(url, entries)| LoadedJournal { place: url, entries }));
     }
     for place in places.iter().filter(|place| url(place).is_none()) {
         let journals = if place.is_dir() { journals(place) } else { vec![vec![place.clone()]] };
@@ -42,11 +42,11 @@ pub(super) fn read(places: &[PathBuf], tls: &cli::TlsArgs) -> Result<Vec<(Option
             sources.push(read_files(&files)?);
         }
     }
-    let mut clusters = BTreeMap::<Cluster, Vec<Source>>::new();
+    let mut clusters = BTreeMap::<ClusterIdentity, Vec<LoadedJournal>>::new();
     let only = only_cluster(&sources);
     for source in sources {
         let cluster = match cluster(&source.entries) {
-            Cluster::Etcd(None) => Cluster::Etcd(only.clone()),
+            ClusterIdentity::Etcd(None) => ClusterIdentity::Etcd(only.clone()),
             known => known,
         };
         clusters.entry(cluster).or_default().push(source);
@@ -54,7 +54,7 @@ pub(super) fn read(places: &[PathBuf], tls: &cli::TlsArgs) -> Result<Vec<(Option
     let several = clusters.len() > 1;
     let mut told = Vec::new();
     for (cluster, sources) in clusters {
-        if cluster == Cluster::ZooKeeper {
+        if cluster == ClusterIdentity::ZooKeeper {
             refuse_two_ensembles(&sources)?;
         }
         let journals = Journals::of(renumbered(sources));
@@ -63,7 +63,7 @@ pub(super) fn read(places: &[PathBuf], tls: &cli::TlsArgs) -> Result<Vec<(Option
     Ok(told)
 }
 
-fn read_files(files: &[PathBuf]) -> Result<Source, String> {
+fn read_files(files: &[PathBuf]) -> Result<LoadedJournal, String> {
     let mut journal = String::new();
     for file in files {
         let bytes = text::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
@@ -74,7 +74,7 @@ fn read_files(files: &[PathBuf]) -> Result<Source, String> {
         journal += &read;
     }
     let place = files.last().map_or_else(String::new, |file| file.display().to_string());
-    Ok(Source { place, entries: parse(&journal) })
+    Ok(LoadedJournal { place, entries: parse(&journal) })
 }
 
 /// The URL of a running member, if that is what was given.
@@ -104,37 +104,39 @@ fn journals(folder: &Path) -> Vec<Vec<PathBuf>> {
     within.into_iter().filter(is_copy).map(|file| vec![file]).collect()
 }
 
-fn cluster(entries: &[Entry]) -> Cluster {
+fn cluster(entries: &[Entry]) -> ClusterIdentity {
     if entries.iter().any(|entry| entry.member.starts_with("server ")) {
-        return Cluster::ZooKeeper;
+        return ClusterIdentity::ZooKeeper;
     }
     let id = |entry: &Entry| Some(entry.text.strip_prefix("began in cluster ")?.split(',').next()?.to_owned());
-    Cluster::Etcd(entries.iter().rev().find_map(id))
+    ClusterIdentity::Etcd(entries.iter().rev().find_map(id))
 }
 
 /// The id of the etcd cluster, if there is but one.
-fn only_cluster(sources: &[Source]) -> Option<String> {
-    let ids: BTreeSet<String> =
-        sources.iter().filter_map(|source| if let Cluster::Etcd(id) = cluster(&source.entries) { id } else { None }).collect();
+fn only_cluster(sources: &[LoadedJournal]) -> Option<String> {
+    let ids: BTreeSet<String> = sources
+        .iter()
+        .filter_map(|source| if let ClusterIdentity::Etcd(id) = cluster(&source.entries) { id } else { None })
+        .collect();
     ids.into_iter().next_back().filter(|only| sources.iter().all(|source| !is_of_another(source, only)))
 }
 
-fn is_of_another(source: &Source, id: &str) -> bool {
-    matches!(cluster(&source.entries), Cluster::Etcd(Some(other)) if other != id)
+fn is_of_another(source: &LoadedJournal, id: &str) -> bool {
+    matches!(cluster(&source.entries), ClusterIdentity::Etcd(Some(other)) if other != id)
 }
 
-fn name(cluster: &Cluster, journals: &Journals) -> String {
+fn name(cluster: &ClusterIdentity, journals: &Journals) -> String {
     let members = journals.members().collect::<Vec<_>>().join(", ");
     match cluster {
-        Cluster::Etcd(Some(id)) => format!("etcd cluster {id} ({members})"),
-        Cluster::Etcd(None) => format!("an etcd cluster ({members})"),
-        Cluster::ZooKeeper => format!("ZooKeeper ensemble ({members})"),
+        ClusterIdentity::Etcd(Some(id)) => format!("etcd cluster {id} ({members})"),
+        ClusterIdentity::Etcd(None) => format!("an etcd cluster ({members})"),
+        ClusterIdentity::ZooKeeper => format!("ZooKeeper ensemble ({members})"),
     }
 }
 
 /// Servers of ZooKeeper have numbers for names, and each ensemble has a server 1. If two journals of one server share nothing and overlap, no story
 /// can be made of both.
-fn refuse_two_ensembles(sources: &[Source]) -> Result<(), String> {
+fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
     for (place, one) in sources.iter().enumerate() {
         for other in &sources[place + 1..] {
             let (Some(begin), Some(first)) = (one.entries.first(), other.entries.first()) else { continue };
@@ -154,7 +156,7 @@ fn refuse_two_ensembles(sources: &[Source]) -> Result<(), String> {
 }
 
 /// All entries, each clock with a number of its own.
-fn renumbered(sources: Vec<Source>) -> Vec<Entry> {
+fn renumbered(sources: Vec<LoadedJournal>) -> Vec<Entry> {
     let (mut all, mut used) = (Vec::new(), 0);
     for source in sources {
         let most = source.entries.iter().map(|entry| entry.clock).max().unwrap_or(0);

@@ -6,7 +6,7 @@ use super::reconfig::{ReconfigRequest, for_clients};
 use super::{access, quota, show};
 use bytes::Bytes;
 use std::io::{Read, Write};
-use znodes::{Acl, Answer, CreateMode, ErrorCode, Id, Op, OpAnswer, Permissions};
+use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, Op, OpResponse, Permissions};
 use zookeeper::client::Reply;
 use zookeeper::opcode;
 
@@ -186,19 +186,19 @@ async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: 
     let ops: Vec<Op> = operations.iter().chain(&read).map(write_of).collect();
     let paths: Vec<String> = ops.iter().map(|op| path_of(op).to_owned()).collect();
     let reply = connection.write(Op::Multi(ops)).await.map_err(at("multi"))?;
-    let Reply::Answer(Answer::Multi(answers)) = reply else {
+    let Reply::Answer(OpResponse::Multi(answers)) = reply else {
         return Err(Failure::Told(format!("multi: {}", super::calls::STRANGE)));
     };
     // Those before the one that failed have the code 0, those after it that of an inconsistency (Java: `DataTree.processTxn`).
-    let failed = answers.iter().position(|answer| matches!(answer, OpAnswer::Failed { code } if *code != 0));
+    let failed = answers.iter().position(|answer| matches!(answer, MultiOpResult::Failed { code } if *code != 0));
     if let Some(index) = failed
-        && let OpAnswer::Failed { code } = answers[index]
+        && let MultiOpResult::Failed { code } = answers[index]
     {
         let path = paths.get(index).map_or("", String::as_str);
         return Err(Failure::Told(format!("operation {} ({path}): {}; nothing was done", index + 1, show::error(code))));
     }
     let created = answers.into_iter().filter_map(|answer| match answer {
-        OpAnswer::Done { answer: Answer::Created { path, .. }, .. } => Some(path),
+        MultiOpResult::Done { answer: OpResponse::Created { path, .. }, .. } => Some(path),
         _ => None,
     });
     print(&show::names(&created.collect::<Vec<_>>(), reach.json))

@@ -2,30 +2,30 @@
 
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;
-use znodes::{Acl, Answer, ClientInfo, ErrorCode, Op, ReadOp, Reconfig, Stat};
-use zookeeper::client::{ClientRequest, Reply};
+use znodes::{Acl, ClientInfo, ErrorCode, Op, OpResponse, QueryOp, Reconfig, Stat};
+use zookeeper::client::{Reply, RequestBody};
 use zookeeper::opcode;
 
 impl Connection {
     /// `None`: there is no such node.
     pub(super) async fn exists(&mut self, path: &str, watch: bool) -> Result<Option<Stat>, ClientError> {
-        match self.read(ReadOp::Exists { path: path.to_owned() }, watch).await {
+        match self.read(QueryOp::Exists { path: path.to_owned() }, watch).await {
             Err(ClientError::Refused(code)) if code == ErrorCode::NoNode.number() => Ok(None),
             reply => stat(reply?).map(Some),
         }
     }
 
     pub(super) async fn data(&mut self, path: &str, watch: bool) -> Result<(Option<Bytes>, Stat), ClientError> {
-        match self.read(ReadOp::GetData { path: path.to_owned() }, watch).await? {
-            Reply::Answer(Answer::Data { data, stat }) => Ok((data, stat)),
+        match self.read(QueryOp::GetData { path: path.to_owned() }, watch).await? {
+            Reply::Answer(OpResponse::Data { data, stat }) => Ok((data, stat)),
             _ => Err(strange()),
         }
     }
 
     /// In the order of their names.
     pub(super) async fn children(&mut self, path: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
-        match self.read(ReadOp::GetChildren { path: path.to_owned() }, watch).await? {
-            Reply::Answer(Answer::Children { mut children, stat }) => {
+        match self.read(QueryOp::GetChildren { path: path.to_owned() }, watch).await? {
+            Reply::Answer(OpResponse::Children { mut children, stat }) => {
                 children.sort();
                 Ok((children, stat))
             }
@@ -47,8 +47,8 @@ impl Connection {
     }
 
     pub(super) async fn acl(&mut self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
-        match self.read(ReadOp::GetAcl { path: path.to_owned() }, false).await? {
-            Reply::Answer(Answer::Acl { acl, stat }) => Ok((acl, stat)),
+        match self.read(QueryOp::GetAcl { path: path.to_owned() }, false).await? {
+            Reply::Answer(OpResponse::Acl { acl, stat }) => Ok((acl, stat)),
             _ => Err(strange()),
         }
     }
@@ -61,7 +61,7 @@ impl Connection {
     /// The path of the new node.
     pub(super) async fn create(&mut self, op: Op) -> Result<String, ClientError> {
         match self.write(op).await? {
-            Reply::Answer(Answer::Created { path, .. }) => Ok(path),
+            Reply::Answer(OpResponse::Created { path, .. }) => Ok(path),
             _ => Err(strange()),
         }
     }
@@ -71,21 +71,21 @@ impl Connection {
     }
 
     pub(super) async fn who_am_i(&mut self) -> Result<Vec<ClientInfo>, ClientError> {
-        match self.read(ReadOp::WhoAmI, false).await? {
-            Reply::Answer(Answer::Who(who)) => Ok(who),
+        match self.read(QueryOp::WhoAmI, false).await? {
+            Reply::Answer(OpResponse::Who(who)) => Ok(who),
             _ => Err(strange()),
         }
     }
 
     pub(super) async fn authenticate(&mut self, scheme: &str, credentials: Option<Bytes>) -> Result<(), ClientError> {
-        let request = ClientRequest::Auth { scheme: scheme.to_owned(), auth: credentials };
+        let request = RequestBody::Auth { scheme: scheme.to_owned(), auth: credentials };
         self.request(opcode::AUTH, request).await.map(|_| ())
     }
 
     /// The new list of servers.
     pub(super) async fn reconfigure(&mut self, change: Reconfig) -> Result<(Bytes, Stat), ClientError> {
-        match self.request(opcode::RECONFIG, ClientRequest::Reconfig(change)).await? {
-            Reply::Answer(Answer::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
+        match self.request(opcode::RECONFIG, RequestBody::Reconfig(change)).await? {
+            Reply::Answer(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
             _ => Err(strange()),
         }
     }
@@ -93,7 +93,7 @@ impl Connection {
 
 fn stat(reply: Reply) -> Result<Stat, ClientError> {
     match reply {
-        Reply::Answer(Answer::Stat(stat)) => Ok(stat),
+        Reply::Answer(OpResponse::Stat(stat)) => Ok(stat),
         _ => Err(strange()),
     }
 }

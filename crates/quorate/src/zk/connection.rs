@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use znodes::{Op, ReadOp, WatchEventKind};
-use zookeeper::client::{self, Call, ClientRequest, ConnectRequest, ConnectResponse, Incoming, Reply};
+use znodes::{Op, QueryOp, WatchEventKind};
+use zookeeper::client::{self, ConnectRequest, ConnectResponse, Incoming, Reply, RequestBody, RequestWithHeader};
 
 /// Replies may be as long as a server likes to make them: nodes of many children.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
@@ -116,24 +116,24 @@ impl Connection {
 
     /// Writes, and waits for the answer.
     pub(crate) async fn write(&mut self, op: Op) -> Result<Reply, ClientError> {
-        let call = Call::write(self.xid(), op);
+        let call = RequestWithHeader::write(self.xid(), op);
         self.ask(call).await
     }
 
     /// Reads, and waits for the answer.
-    pub(crate) async fn read(&mut self, op: ReadOp, watch: bool) -> Result<Reply, ClientError> {
-        let call = Call::read(self.xid(), op, watch);
+    pub(crate) async fn read(&mut self, op: QueryOp, watch: bool) -> Result<Reply, ClientError> {
+        let call = RequestWithHeader::read(self.xid(), op, watch);
         self.ask(call).await
     }
 
     /// Asks for something else, and waits for the answer. The operation's number is `op`.
-    pub(crate) async fn request(&mut self, op: i32, request: ClientRequest) -> Result<Reply, ClientError> {
-        let call = Call { xid: self.xid(), op, request };
+    pub(crate) async fn request(&mut self, op: i32, request: RequestBody) -> Result<Reply, ClientError> {
+        let call = RequestWithHeader { xid: self.xid(), op, request };
         self.ask(call).await
     }
 
     /// Sends all calls at once, and returns the answer to each, in their order. It gives them their xids.
-    pub(crate) async fn many(&mut self, calls: &mut [Call]) -> Result<Vec<Result<Reply, i32>>, ClientError> {
+    pub(crate) async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<Reply, i32>>, ClientError> {
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
             call.xid = self.xid();
@@ -169,7 +169,8 @@ impl Connection {
                 Ok(frame) => _ = self.take(&frame?, None)?,
                 Err(_) if self.pings > 1 => return Err(ClientError::Connection(SILENT.to_owned())),
                 Err(_) => {
-                    let ping = Call { xid: client::xid::PING, op: zookeeper::opcode::PING, request: ClientRequest::Ping };
+                    let ping =
+                        RequestWithHeader { xid: client::xid::PING, op: zookeeper::opcode::PING, request: RequestBody::Ping };
                     let mut out = BytesMut::new();
                     ping.encode(&mut out);
                     self.send(&out).await?;
@@ -230,7 +231,7 @@ impl Connection {
         xid
     }
 
-    async fn ask(&mut self, call: Call) -> Result<Reply, ClientError> {
+    async fn ask(&mut self, call: RequestWithHeader) -> Result<Reply, ClientError> {
         let mut replies = self.many(&mut [call]).await?;
         replies.pop().expect("one for each call").map_err(ClientError::Refused)
     }
@@ -263,7 +264,7 @@ impl Connection {
     }
 
     /// Takes in what the server says. The answer to `call` is returned.
-    fn take(&mut self, frame: &Bytes, call: Option<&Call>) -> Result<Option<Result<Reply, i32>>, ClientError> {
+    fn take(&mut self, frame: &Bytes, call: Option<&RequestWithHeader>) -> Result<Option<Result<Reply, i32>>, ClientError> {
         let operation = |xid| call.filter(|call| call.xid == xid).map(|call| call.op);
         match client::decode(frame, operation).map_err(|what| ClientError::Connection(what.to_string()))? {
             Incoming::Event { zxid, event, path } => {

@@ -28,8 +28,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tally::CopyProgress;
 use tokio::time::{sleep, timeout};
-use znodes::{Answer, CreateMode, ErrorCode, ReadOp};
-use zookeeper::client::{Call, Reply};
+use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
+use zookeeper::client::{Reply, RequestWithHeader};
 
 /// If the target still differs after this many passes, another client is writing to it.
 const PASSES_MAX: usize = 10;
@@ -42,7 +42,7 @@ const CHANGES_MAX: usize = 1_000_000;
 
 /// The purpose of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum CompareMode {
+enum CopyMode {
     /// To find what the target has already and the source has not.
     Check,
     /// To tell what would be written.
@@ -63,7 +63,7 @@ enum CounterPolicy {
 struct Copier {
     source: TreeClient,
     target: TreeClient,
-    purpose: CompareMode,
+    purpose: CopyMode,
     /// Whether nodes that only the target has are deleted.
     deletes: bool,
     counting: CounterPolicy,
@@ -96,7 +96,7 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
     let mut copier = Copier {
         source,
         target,
-        purpose: CompareMode::Check,
+        purpose: CopyMode::Check,
         deletes: options.delete,
         counting: CounterPolicy::Leave,
         lacks_ttl: false,
@@ -147,16 +147,19 @@ impl Copier {
 
     /// Whether both sides are the same ensemble, whatever its servers are called: a node was born once.
     async fn is_one_ensemble(&mut self) -> Result<bool, String> {
-        let list = ReadOp::GetChildren { path: "/".to_owned() };
-        let said = self.source.ask(&mut [Call::read(0, list, false)]).await?;
-        let Some(Ok(Reply::Answer(Answer::Children { children, .. }))) = said.into_iter().next() else { return Ok(false) };
+        let list = QueryOp::GetChildren { path: "/".to_owned() };
+        let said = self.source.ask(&mut [RequestWithHeader::read(0, list, false)]).await?;
+        let Some(Ok(Reply::Answer(OpResponse::Children { children, .. }))) = said.into_iter().next() else { return Ok(false) };
         // Some may go meanwhile.
         let some: Vec<String> = children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
-        let ask =
-            || some.iter().map(|name| Call::read(0, ReadOp::Exists { path: format!("/{name}") }, false)).collect::<Vec<_>>();
+        let ask = || {
+            some.iter()
+                .map(|name| RequestWithHeader::read(0, QueryOp::Exists { path: format!("/{name}") }, false))
+                .collect::<Vec<_>>()
+        };
         let (here, there) = (self.source.ask(&mut ask()).await?, self.target.ask(&mut ask()).await?);
         Ok(here.iter().zip(&there).any(|said| match said {
-            (Ok(Reply::Answer(Answer::Stat(here))), Ok(Reply::Answer(Answer::Stat(there)))) => {
+            (Ok(Reply::Answer(OpResponse::Stat(here))), Ok(Reply::Answer(OpResponse::Stat(there)))) => {
                 (here.czxid, here.ctime) == (there.czxid, there.ctime)
             }
             _ => false,
@@ -169,11 +172,11 @@ impl Copier {
             self.tally.conflict()?;
         }
         if options.dry_run {
-            self.purpose = CompareMode::Rehearse;
+            self.purpose = CopyMode::Rehearse;
             self.tally.begin_pass();
             return self.walk().await;
         }
-        self.purpose = CompareMode::Copy;
+        self.purpose = CopyMode::Copy;
         self.make_way().await?;
         if options.follow {
             self.settle(false).await?;
@@ -193,7 +196,7 @@ impl Copier {
         let top = self.target.at("");
         let above = top.match_indices('/').map(|(end, _)| &top[..end]).filter(|path| !path.is_empty());
         let create = |path| actions::node(path, Bytes::new(), CreateMode::Persistent { sequential: false });
-        let mut calls: Vec<Call> = above.map(|path| Call::write(0, create(path))).collect();
+        let mut calls: Vec<RequestWithHeader> = above.map(|path| RequestWithHeader::write(0, create(path))).collect();
         for said in self.target.ask(&mut calls).await? {
             if let Err(refusal) = said
                 && !refusal.is(ErrorCode::NodeExists)

@@ -1,6 +1,6 @@
 //! Connects to a server in plaintext or with TLS.
 
-use crate::client::DevFiles;
+use crate::client::DevTlsFiles;
 use clap::Args;
 use std::io;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ pub(crate) struct ZkTlsArgs {
 
 impl ZkTlsArgs {
     /// With the certificates of a cluster that was started here.
-    pub(crate) fn with(DevFiles { cacert, cert, key }: DevFiles) -> ZkTlsArgs {
+    pub(crate) fn with(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
         ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 

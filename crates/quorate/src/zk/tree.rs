@@ -7,8 +7,8 @@ use super::{connect_after, show};
 use std::collections::BTreeSet;
 use std::slice;
 use std::time::Duration;
-use znodes::{AddMode, ErrorCode, ReadOp};
-use zookeeper::client::{Call, ClientRequest, Reply};
+use znodes::{AddMode, ErrorCode, QueryOp};
+use zookeeper::client::{Reply, RequestBody, RequestWithHeader};
 use zookeeper::opcode;
 
 /// How long to look for a server after one was lost: an election takes some seconds.
@@ -20,27 +20,27 @@ const LOSSES_MAX: usize = 3;
 
 /// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Refusal {
+pub(super) enum TreeRequestError {
     /// By the server.
     Code(i32),
     /// Each server closes the connection when it gets this request, or cannot be understood.
     Lost(String),
 }
 
-impl Refusal {
+impl TreeRequestError {
     pub(super) fn is(&self, code: ErrorCode) -> bool {
-        *self == Refusal::Code(code.number())
+        *self == TreeRequestError::Code(code.number())
     }
 
     pub(super) fn sentence(&self) -> String {
         match self {
-            Refusal::Code(code) => show::error(*code),
-            Refusal::Lost(why) => why.clone(),
+            TreeRequestError::Code(code) => show::error(*code),
+            TreeRequestError::Lost(why) => why.clone(),
         }
     }
 }
 
-pub(super) type ServerReply = Result<Reply, Refusal>;
+pub(super) type ServerReply = Result<Reply, TreeRequestError>;
 
 pub(super) struct TreeClient {
     place: ConnectString,
@@ -102,7 +102,7 @@ impl TreeClient {
     }
 
     /// Asks for all at once, and again if a server goes away: so a write may be done twice. An error means that no server serves.
-    pub(super) async fn ask(&mut self, calls: &mut [Call]) -> Result<Vec<ServerReply>, String> {
+    pub(super) async fn ask(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>, String> {
         if calls.is_empty() {
             return Ok(Vec::new());
         }
@@ -114,14 +114,18 @@ impl TreeClient {
         for call in calls {
             match self.attempt(slice::from_mut(call), LOSSES_MAX).await? {
                 Ok(one) => said.extend(one),
-                Err(why) => said.push(Err(Refusal::Lost(why))),
+                Err(why) => said.push(Err(TreeRequestError::Lost(why))),
             }
         }
         Ok(said)
     }
 
     /// The inner error says why connections were lost, all of `times`.
-    async fn attempt(&mut self, calls: &mut [Call], times: usize) -> Result<Result<Vec<ServerReply>, String>, String> {
+    async fn attempt(
+        &mut self,
+        calls: &mut [RequestWithHeader],
+        times: usize,
+    ) -> Result<Result<Vec<ServerReply>, String>, String> {
         let mut last = String::new();
         for _ in 0..times {
             let connection = self.connection().await?;
@@ -129,7 +133,7 @@ impl TreeClient {
                 Ok(replies) if !replies.iter().any(has_ended) => {
                     let seen = connection.seen();
                     self.seen = self.seen.max(seen);
-                    return Ok(Ok(replies.into_iter().map(|reply| reply.map_err(Refusal::Code)).collect()));
+                    return Ok(Ok(replies.into_iter().map(|reply| reply.map_err(TreeRequestError::Code)).collect()));
                 }
                 Ok(_) => "the session ended".clone_into(&mut last),
                 Err(ClientError::Connection(why)) => last = why,
@@ -143,13 +147,13 @@ impl TreeClient {
     /// Waits until the server has all that its leader has.
     pub(super) async fn sync(&mut self) -> Result<(), String> {
         let path = Some(self.at(""));
-        self.ask(&mut [Call::read(0, ReadOp::Sync { path }, false)]).await.map(|_| ())
+        self.ask(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)]).await.map(|_| ())
     }
 
     /// Watches all nodes until the connection is lost. False: the server is older than 3.6 and cannot.
     pub(super) async fn watch(&mut self) -> Result<bool, String> {
-        let request = ClientRequest::AddWatch { path: self.at(""), mode: AddMode::PersistentRecursive };
-        let said = self.ask(&mut [Call { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
+        let request = RequestBody::AddWatch { path: self.at(""), mode: AddMode::PersistentRecursive };
+        let said = self.ask(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
         match said.first() {
             Some(Err(refusal)) if refusal.is(ErrorCode::Unimplemented) => Ok(false),
             Some(Err(refusal)) => Err(format!("{}: {}", self.place, refusal.sentence())),

@@ -8,8 +8,8 @@ use super::connection::{ClientError, Connection, Session};
 use super::options::ConnectionArgs;
 use super::{SESSION, connect, connect_after, show};
 use std::collections::VecDeque;
-use znodes::{AddMode, Answer, ReadOp, Stat, WatchEventKind};
-use zookeeper::client::{Call, ClientRequest, Reply};
+use znodes::{AddMode, OpResponse, QueryOp, Stat, WatchEventKind};
+use zookeeper::client::{Reply, RequestBody, RequestWithHeader};
 use zookeeper::opcode;
 
 /// Nodes that are asked for at once.
@@ -39,7 +39,7 @@ pub(super) async fn watch(reach: &ConnectionArgs, path: &str, recursive: bool) -
 /// Sets the watch. It tells of transactions after the one that is returned.
 async fn begin(connection: &mut Connection, path: &str, recursive: bool) -> Result<(i64, Option<Stat>), ClientError> {
     let mode = if recursive { AddMode::PersistentRecursive } else { AddMode::Persistent };
-    connection.request(opcode::ADD_WATCH, ClientRequest::AddWatch { path: path.to_owned(), mode }).await?;
+    connection.request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.to_owned(), mode }).await?;
     let since = connection.seen();
     Ok((since, connection.exists(path, false).await?))
 }
@@ -73,7 +73,7 @@ async fn go_on(
         let found = match begin(&mut connection, path, recursive).await {
             Ok((_, None)) => Ok(if *is_there { vec![(WatchEventKind::Deleted, path.to_owned())] } else { Vec::new() }),
             Ok((since, Some(stat))) => {
-                let meanwhile = UnwatchedTxns { after: seen, until: since };
+                let meanwhile = UnwatchedZxidRange { after: seen, until: since };
                 let mut changes = Vec::new();
                 if *is_there && meanwhile.has(stat.czxid) {
                     changes.push((WatchEventKind::Deleted, path.to_owned()));
@@ -96,12 +96,12 @@ async fn go_on(
 }
 
 /// A range of transactions that no watch has reported.
-struct UnwatchedTxns {
+struct UnwatchedZxidRange {
     after: i64,
     until: i64,
 }
 
-impl UnwatchedTxns {
+impl UnwatchedZxidRange {
     fn has(&self, zxid: i64) -> bool {
         self.after < zxid && zxid <= self.until
     }
@@ -113,7 +113,7 @@ async fn changed(
     top: &str,
     stat: Stat,
     recursive: bool,
-    meanwhile: &UnwatchedTxns,
+    meanwhile: &UnwatchedZxidRange,
 ) -> Result<Vec<(WatchEventKind, String)>, ClientError> {
     let mut changes = Vec::new();
     let mut found = VecDeque::from([(top.to_owned(), stat)]);
@@ -126,10 +126,10 @@ async fn changed(
         }
         while found.is_empty() && !names.is_empty() {
             let some = names.split_off(names.len().saturating_sub(NODES));
-            let ask = |path: &String| Call::read(0, ReadOp::Exists { path: path.clone() }, false);
+            let ask = |path: &String| RequestWithHeader::read(0, QueryOp::Exists { path: path.clone() }, false);
             let replies = connection.many(&mut some.iter().map(ask).collect::<Vec<_>>()).await?;
             found.extend(some.into_iter().zip(replies).filter_map(|(path, reply)| match reply {
-                Ok(Reply::Answer(Answer::Stat(stat))) => Some((path, stat)),
+                Ok(Reply::Answer(OpResponse::Stat(stat))) => Some((path, stat)),
                 _ => None,
             }));
         }
@@ -137,7 +137,7 @@ async fn changed(
     Ok(changes)
 }
 
-fn changes_of(path: &str, stat: &Stat, meanwhile: &UnwatchedTxns) -> Vec<(WatchEventKind, String)> {
+fn changes_of(path: &str, stat: &Stat, meanwhile: &UnwatchedZxidRange) -> Vec<(WatchEventKind, String)> {
     let changes = [
         (WatchEventKind::Created, meanwhile.has(stat.czxid)),
         (WatchEventKind::DataChanged, meanwhile.has(stat.mzxid) && stat.mzxid != stat.czxid),

@@ -4,7 +4,7 @@ use super::fault::Fault;
 use super::keys;
 use super::sources::KeyValues;
 use std::path::{Path, PathBuf};
-use tls::{KeyPair, KeyStoreOptions, Password, ProtocolSettings, Settings, StoreKind};
+use tls::{KeyPair, KeyStoreOptions, PasswordSource, ProtocolSettings, Settings, StoreKind};
 use zookeeper_server::{ClientTls, PeerTls, PeerTlsUse};
 
 /// The prefix of the TLS keys, for clients or between servers.
@@ -114,9 +114,9 @@ fn store(given: &KeyValues, side: TlsKeyPrefix, which: &str) -> Result<Option<(P
         kind => known(kind).ok_or_else(|| given.wrong(key("type"), "should be PEM, JKS or PKCS12"))?,
     };
     let password = match (given.text(key("passwordPath")), given.text(key("password"))) {
-        ("", "") => Password::None,
-        ("", password) => Password::Text(password.to_owned()),
-        (path, _) => Password::File(path.into()),
+        ("", "") => PasswordSource::None,
+        ("", password) => PasswordSource::Text(password.to_owned()),
+        (path, _) => PasswordSource::File(path.into()),
     };
     Ok(Some((path, KeyStoreOptions { kind, password })))
 }

@@ -5,7 +5,7 @@ mod table;
 mod words;
 
 use crate::args::Args;
-use crate::members::Members;
+use crate::members::JointConfiguration;
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use words::ContextNames;
 pub struct Raft;
 
 /// Both configurations, while there are two. The leader ends that by itself.
-fn joint(members: &Members) -> Option<Joint> {
+fn joint(members: &JointConfiguration) -> Option<Joint> {
     (!members.old.is_empty()).then(|| Joint::new(members.old.clone(), members.new.clone()).ended_by(Bytes::from("end")))
 }
 
@@ -64,14 +64,19 @@ impl Protocol for Raft {
         core
     }
 
-    fn reconfigure(core: &mut raft::Raft, now: Instant, members: &Members, out: &mut Vec<Output<Message, raft::Decision>>) {
+    fn reconfigure(
+        core: &mut raft::Raft,
+        now: Instant,
+        members: &JointConfiguration,
+        out: &mut Vec<Output<Message, raft::Decision>>,
+    ) {
         match joint(members) {
             Some(joint) => core.reconfigure_jointly(now, joint, out),
             None => core.reconfigure(now, members.new.clone(), out),
         }
     }
 
-    fn resume(core: &mut raft::Raft, members: &Members) {
+    fn resume(core: &mut raft::Raft, members: &JointConfiguration) {
         if let Some(joint) = joint(members) {
             core.resume_joint(joint);
         }

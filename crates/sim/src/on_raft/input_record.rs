@@ -7,7 +7,7 @@ use raft::{Body, Message};
 
 /// What the checker needs from an input after the step has consumed it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum InputRecord {
+pub(crate) enum InputSummary {
     /// A message from a member.
     Received {
         /// The sender's index.
@@ -62,9 +62,9 @@ impl ContextHash {
     }
 }
 
-pub(super) fn input_record(input: &Input<Message>) -> InputRecord {
+pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
     match input {
-        Input::Receive { from, message } => InputRecord::Received {
+        Input::Receive { from, message } => InputSummary::Received {
             from: member_index(*from),
             term: message.term,
             message: match &message.body {
@@ -76,13 +76,13 @@ pub(super) fn input_record(input: &Input<Message>) -> InputRecord {
             },
         },
         Input::Connected { peer, incarnation, .. } => {
-            InputRecord::Connected { peer: member_index(*peer), incarnation: *incarnation }
+            InputSummary::Connected { peer: member_index(*peer), incarnation: *incarnation }
         }
-        Input::Read { id } => InputRecord::Read(*id),
+        Input::Read { id } => InputSummary::Read(*id),
         Input::SnapshotArrived { message: Message { body: Body::InstallSnapshot { snapshot }, .. }, .. } => {
-            InputRecord::SnapshotArrived(snapshot.position)
+            InputSummary::SnapshotArrived(snapshot.position)
         }
-        Input::Installed { snapshot } => InputRecord::SnapshotInstalled(snapshot.position),
-        _ => InputRecord::Other,
+        Input::Installed { snapshot } => InputSummary::SnapshotInstalled(snapshot.position),
+        _ => InputSummary::Other,
     }
 }

@@ -40,7 +40,7 @@ pub(super) type LinkGeneration = (u64, u64);
 
 /// Messages travel on two streams that do not wait for each other, as between etcd members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Stream {
+pub(super) enum StreamKind {
     /// Appends.
     Appends,
     /// Everything else.

@@ -29,7 +29,7 @@ use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, ResponseOf, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
 use consensus::{Chance, Configuration, Entry, Input, Instant, Link, NodeId, Position, Promise, SmallMap, Snapshot};
-use input_record::InputRecord;
+use input_record::InputSummary;
 use links::{LinkEvent, Links};
 use machine_storage::MachineStorage;
 use raft::Message;
@@ -123,7 +123,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     type Machine = S::Machine;
     type Clients = S::Clients;
     type Config = raft::Config;
-    type InputRecord = InputRecord;
+    type InputSummary = InputSummary;
     type ProtocolRecord = ProtocolRecord;
     type ProtocolMemberRecord = ProtocolMemberRecord;
     type Links = Links;
@@ -395,7 +395,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         ProtocolMemberRecord::new(members)
     }
 
-    fn input_record(input: &Input<Message>) -> InputRecord {
+    fn input_record(input: &Input<Message>) -> InputSummary {
         input_record::input_record(input)
     }
 
@@ -403,7 +403,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         checker: &mut Checker<Raft<S>>,
         member: usize,
         now: Instant,
-        input_record: InputRecord,
+        input_record: InputSummary,
         outputs: &[CoreOutput<Raft<S>>],
         core: &raft::Raft,
     ) {

@@ -2,7 +2,7 @@
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
-use crate::on_raft::input_record::{InputRecord, MessageRecord};
+use crate::on_raft::input_record::{InputSummary, MessageRecord};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Consensus, Instant, NodeId, Output, Role};
 use raft::{Body, Decision, Message, Refusal, VoteKind};
@@ -13,13 +13,13 @@ impl<S: Stack> Checker<Raft<S>> {
         &mut self,
         member: usize,
         now: Instant,
-        input_record: InputRecord,
+        input_record: InputSummary,
         outputs: &[Output<Message, Decision>],
         raft: &raft::Raft,
     ) {
         let was_away = |output: &Output<Message, Decision>| matches!(output, Output::Explain(Decision::WasAway { .. }));
         self.note_step(member, now, outputs.iter().any(was_away));
-        if let InputRecord::SnapshotArrived(position) = input_record {
+        if let InputSummary::SnapshotArrived(position) = input_record {
             self.check_snapshot_taken(member, position, outputs, raft);
         }
         let record = &mut self.members[member];
@@ -31,7 +31,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 Output::Persist(persist) => self.on_persist(member, persist),
                 Output::Send { to, message } => self.on_send(member, *to, message),
                 Output::ChangeRole { epoch, role } => self.on_role(member, now, *epoch, *role),
-                Output::ReadReady { id } if matches!(input_record, InputRecord::Read(asked) if asked == *id) => {
+                Output::ReadReady { id } if matches!(input_record, InputSummary::Read(asked) if asked == *id) => {
                     self.check_lease_read(member)
                 }
                 Output::InstallSnapshot { snapshot, .. } => {
@@ -48,7 +48,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 _ => {}
             }
         }
-        if let InputRecord::Received { from, term, message: MessageRecord::HeartbeatAck(context) } = input_record
+        if let InputSummary::Received { from, term, message: MessageRecord::HeartbeatAck(context) } = input_record
             && term == self.members[member].term
         {
             // Only now: messages that were due before this input may have used the context once more.
@@ -60,16 +60,16 @@ impl<S: Stack> Checker<Raft<S>> {
         }
         if self.members[member].is_leader() {
             self.check_quorum_heard(member, now);
-            if matches!(input_record, InputRecord::Received { .. }) {
+            if matches!(input_record, InputSummary::Received { .. }) {
                 self.check_progress(member, raft);
             }
         }
     }
 
-    fn on_input(&mut self, member: usize, now: Instant, input_record: InputRecord) {
+    fn on_input(&mut self, member: usize, now: Instant, input_record: InputSummary) {
         let record = &mut self.members[member];
         match input_record {
-            InputRecord::Received { from, term, message } => {
+            InputSummary::Received { from, term, message } => {
                 if record.is_leader() && term == record.term {
                     record.protocol.last_heard[from] = now;
                 }
@@ -81,16 +81,16 @@ impl<S: Stack> Checker<Raft<S>> {
                     MessageRecord::HeartbeatAck(_) | MessageRecord::Other => {}
                 }
             }
-            InputRecord::SnapshotInstalled(position) => {
+            InputSummary::SnapshotInstalled(position) => {
                 record.protocol.before_snapshot = None;
                 self.on_installed(member, position);
             }
             // The other member has restarted: the leader may forget what it knew about it.
-            InputRecord::Connected { peer, incarnation } if record.protocol.linked_incarnations[peer] != incarnation => {
+            InputSummary::Connected { peer, incarnation } if record.protocol.linked_incarnations[peer] != incarnation => {
                 record.protocol.linked_incarnations[peer] = incarnation;
                 record.protocol.matched[peer] = 0;
             }
-            InputRecord::Connected { .. } | InputRecord::Read(_) | InputRecord::SnapshotArrived(_) | InputRecord::Other => {}
+            InputSummary::Connected { .. } | InputSummary::Read(_) | InputSummary::SnapshotArrived(_) | InputSummary::Other => {}
         }
     }
 

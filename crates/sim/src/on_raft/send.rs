@@ -3,7 +3,7 @@
 use crate::fault::Fault;
 use crate::network::Delivery;
 use crate::on_raft::describe::describe_message;
-use crate::on_raft::links::{LinkEvent, Route, Stream};
+use crate::on_raft::links::{LinkEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack};
 use crate::world::{Phase, SimEvent, World, id};
 use raft::{Body, Message};
@@ -20,7 +20,7 @@ impl<S: Stack> World<Raft<S>> {
         }
         let from_incarnation = self.members[from].incarnation;
         let link = Route::Link(self.standing_link(from, to));
-        let stream = if matches!(message.body, Body::Append { .. }) { Stream::Appends } else { Stream::Others };
+        let stream = if matches!(message.body, Body::Append { .. }) { StreamKind::Appends } else { StreamKind::Others };
         match self.network.send(self.now, from, to, &mut self.links.end_mut(from, to).last_arrivals[stream as usize]) {
             Delivery::Blocked => {}
             Delivery::Lost => self.fault(Fault::Drop, || format!("m{} to m{}: {}", from + 1, to + 1, describe_message(&message))),

@@ -25,7 +25,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use zab::Membership;
 use znodes::{
-    Answer as TreeAnswer, Change as Txn, EnsembleState, Op, Query, ReadOp, Reconfig, Request, Response, Settings, Tree,
+    Change as Txn, EnsembleState, Op, OpResponse as TreeAnswer, Query, QueryOp, Reconfig, Request, Response, Settings, Tree,
 };
 use zookeeper::{Malformed, config, request, txn};
 
@@ -220,7 +220,7 @@ impl RegisterMachine for CheckedTree {
     }
 
     fn query(member: usize, key: u16) -> Query {
-        Query { session: register_session(member), ids: Vec::new(), op: ReadOp::GetData { path: path(key) } }
+        Query { session: register_session(member), ids: Vec::new(), op: QueryOp::GetData { path: path(key) } }
     }
 
     fn register_answer(response: &Response) -> Result<RegisterAnswer, String> {

@@ -9,8 +9,8 @@
 //! [`zookeeper_member::turn`]. In half of the runs [`super::client_threads`] stand between the network and the connections.
 
 use super::checked_tree::ZooKeeper;
-use super::client_threads::{ClientThreads, Step};
-use super::{LinkEvent, Zab};
+use super::client_threads::{ClientThreadCommand, ClientThreads};
+use super::{LinkOrClientEvent, Zab};
 use crate::driver::ReplicaEvent;
 use crate::invariant::Invariant;
 use crate::system_under_test::FIRST_CLIENT_TOKEN;
@@ -23,8 +23,8 @@ use std::time::Duration;
 use znodes::{Request, Response};
 use zookeeper_member::turn::wants_signs_of_life;
 use zookeeper_member::{
-    ConnectionId, Connections, LoginSettings, PublishedUpdate, ReadPermit, ReplicaRequests, SendResult, ServerView, Settings,
-    Sockets,
+    ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit, SendResult, ServerView,
+    Settings, Sockets,
 };
 
 /// The client port of a member's process.
@@ -41,7 +41,7 @@ pub(super) struct ClientPort {
     was_serving: bool,
     /// The end of the turn is scheduled.
     turn_scheduled: bool,
-    requests: ReplicaRequests,
+    requests: QueuedReplicaRequests,
     /// Requests that were sent after the session was closed. Our own connections refuse them, but another server of the ensemble
     /// might not.
     after_close: Vec<(Token, Request)>,
@@ -71,24 +71,24 @@ pub(super) const AFTER_CLOSE: u64 = FIRST_CLIENT_TOKEN + (1 << 40);
 
 /// Collects what the connections send.
 #[derive(Default)]
-struct SocketOutput {
-    steps: Vec<Step>,
+struct SocketOutputCollector {
+    steps: Vec<ClientThreadCommand>,
     ended: Vec<ConnectionId>,
     unfinished: Vec<ConnectionId>,
 }
 
-impl Sockets for SocketOutput {
+impl Sockets for SocketOutputCollector {
     fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
-        self.steps.push(Step::Deliver(id, output.split(), permit));
+        self.steps.push(ClientThreadCommand::Deliver(id, output.split(), permit));
         SendResult::All
     }
 
     fn update(&mut self, update: PublishedUpdate) {
-        self.steps.push(Step::Update(update));
+        self.steps.push(ClientThreadCommand::Update(update));
     }
 
     fn hang_up(&mut self, id: ConnectionId) {
-        self.steps.push(Step::HangUp(id));
+        self.steps.push(ClientThreadCommand::HangUp(id));
         self.ended.push(id);
     }
 
@@ -122,7 +122,7 @@ impl ClientPort {
             last_heard: SmallMap::new(),
             was_serving: false,
             turn_scheduled: false,
-            requests: ReplicaRequests::default(),
+            requests: QueuedReplicaRequests::default(),
             after_close: Vec::new(),
             unfinished: Vec::new(),
         }
@@ -168,7 +168,7 @@ impl World<Zab<ZooKeeper>> {
 
     /// Schedules an event at a port.
     pub(super) fn send_to_port(&mut self, pause: Duration, at: usize, incarnation: u64, what: PortEvent) {
-        self.after(pause, SimEvent::Link(LinkEvent::ClientPort { at, incarnation, what }));
+        self.after(pause, SimEvent::Link(LinkOrClientEvent::ClientPort { at, incarnation, what }));
     }
 
     pub(super) fn on_port(&mut self, at: usize, incarnation: u64, what: PortEvent) {
@@ -343,7 +343,7 @@ impl World<Zab<ZooKeeper>> {
     fn send_output(&mut self, member: usize) {
         let port = &mut self.clients.ports[member];
         let incarnation = port.incarnation;
-        let mut output = SocketOutput::default();
+        let mut output = SocketOutputCollector::default();
         port.connections.flush(&mut output);
         if !output.ended.is_empty() {
             port.count_relayed();
@@ -363,7 +363,7 @@ impl World<Zab<ZooKeeper>> {
             self.add_steps(member, std::mem::take(&mut output.steps));
         }
         for step in output.steps {
-            if let Step::Deliver(id, bytes, _) = step
+            if let ClientThreadCommand::Deliver(id, bytes, _) = step
                 && let Some(&(client, _)) = self.clients.ports[member].clients.get(&id).filter(|_| !bytes.is_empty())
             {
                 self.receive(client, (member, incarnation, id), &bytes);

@@ -24,13 +24,13 @@ pub(super) struct ClientThreads {
     published: PublishedNodes,
     /// Each with its client.
     relays: SmallMap<ConnectionId, (usize, ConnectionRelay)>,
-    steps: VecDeque<Step>,
+    steps: VecDeque<ClientThreadCommand>,
     /// The next step is scheduled.
     is_stalled: bool,
 }
 
 /// An action of the server's thread on the clients' threads.
-pub(super) enum Step {
+pub(super) enum ClientThreadCommand {
     Update(PublishedUpdate),
     Deliver(ConnectionId, BytesMut, Option<ReadPermit>),
     HangUp(ConnectionId),
@@ -89,7 +89,7 @@ impl World<Zab<ZooKeeper>> {
     }
 
     /// The server's thread has more to do.
-    pub(super) fn add_steps(&mut self, member: usize, steps: Vec<Step>) {
+    pub(super) fn add_steps(&mut self, member: usize, steps: Vec<ClientThreadCommand>) {
         let threads = self.threads(member);
         threads.steps.extend(steps);
         if !threads.is_stalled {
@@ -110,17 +110,17 @@ impl World<Zab<ZooKeeper>> {
         }
     }
 
-    fn take_step(&mut self, member: usize, step: Step) {
+    fn take_step(&mut self, member: usize, step: ClientThreadCommand) {
         let threads = self.threads(member);
         match step {
-            Step::Update(update) => threads.published.apply(update),
-            Step::Deliver(id, mut output, permit) => {
+            ClientThreadCommand::Update(update) => threads.published.apply(update),
+            ClientThreadCommand::Deliver(id, mut output, permit) => {
                 let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
                 relay.deliver(&mut output, permit);
                 assert!(output.is_empty(), "a relay has room for all that these clients are told at once");
                 self.send_relayed(member, id);
             }
-            Step::HangUp(id) => {
+            ClientThreadCommand::HangUp(id) => {
                 if let Some((client, _)) = threads.relays.remove(&id) {
                     self.end(client, (member, self.members[member].incarnation, id));
                 }

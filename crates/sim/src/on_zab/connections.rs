@@ -10,7 +10,7 @@
 //! ```
 
 use crate::on_zab::client_ports::PortEvent;
-use crate::on_zab::lists::AllServerLists;
+use crate::on_zab::lists::ServerListRollout;
 use crate::system_under_test;
 use bytes::Bytes;
 use consensus::{Configuration, Instant, Link, Position};
@@ -20,13 +20,13 @@ use zab::{Message, ReconfigInfo};
 /// All connections of a run, and the current one for each pair of servers.
 pub(crate) struct ServerConnections {
     /// The server lists.
-    pub(super) lists: AllServerLists,
+    pub(super) lists: ServerListRollout,
     members: usize,
     connections: Vec<Connection>,
     /// (at, peer, link): the connection that `at` uses now.
     slots: Vec<Option<usize>>,
     /// (at, peer): what waits for an election connection.
-    outboxes: Vec<Outbox>,
+    outboxes: Vec<NotificationSlot>,
     /// (at, peer): the number of the latest attempt to connect to a leader, and whether it is still running. Results of older
     /// attempts are ignored.
     dials: Vec<(u64, bool)>,
@@ -34,7 +34,7 @@ pub(crate) struct ServerConnections {
 
 /// What waits for an election connection: only the newest notification (ZooKeeper's queue has room for one).
 #[derive(Clone, Debug, Default)]
-pub(super) struct Outbox {
+pub(super) struct NotificationSlot {
     pub(super) waiting: Option<(Message, ReconfigInfo)>,
     /// The last message that was sent. It is sent again over a new connection (as by `QuorumCnxManager.SendWorker`).
     pub(super) last_sent: Option<(Message, ReconfigInfo)>,
@@ -89,7 +89,7 @@ pub(super) enum Payload {
 
 /// An event on a connection.
 #[derive(Debug)]
-pub(crate) enum LinkEvent {
+pub(crate) enum LinkOrClientEvent {
     /// One of the stack's own clients acts.
     ClientActs { client: usize },
     /// An event at a server's client port.
@@ -116,19 +116,21 @@ pub(crate) enum LinkEvent {
     SnapshotSent { conn: usize, end: usize, member: usize, incarnation: u64, delivered: bool },
 }
 
-impl system_under_test::LinkEvent for LinkEvent {
+impl system_under_test::LinkEvent for LinkOrClientEvent {
     fn process(&self) -> Option<usize> {
         match self {
-            LinkEvent::ClientActs { .. } | LinkEvent::RestartNextServer | LinkEvent::ClientReconfigures => None,
-            LinkEvent::ClientPort { at, .. }
-            | LinkEvent::Dialed { at, .. }
-            | LinkEvent::ConnectionRequest { at, .. }
-            | LinkEvent::Closed { at, .. } => Some(*at),
-            LinkEvent::Deliver { member, .. }
-            | LinkEvent::Hangup { member, .. }
-            | LinkEvent::Timeout { member, .. }
-            | LinkEvent::SnapshotSynced { member, .. }
-            | LinkEvent::SnapshotSent { member, .. } => Some(*member),
+            LinkOrClientEvent::ClientActs { .. }
+            | LinkOrClientEvent::RestartNextServer
+            | LinkOrClientEvent::ClientReconfigures => None,
+            LinkOrClientEvent::ClientPort { at, .. }
+            | LinkOrClientEvent::Dialed { at, .. }
+            | LinkOrClientEvent::ConnectionRequest { at, .. }
+            | LinkOrClientEvent::Closed { at, .. } => Some(*at),
+            LinkOrClientEvent::Deliver { member, .. }
+            | LinkOrClientEvent::Hangup { member, .. }
+            | LinkOrClientEvent::Timeout { member, .. }
+            | LinkOrClientEvent::SnapshotSynced { member, .. }
+            | LinkOrClientEvent::SnapshotSent { member, .. } => Some(*member),
         }
     }
 
@@ -148,11 +150,11 @@ fn link_number(link: Link) -> usize {
 impl ServerConnections {
     pub(super) fn new(members: usize, list: Configuration) -> ServerConnections {
         ServerConnections {
-            lists: AllServerLists::new(members, list),
+            lists: ServerListRollout::new(members, list),
             members,
             connections: Vec::new(),
             slots: vec![None; members * members * 2],
-            outboxes: vec![Outbox::default(); members * members],
+            outboxes: vec![NotificationSlot::default(); members * members],
             dials: vec![(0, false); members * members],
         }
     }
@@ -229,7 +231,7 @@ impl ServerConnections {
         &mut self.connections[conn].ends[end]
     }
 
-    pub(super) fn outbox(&mut self, at: usize, peer: usize) -> &mut Outbox {
+    pub(super) fn outbox(&mut self, at: usize, peer: usize) -> &mut NotificationSlot {
         &mut self.outboxes[at * self.members + peer]
     }
 
@@ -256,7 +258,7 @@ impl ServerConnections {
     /// A new process has no connections, and nothing to send.
     pub(super) fn reset_member(&mut self, member: usize) {
         for peer in 0..self.members {
-            *self.outbox(member, peer) = Outbox::default();
+            *self.outbox(member, peer) = NotificationSlot::default();
             self.set_slot(member, peer, Link::Election, None);
             self.set_slot(member, peer, Link::Quorum, None);
             self.end_dial(member, peer);

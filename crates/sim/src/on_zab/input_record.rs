@@ -5,7 +5,7 @@ use consensus::{Input, Link, Position};
 use zab::{Message, Packet};
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum InputRecord {
+pub(crate) enum InputSummary {
     /// A quorum link was opened or lost.
     QuorumLinkChanged(usize),
     /// A learner has told whether it is an observer.
@@ -22,23 +22,23 @@ pub(crate) enum InputRecord {
     Other,
 }
 
-pub(super) fn input_record(input: &Input<Message>) -> InputRecord {
+pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
     match input {
         Input::Connected { peer, link: Link::Quorum, .. } | Input::Disconnected { peer, link: Link::Quorum, .. } => {
-            InputRecord::QuorumLinkChanged(member_index(*peer))
+            InputSummary::QuorumLinkChanged(member_index(*peer))
         }
         Input::Receive { from, message: Message::Packet(packet) } => match packet {
-            Packet::LearnerInfo { observer, .. } => InputRecord::LearnerInfo(member_index(*from), *observer),
-            Packet::Proposal { entry } => InputRecord::Extended(entry.position),
-            Packet::Inform { entry } => InputRecord::Extended(entry.position),
-            Packet::Truncate { to } => InputRecord::Truncated(*to),
-            Packet::NewLeader { .. } => InputRecord::NewLeader,
-            _ => InputRecord::Other,
+            Packet::LearnerInfo { observer, .. } => InputSummary::LearnerInfo(member_index(*from), *observer),
+            Packet::Proposal { entry } => InputSummary::Extended(entry.position),
+            Packet::Inform { entry } => InputSummary::Extended(entry.position),
+            Packet::Truncate { to } => InputSummary::Truncated(*to),
+            Packet::NewLeader { .. } => InputSummary::NewLeader,
+            _ => InputSummary::Other,
         },
         Input::SnapshotArrived { message: Message::Packet(Packet::Snapshot { position }), .. } => {
-            InputRecord::Extended(*position)
+            InputSummary::Extended(*position)
         }
-        Input::Installed { snapshot } => InputRecord::SnapshotInstalled(snapshot.position),
-        _ => InputRecord::Other,
+        Input::Installed { snapshot } => InputSummary::SnapshotInstalled(snapshot.position),
+        _ => InputSummary::Other,
     }
 }

@@ -1,7 +1,7 @@
 //! Opens connections between servers, delivers their messages, and closes them.
 
 use crate::fault::Fault;
-use crate::on_zab::connections::{EndState, LinkEvent, Payload};
+use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::describe::describe_message;
 use crate::on_zab::{Stack, Zab};
 use crate::world::{Phase, SimEvent, World, id};
@@ -57,7 +57,7 @@ impl<S: Stack> World<Zab<S>> {
     pub(super) fn dial(&mut self, at: usize, peer: usize, link: Link) {
         let (incarnation, number) = (self.members[at].incarnation, self.links.dial_number(at, peer));
         let after = self.network.delay(at, peer) + self.network.delay(peer, at);
-        self.after(after, SimEvent::Link(LinkEvent::Dialed { at, peer, link, incarnation, attempt: 0, number }));
+        self.after(after, SimEvent::Link(LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt: 0, number }));
     }
 
     pub(super) fn on_dialed(&mut self, at: usize, peer: usize, link: Link, incarnation: u64, attempt: u32, number: u64) {
@@ -67,7 +67,7 @@ impl<S: Stack> World<Zab<S>> {
         }
         if !self.network.connects(at, peer) {
             if attempt < ATTEMPTS_MAX {
-                let again = LinkEvent::Dialed { at, peer, link, incarnation, attempt: attempt + 1, number };
+                let again = LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt: attempt + 1, number };
                 return self.after(Duration::from_secs(1), SimEvent::Link(again));
             }
             return self.dial_failed(at, peer, link, LinkLoss::Lost);
@@ -83,7 +83,7 @@ impl<S: Stack> World<Zab<S>> {
                 self.links.outbox(at, peer).dialing = false;
                 let after = self.network.delay(at, peer);
                 let incarnation = self.members[peer].incarnation;
-                self.after(after, SimEvent::Link(LinkEvent::ConnectionRequest { at: peer, peer: at, incarnation }));
+                self.after(after, SimEvent::Link(LinkOrClientEvent::ConnectionRequest { at: peer, peer: at, incarnation }));
             }
             Link::Election if self.links.slot(at, peer, link).is_some() => self.links.outbox(at, peer).dialing = false,
             _ => self.connected(at, peer, link),
@@ -202,7 +202,7 @@ impl<S: Stack> World<Zab<S>> {
         let Some((conn, end)) = self.links.slot(at, peer, Link::Quorum) else { return self.close_link_to_copy(at, peer) };
         self.close(conn, end);
         let incarnation = self.members[at].incarnation;
-        self.after(Duration::ZERO, SimEvent::Link(LinkEvent::Closed { at, peer, incarnation }));
+        self.after(Duration::ZERO, SimEvent::Link(LinkOrClientEvent::Closed { at, peer, incarnation }));
     }
 
     pub(super) fn on_closed(&mut self, at: usize, peer: usize, incarnation: u64) {
@@ -219,7 +219,7 @@ impl<S: Stack> World<Zab<S>> {
         if self.links.end(conn, 1 - end).state == EndState::Closed {
             // The other end's kernel does not know the connection any more.
             let after = self.network.delay(from, to) * 2;
-            return self.after(after, SimEvent::Link(LinkEvent::Hangup { conn, end, member: from, lost: false }));
+            return self.after(after, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: from, lost: false }));
         }
         let delay = self.network.delay(from, to);
         let tail = self.network.extra_delay(from, to);
@@ -233,7 +233,7 @@ impl<S: Stack> World<Zab<S>> {
         it.inbox.push_back((arrives, payload));
         if !it.delivery_scheduled && !it.syncing_snapshot {
             it.delivery_scheduled = true;
-            self.event_queue.push(arrives, SimEvent::Link(LinkEvent::Deliver { conn, end: 1 - end, member: to }));
+            self.event_queue.push(arrives, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }));
         }
     }
 
@@ -253,7 +253,7 @@ impl<S: Stack> World<Zab<S>> {
                 // TCP sends again until the path is open, or until one end gives up.
                 let again = if passes { arrives } else { self.now + self.chance.between(RETRY.0, RETRY.1) };
                 self.links.end_mut(conn, end).delivery_scheduled = true;
-                return self.event_queue.push(again, SimEvent::Link(LinkEvent::Deliver { conn, end, member }));
+                return self.event_queue.push(again, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
             }
             if self.members[peer].incarnation != self.links.end(conn, 1 - end).incarnation {
                 self.faults.count(Fault::LateDelivery);
@@ -315,7 +315,7 @@ impl<S: Stack> World<Zab<S>> {
         }
         let at = other.last_arrival.max(now + delay);
         let at = if clean { at } else { now + delay };
-        self.event_queue.push(at, SimEvent::Link(LinkEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
+        self.event_queue.push(at, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
     }
 
     pub(super) fn close_all_connections(&mut self, member: usize) {
@@ -332,7 +332,8 @@ impl<S: Stack> World<Zab<S>> {
                 self.give_up_later(conn, 1 - end, peer);
             } else {
                 let at = last.max(self.now + after);
-                self.event_queue.push(at, SimEvent::Link(LinkEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }));
+                self.event_queue
+                    .push(at, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }));
             }
         }
         self.links.reset_member(member);
@@ -346,7 +347,7 @@ impl<S: Stack> World<Zab<S>> {
         let peer = self.links.end(conn, 1 - end).member;
         if !lost && (!it.inbox.is_empty() || it.syncing_snapshot) {
             // The end of the stream comes after all data before it.
-            return self.after(Duration::from_millis(20), SimEvent::Link(LinkEvent::Hangup { conn, end, member, lost }));
+            return self.after(Duration::from_millis(20), SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost }));
         }
         let reachable = self.network.connects(member, peer);
         if !lost && !reachable {
@@ -374,7 +375,7 @@ impl<S: Stack> World<Zab<S>> {
 
     fn give_up_later(&mut self, conn: usize, end: usize, member: usize) {
         let after = self.chance.between(GIVE_UP.0, GIVE_UP.1);
-        self.after(after, SimEvent::Link(LinkEvent::Timeout { conn, end, member }));
+        self.after(after, SimEvent::Link(LinkOrClientEvent::Timeout { conn, end, member }));
     }
 
     pub(super) fn on_timeout(&mut self, conn: usize, end: usize, member: usize) {
@@ -405,7 +406,7 @@ impl<S: Stack> World<Zab<S>> {
                 let Some((conn, end)) = self.links.slot(at, peer, link) else { continue };
                 self.links.end_mut(conn, end).inbox.clear();
                 let after = self.network.delay(peer, at);
-                self.after(after, SimEvent::Link(LinkEvent::Hangup { conn, end, member: at, lost: true }));
+                self.after(after, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: at, lost: true }));
             }
         }
     }

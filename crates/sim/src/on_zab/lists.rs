@@ -4,7 +4,7 @@
 
 use crate::fault::Fault;
 use crate::member::RestartPolicy;
-use crate::on_zab::connections::LinkEvent;
+use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::{Stack, Zab};
 use crate::topology::shuffle;
 use crate::world::{Phase, SimEvent, World, id};
@@ -17,7 +17,7 @@ pub(super) const VOTERS_MIN: usize = 2;
 
 /// The server list of each server.
 #[derive(Debug)]
-pub(crate) struct AllServerLists {
+pub(crate) struct ServerListRollout {
     /// The list that all servers will have in the end.
     pub(super) target: Configuration,
     pub(super) members: Vec<KnownLists>,
@@ -36,10 +36,10 @@ pub(super) struct KnownLists {
     pub(super) memberships: Vec<Membership>,
 }
 
-impl AllServerLists {
-    pub(super) fn new(members: usize, list: Configuration) -> AllServerLists {
+impl ServerListRollout {
+    pub(super) fn new(members: usize, list: Configuration) -> ServerListRollout {
         let listed = KnownLists { current: list.clone(), earlier: Vec::new(), memberships: Vec::new() };
-        AllServerLists { target: list, members: vec![listed; members], remaining: Vec::new(), absent: None }
+        ServerListRollout { target: list, members: vec![listed; members], remaining: Vec::new(), absent: None }
     }
 
     /// The list with which a server starts, and its earlier ones.
@@ -90,7 +90,7 @@ impl<S: Stack> World<Zab<S>> {
         list.learners.insert(id(absent));
         self.members[absent].restart_policy = RestartPolicy::StayDown;
         self.checker.borrow_mut().configurations = vec![list.clone()];
-        self.links.lists = AllServerLists { absent: Some(absent), ..AllServerLists::new(self.members.len(), list) };
+        self.links.lists = ServerListRollout { absent: Some(absent), ..ServerListRollout::new(self.members.len(), list) };
     }
 
     /// Makes one or two servers observers or voters.
@@ -123,7 +123,7 @@ impl<S: Stack> World<Zab<S>> {
             self.members[member].restart_policy = RestartPolicy::Restart;
             self.after(Duration::from_millis(1), SimEvent::Start { member });
         }
-        self.after(Duration::from_millis(1), SimEvent::Link(LinkEvent::RestartNextServer));
+        self.after(Duration::from_millis(1), SimEvent::Link(LinkOrClientEvent::RestartNextServer));
     }
 
     /// Restarts the next server with the new list.
@@ -135,7 +135,7 @@ impl<S: Stack> World<Zab<S>> {
         self.restart_with_target(member);
         let pause = [500, 3_000, 12_000][self.chance.below(3) as usize];
         let pause = self.chance.between(Duration::from_millis(50), Duration::from_millis(pause));
-        self.after(pause, SimEvent::Link(LinkEvent::RestartNextServer));
+        self.after(pause, SimEvent::Link(LinkOrClientEvent::RestartNextServer));
     }
 
     /// Restarts all remaining servers with the new list.

@@ -34,9 +34,9 @@ use crate::world::{World, id};
 use bytes::Bytes;
 use client_ports::PortEvent;
 use config::Config;
-use connections::{LinkEvent, ServerConnections};
+use connections::{LinkOrClientEvent, ServerConnections};
 use consensus::{Chance, Configuration, Entry, Input, Instant, Link, Position, Promise, SessionNote, SmallMap, Snapshot};
-use input_record::InputRecord;
+use input_record::InputSummary;
 use record::{ProtocolMemberRecord, ProtocolRecord};
 use replica::Answer;
 use snapshot_format::{TxnCodec, ZooKeeperFormat};
@@ -123,11 +123,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     type Codec = S::Codec;
     type Clients = S::Clients;
     type Config = Config;
-    type InputRecord = InputRecord;
+    type InputSummary = InputSummary;
     type ProtocolRecord = ProtocolRecord;
     type ProtocolMemberRecord = ProtocolMemberRecord;
     type Links = ServerConnections;
-    type LinkEvent = LinkEvent;
+    type LinkEvent = LinkOrClientEvent;
     type Store = ZabStore;
 
     const EPOCH: &str = "epoch";
@@ -304,24 +304,24 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         world.discard_sealed(member);
     }
 
-    fn on_link_event(world: &mut World<Zab<S>>, link_event: LinkEvent) {
+    fn on_link_event(world: &mut World<Zab<S>>, link_event: LinkOrClientEvent) {
         match link_event {
-            LinkEvent::ClientActs { client } => S::on_stack_event(world, client),
-            LinkEvent::ClientPort { at, incarnation, what } => S::on_port(world, at, incarnation, what),
-            LinkEvent::RestartNextServer => world.restart_next_server(),
-            LinkEvent::ClientReconfigures => world.on_reconfiguring_client(),
-            LinkEvent::Dialed { at, peer, link, incarnation, attempt, number } => {
+            LinkOrClientEvent::ClientActs { client } => S::on_stack_event(world, client),
+            LinkOrClientEvent::ClientPort { at, incarnation, what } => S::on_port(world, at, incarnation, what),
+            LinkOrClientEvent::RestartNextServer => world.restart_next_server(),
+            LinkOrClientEvent::ClientReconfigures => world.on_reconfiguring_client(),
+            LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt, number } => {
                 world.on_dialed(at, peer, link, incarnation, attempt, number)
             }
-            LinkEvent::ConnectionRequest { at, peer, incarnation } => world.on_connection_request(at, peer, incarnation),
-            LinkEvent::Closed { at, peer, incarnation } => world.on_closed(at, peer, incarnation),
-            LinkEvent::Deliver { conn, end, member } => world.deliver_arrived(conn, end, member),
-            LinkEvent::Hangup { conn, end, member, lost } => world.on_hangup(conn, end, member, lost),
-            LinkEvent::Timeout { conn, end, member } => world.on_timeout(conn, end, member),
-            LinkEvent::SnapshotSynced { conn, end, member, incarnation, message } => {
+            LinkOrClientEvent::ConnectionRequest { at, peer, incarnation } => world.on_connection_request(at, peer, incarnation),
+            LinkOrClientEvent::Closed { at, peer, incarnation } => world.on_closed(at, peer, incarnation),
+            LinkOrClientEvent::Deliver { conn, end, member } => world.deliver_arrived(conn, end, member),
+            LinkOrClientEvent::Hangup { conn, end, member, lost } => world.on_hangup(conn, end, member, lost),
+            LinkOrClientEvent::Timeout { conn, end, member } => world.on_timeout(conn, end, member),
+            LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message } => {
                 world.on_snapshot_synced(conn, end, member, incarnation, message)
             }
-            LinkEvent::SnapshotSent { conn, end, member, incarnation, delivered } => {
+            LinkOrClientEvent::SnapshotSent { conn, end, member, incarnation, delivered } => {
                 world.on_snapshot_sent(conn, end, member, incarnation, delivered)
             }
         }
@@ -386,7 +386,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         ProtocolMemberRecord::new(members)
     }
 
-    fn input_record(input: &Input<Message>) -> InputRecord {
+    fn input_record(input: &Input<Message>) -> InputSummary {
         input_record::input_record(input)
     }
 
@@ -394,7 +394,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         checker: &mut Checker<Zab<S>>,
         member: usize,
         _now: Instant,
-        input_record: InputRecord,
+        input_record: InputSummary,
         outputs: &[CoreOutput<Zab<S>>],
         core: &zab::Zab,
     ) {

@@ -2,7 +2,7 @@
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
-use crate::on_zab::input_record::InputRecord;
+use crate::on_zab::input_record::InputSummary;
 use crate::on_zab::record::{LearnerSync, SentToLearner};
 use crate::on_zab::{Stack, Zab};
 use consensus::{Consensus, NodeId, Output, Position, Role};
@@ -13,7 +13,7 @@ impl<S: Stack> Checker<Zab<S>> {
     pub(super) fn on_step(
         &mut self,
         member: usize,
-        input_record: InputRecord,
+        input_record: InputSummary,
         outputs: &[Output<Message, Decision>],
         zab: &zab::Zab,
     ) {
@@ -47,18 +47,18 @@ impl<S: Stack> Checker<Zab<S>> {
         }
     }
 
-    fn on_input(&mut self, member: usize, input_record: InputRecord) {
+    fn on_input(&mut self, member: usize, input_record: InputSummary) {
         let protocol = &mut self.members[member].protocol;
         match input_record {
-            InputRecord::QuorumLinkChanged(peer) => {
+            InputSummary::QuorumLinkChanged(peer) => {
                 protocol.sent[peer] = SentToLearner::default();
                 protocol.sync = LearnerSync::default();
             }
-            InputRecord::LearnerInfo(peer, observes) => protocol.sent[peer].to_observer = observes,
-            InputRecord::Extended(position) | InputRecord::Truncated(position) => protocol.sync.history_end = Some(position),
-            InputRecord::NewLeader => protocol.sync.history_at_new_leader = protocol.sync.history_end,
-            InputRecord::SnapshotInstalled(position) => self.on_merged(member, position),
-            InputRecord::Other => {}
+            InputSummary::LearnerInfo(peer, observes) => protocol.sent[peer].to_observer = observes,
+            InputSummary::Extended(position) | InputSummary::Truncated(position) => protocol.sync.history_end = Some(position),
+            InputSummary::NewLeader => protocol.sync.history_at_new_leader = protocol.sync.history_end,
+            InputSummary::SnapshotInstalled(position) => self.on_merged(member, position),
+            InputSummary::Other => {}
         }
     }
 

@@ -4,7 +4,7 @@
 
 use crate::fault::Fault;
 use crate::invariant::Invariant;
-use crate::on_zab::connections::LinkEvent;
+use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::lists::VOTERS_MIN;
 use crate::on_zab::{Stack, Zab};
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
@@ -45,7 +45,7 @@ impl<S: Stack> World<Zab<S>> {
     pub(super) fn schedule_reconfiguration(&mut self) {
         if self.plan.config.reconfigures {
             let after = self.chance.between(Duration::from_millis(50), Duration::from_secs(6));
-            self.after(after, SimEvent::Link(LinkEvent::ClientReconfigures));
+            self.after(after, SimEvent::Link(LinkOrClientEvent::ClientReconfigures));
         }
     }
 

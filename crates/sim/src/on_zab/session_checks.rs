@@ -16,7 +16,7 @@ use crate::invariant::Invariant;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::Position;
-use znodes::{Answer as TreeAnswer, ErrorCode, Event, OpAnswer};
+use znodes::{ErrorCode, Event, MultiOpResult, OpResponse as TreeAnswer};
 use zookeeper::client::{ConnectResponse, FRAME_LIMIT, Incoming, Reply, decode, frame};
 
 /// A violation: the invariant and a description.
@@ -189,8 +189,8 @@ impl SessionClient {
     }
 }
 
-fn is_done(answer: &OpAnswer) -> bool {
-    matches!(answer, OpAnswer::Done { .. })
+fn is_done(answer: &MultiOpResult) -> bool {
+    matches!(answer, MultiOpResult::Done { .. })
 }
 
 /// Whether the session has expired, or has moved to another server.
@@ -198,6 +198,6 @@ fn ends_session(code: i32) -> bool {
     [ErrorCode::SessionExpired, ErrorCode::SessionMoved].map(ErrorCode::number).contains(&code)
 }
 
-fn op_ends_session(answer: &OpAnswer) -> bool {
-    matches!(answer, OpAnswer::Failed { code } if ends_session(*code))
+fn op_ends_session(answer: &MultiOpResult) -> bool {
+    matches!(answer, MultiOpResult::Failed { code } if ends_session(*code))
 }

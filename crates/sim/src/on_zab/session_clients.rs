@@ -6,7 +6,7 @@
 use super::checked_tree::{ZooKeeper, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, PortEvent};
 use super::server_changes::ServerChange;
-use super::{LinkEvent, Zab};
+use super::{LinkOrClientEvent, Zab};
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Chance, Instant, SmallMap};
@@ -14,8 +14,8 @@ use replica::Token;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, ReadOp, Request, SetWatches};
-use zookeeper::client::{Call, ClientRequest, ConnectRequest, xid};
+use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp, Request, SetWatches};
+use zookeeper::client::{ConnectRequest, RequestBody, RequestWithHeader, xid};
 use zookeeper::{opcode, session};
 use zookeeper_member::ConnectionId;
 
@@ -155,7 +155,7 @@ impl World<Zab<ZooKeeper>> {
     fn schedule_action(&mut self, client: usize) {
         let (least, most) = if self.clients.session_clients[client].quick_reads > 0 { (1, 10) } else { (5, 400) };
         let pause = self.clients.chance.between(Duration::from_millis(least), Duration::from_millis(most));
-        self.after(pause, SimEvent::Link(LinkEvent::ClientActs { client }));
+        self.after(pause, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
     }
 
     pub(super) fn on_session_client(&mut self, client: usize) {
@@ -364,31 +364,37 @@ impl World<Zab<ZooKeeper>> {
         let data = Some(Bytes::copy_from_slice(&count.to_be_bytes()));
         let set = |which: usize| Op::SetData { path: node(which), data: data.clone(), version: it.nodes[which].1 };
         let call = match operation {
-            SessionOperation::Ping => Call { xid: xid::PING, op: opcode::PING, request: ClientRequest::Ping },
-            SessionOperation::Sync => Call::read(number, ReadOp::Sync { path: Some(it.register.clone()) }, false),
+            SessionOperation::Ping => RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping },
+            SessionOperation::Sync => RequestWithHeader::read(number, QueryOp::Sync { path: Some(it.register.clone()) }, false),
             SessionOperation::Create { ephemeral } => {
                 let sequential = count.is_multiple_of(2);
                 let mode = if ephemeral { CreateMode::Ephemeral { sequential } } else { CreateMode::Persistent { sequential } };
                 let op = Op::Create { path: format!("/v{count:x}-"), data, acl: vec![open()], mode, op: opcode::CREATE2 };
-                Call::write(number, op)
+                RequestWithHeader::write(number, op)
             }
-            SessionOperation::Set(which) => Call::write(number, set(which)),
-            SessionOperation::Delete(which) => Call::write(number, Op::Delete { path: node(which), version: it.nodes[which].1 }),
-            SessionOperation::Read(which) => Call::read(number, ReadOp::GetData { path: node(which) }, false),
+            SessionOperation::Set(which) => RequestWithHeader::write(number, set(which)),
+            SessionOperation::Delete(which) => {
+                RequestWithHeader::write(number, Op::Delete { path: node(which), version: it.nodes[which].1 })
+            }
+            SessionOperation::Read(which) => RequestWithHeader::read(number, QueryOp::GetData { path: node(which) }, false),
             SessionOperation::CheckAndSet(which) => {
                 let check = Op::Check { path: node(which), version: it.nodes[which].1 };
-                Call::write(number, Op::Multi(vec![check, set(which)]))
+                RequestWithHeader::write(number, Op::Multi(vec![check, set(which)]))
             }
-            SessionOperation::ReadRegister { watch } => Call::read(number, ReadOp::GetData { path: it.register.clone() }, watch),
+            SessionOperation::ReadRegister { watch } => {
+                RequestWithHeader::read(number, QueryOp::GetData { path: it.register.clone() }, watch)
+            }
             SessionOperation::SetWatches => {
                 let renewal =
                     SetWatches { relative_zxid: it.last_zxid, data: vec![it.register.clone()], ..SetWatches::default() };
-                Call { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES, request: ClientRequest::SetWatches(renewal) }
+                RequestWithHeader { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) }
             }
-            SessionOperation::CreateAndForget | SessionOperation::AfterClose => Call::write(number, create_forgotten(count)),
-            SessionOperation::CloseSession => Call::write(number, Op::CloseSession),
+            SessionOperation::CreateAndForget | SessionOperation::AfterClose => {
+                RequestWithHeader::write(number, create_forgotten(count))
+            }
+            SessionOperation::CloseSession => RequestWithHeader::write(number, Op::CloseSession),
             SessionOperation::Reconfigure(change) => {
-                Call { xid: number, op: opcode::RECONFIG, request: ClientRequest::Reconfig(change.request()) }
+                RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
             }
         };
         self.trace.note(self.now, count << 8 | 16, || format!("client {client} in session {:x}: {call:?}", it.session));

@@ -1,6 +1,6 @@
 //! Sends a snapshot from a leader to its learner, in order with the other packets. It arrives completely or not at all.
 
-use crate::on_zab::connections::{EndState, LinkEvent, Payload};
+use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::{Stack, Zab};
 use crate::world::{SimEvent, World, id};
 use bytes::{Bytes, BytesMut};
@@ -25,7 +25,7 @@ impl<S: Stack> World<Zab<S>> {
         let bytes = match self.process(from).store.read_for_sending(position) {
             Ok(bytes) => bytes,
             Err(SnapshotError::NoSuch { .. }) => {
-                let sent = LinkEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: false };
+                let sent = LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: false };
                 return self.after(Duration::from_millis(1), SimEvent::Link(sent));
             }
             Err(error) => return self.read_failed(from, &error),
@@ -37,8 +37,10 @@ impl<S: Stack> World<Zab<S>> {
         let extra = self.chance.between(Duration::from_millis(1), Duration::from_millis(slow));
         self.transmit(conn, end, Payload::Snapshot { message, position, bytes }, extra);
         let arrives = self.last_arrival(conn, 1 - end).max(self.now);
-        self.event_queue
-            .push(arrives, SimEvent::Link(LinkEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: true }));
+        self.event_queue.push(
+            arrives,
+            SimEvent::Link(LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: true }),
+        );
     }
 
     pub(super) fn on_snapshot_sent(&mut self, conn: usize, end: usize, member: usize, incarnation: u64, delivered: bool) {
@@ -65,7 +67,7 @@ impl<S: Stack> World<Zab<S>> {
         }
         self.links.end_mut(conn, end).syncing_snapshot = true;
         let (latency, incarnation) = (self.sync_latency(member), self.members[member].incarnation);
-        self.after(latency, SimEvent::Link(LinkEvent::SnapshotSynced { conn, end, member, incarnation, message }));
+        self.after(latency, SimEvent::Link(LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message }));
     }
 
     pub(super) fn on_snapshot_synced(&mut self, conn: usize, end: usize, member: usize, incarnation: u64, message: Message) {

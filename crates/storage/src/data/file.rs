@@ -313,7 +313,7 @@ impl<'t> Tables<'t> {
         sums: &mut DataTotals,
     ) -> Result<(), redb::Error> {
         let mut row = Vec::new();
-        let mut marks = marks::Row::default();
+        let mut marks = marks::RowBuilder::default();
         for (at, change) in changes {
             row.clear();
             row::encode_change(change, &mut row);
@@ -335,7 +335,7 @@ impl<'t> Tables<'t> {
         self.remove_marks(removed)
     }
 
-    fn put_marks(&mut self, marks: &mut marks::Row) -> Result<(), redb::Error> {
+    fn put_marks(&mut self, marks: &mut marks::RowBuilder) -> Result<(), redb::Error> {
         let mut result = Ok(());
         marks.take(|first, bytes| result = self.marks.insert(number(first), bytes).map(drop));
         Ok(result?)

@@ -81,7 +81,7 @@ impl ReadValues for FrozenValues {
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
         let floor = self.memory.floor();
         let rows = if from > floor { None } else { self.view.rows(from, floor).map_err(|error| self.note(error)).ok() };
-        FileChanges { values: self, rows }.chain(self.memory.range(from).cloned())
+        OnDiskChangesIter { values: self, rows }.chain(self.memory.range(from).cloned())
     }
 
     fn is_whole(&self) -> bool {
@@ -95,12 +95,12 @@ pub(super) fn after(at: Revision) -> Revision {
 }
 
 /// The changes that are in the file and not in memory.
-struct FileChanges<'a> {
+struct OnDiskChangesIter<'a> {
     values: &'a FrozenValues,
     rows: Option<Rows>,
 }
 
-impl Iterator for FileChanges<'_> {
+impl Iterator for OnDiskChangesIter<'_> {
     type Item = (Revision, Change);
 
     fn next(&mut self) -> Option<(Revision, Change)> {

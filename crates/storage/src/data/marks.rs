@@ -15,14 +15,14 @@ const FULL: usize = 3_000;
 
 /// A row that is being built.
 #[derive(Default)]
-pub(super) struct Row {
+pub(super) struct RowBuilder {
     first: Option<Revision>,
     last: Revision,
     bytes: Vec<u8>,
     mark: Vec<u8>,
 }
 
-impl Row {
+impl RowBuilder {
     pub(super) fn is_full(&self) -> bool {
         self.bytes.len() >= FULL
     }
@@ -83,8 +83,8 @@ fn next<'a>(rest: &mut &'a [u8], before: i64) -> Option<(Revision, &'a [u8])> {
 
 /// What is left of a row when the first of `gone`, which are in order, are taken out of it; and how many of them were for this row.
 /// `None` if the row cannot be understood.
-pub(super) fn without(first: Revision, row: &[u8], gone: &[Revision]) -> Option<(Row, usize)> {
-    let mut left = Row::default();
+pub(super) fn without(first: Revision, row: &[u8], gone: &[Revision]) -> Option<(RowBuilder, usize)> {
+    let mut left = RowBuilder::default();
     let mut done = 0;
     for mark in each(first, row) {
         let (at, mark) = mark?;
@@ -108,7 +108,7 @@ mod tests {
         [Revision::new(7, 2), Revision::new(7, 3), Revision::new(8, 0), Revision::new(500, 0), Revision::new(1 << 40, 9)];
 
     fn row(revisions: &[Revision]) -> (Revision, Vec<u8>) {
-        let mut row = Row::default();
+        let mut row = RowBuilder::default();
         for at in revisions {
             row.push(*at, &Change::Delete { key: Bytes::from(at.to_string()) });
         }

@@ -83,8 +83,8 @@ impl DataValues {
     }
 
     /// What reads pages of the history beside the machine.
-    pub fn pages(&self) -> PageReader {
-        PageReader { file: self.file().clone() }
+    pub fn pages(&self) -> HistoryReader {
+        HistoryReader { file: self.file().clone() }
     }
 
     fn spill(&mut self) {
@@ -192,17 +192,17 @@ impl Values for DataValues {
 }
 
 /// Reads pages of the history from the file, on any thread.
-pub struct PageReader {
+pub struct HistoryReader {
     file: DataFile,
 }
 
-impl Clone for PageReader {
-    fn clone(&self) -> PageReader {
-        PageReader { file: self.file.clone() }
+impl Clone for HistoryReader {
+    fn clone(&self) -> HistoryReader {
+        HistoryReader { file: self.file.clone() }
     }
 }
 
-impl PageReader {
+impl HistoryReader {
     /// The page that is wanted: everything that is still held of the revisions from `want.from` on, up to `want.upto` or until the budget is
     /// spent, or to the end of what is durable, but no less than the first revision. Asked only for what [`Values::page`] does not have in memory.
     pub fn read(&self, want: PageRequest) -> Result<Page, DataError> {

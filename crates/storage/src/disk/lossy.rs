@@ -21,7 +21,7 @@ const PAGE: usize = 4096;
 
 /// A folder of the operating system, of which everything unsynced lives in this process's memory. Folders themselves are durable as
 /// soon as they are created.
-pub(crate) struct LossyFiles {
+pub(crate) struct LossyOverlay {
     real: RealFiles,
     memory: Arc<Mutex<Memory>>,
 }
@@ -47,10 +47,10 @@ struct Contents {
     length: u64,
 }
 
-impl LossyFiles {
+impl LossyOverlay {
     /// The folder `root`, which need not exist yet.
-    pub(crate) fn new(root: impl Into<PathBuf>) -> LossyFiles {
-        LossyFiles { real: RealFiles::new(root), memory: Arc::default() }
+    pub(crate) fn new(root: impl Into<PathBuf>) -> LossyOverlay {
+        LossyOverlay { real: RealFiles::new(root), memory: Arc::default() }
     }
 
     /// The state of memory, with the files of `folder` in it.
@@ -92,7 +92,7 @@ fn folder_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
-impl FileSystem for LossyFiles {
+impl FileSystem for LossyOverlay {
     fn open(&self, path: &str) -> io::Result<File> {
         let memory = self.look_into(folder_of(path))?;
         let contents = memory.files.get(path).ok_or(io::ErrorKind::NotFound)?;
@@ -193,7 +193,7 @@ impl FileSystem for LossyFiles {
     }
 }
 
-/// A file of a [`LossyFiles`].
+/// A file of a [`LossyOverlay`].
 struct LossyFile {
     contents: Arc<Mutex<Contents>>,
 }

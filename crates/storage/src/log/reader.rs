@@ -45,7 +45,7 @@ impl LogReader {
     pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, Fault> {
         let points = budget / POINT_BYTES as usize + 2;
         let plan = self.index.lock().expect("the index is sound").plan(first, last, points);
-        let mut found = ReadEntries { entries: Vec::new(), next: first, left: budget, full: false };
+        let mut found = EntryCollector { entries: Vec::new(), next: first, left: budget, full: false };
         // No bytes that the plan leads to are ever written over, so this is what the log said when it was made.
         for (point, file, upto) in &plan {
             let seed = ChecksumSeed::of(self.identity, point.segment);
@@ -62,14 +62,14 @@ impl LogReader {
 }
 
 /// The entries read so far.
-struct ReadEntries {
+struct EntryCollector {
     entries: Vec<Entry>,
     next: u64,
     left: usize,
     full: bool,
 }
 
-impl ReadEntries {
+impl EntryCollector {
     /// Takes the entries up to `upto` from the records at `offset` and behind it.
     fn read(&mut self, file: &File, seed: ChecksumSeed, mut offset: u64, upto: u64) -> io::Result<()> {
         debug_assert!(offset >= HEADER, "records begin behind the header");

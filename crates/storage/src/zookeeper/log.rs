@@ -94,7 +94,7 @@ struct LogFile {
 }
 
 /// The recovered contents of the log.
-pub(super) struct Contents {
+pub(super) struct RecoveredContents {
     pub(super) base: Position,
     pub(super) last: Position,
     pub(super) before: Position,
@@ -133,7 +133,7 @@ impl Log {
         options: Options,
         snapshots: Snapshots,
         snapshot: Position,
-    ) -> Result<(Log, Contents), OpenError> {
+    ) -> Result<(Log, RecoveredContents), OpenError> {
         let recovery = recover(disk, &snapshots.positions()?, snapshot, options.batch_bytes as u64, options.tail_bytes)?;
         let RecoveredLog { files, index, base, last, before, tail, warnings } = recovery;
         let epochs = Epochs::open(data, last.epoch, options.alone)?;
@@ -153,7 +153,7 @@ impl Log {
             set_aside: Vec::new(),
             failed: false,
         };
-        Ok((log, Contents { base, last, before, tail, warnings }))
+        Ok((log, RecoveredContents { base, last, before, tail, warnings }))
     }
 
     /// Writes these, in order. They are durable when the next [`Log::sync`] returns. An append after an earlier position cuts the

@@ -54,7 +54,7 @@ pub enum SnapshotError {
 
 /// The progress of receiving a leader's snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Progress {
+pub struct ReceiveProgress {
     /// How many of the bytes belonged to it.
     pub taken: usize,
     /// Whether these were the last: what follows on the connection is no longer the snapshot.

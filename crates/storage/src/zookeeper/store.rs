@@ -2,7 +2,7 @@
 
 use super::epochs::number;
 use super::folder::{self, FOLDER, JOURNAL, LOCK};
-use super::log::{Contents, Log, LogError, any};
+use super::log::{Log, LogError, RecoveredContents, any};
 use super::snapshot::{DurableSnapshot, SnapshotError, SnapshotSearch, Snapshots};
 use super::standalone;
 use crate::disk::{self, Disk, fault};
@@ -298,7 +298,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
         opened => opened?,
     };
     log.damaged = wrong.iter().map(|(position, _)| *position).collect();
-    let Contents { base, last, before, tail, warnings: of_log } = contents;
+    let RecoveredContents { base, last, before, tail, warnings: of_log } = contents;
     let promise = log.promise();
     // What a server is sent of an epoch that it never entered, it has not acknowledged either.
     if let Some(newer) = wrong.iter().position(|(position, _)| *position > last && position.epoch <= promise.current) {

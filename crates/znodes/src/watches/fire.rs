@@ -1,7 +1,7 @@
 //! Fires the watches that a change triggers.
 
 use super::{AddMode, Watches};
-use crate::{Acl, Event, NodeEvent, Tree, path};
+use crate::{Acl, Event, NodeEventKind, Tree, path};
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -83,9 +83,9 @@ impl<W: Ord + Copy> Watches<W> {
             fired.extend(readers.map(|watcher| FiredWatch { watcher, event, path: path.clone() }));
         };
         match what {
-            NodeEvent::DataChanged => tell(self.data.trigger(path), WatchEventKind::DataChanged, path, acl),
-            NodeEvent::Created => tell(self.data.trigger(path), WatchEventKind::Created, path, acl),
-            NodeEvent::Deleted => {
+            NodeEventKind::DataChanged => tell(self.data.trigger(path), WatchEventKind::DataChanged, path, acl),
+            NodeEventKind::Created => tell(self.data.trigger(path), WatchEventKind::Created, path, acl),
+            NodeEventKind::Deleted => {
                 let of_data = self.data.trigger(path);
                 let mut of_children = self.children.trigger(path);
                 // Who watches a node in both ways hears once that it is gone.
@@ -94,7 +94,7 @@ impl<W: Ord + Copy> Watches<W> {
                 tell(of_children, WatchEventKind::Deleted, path, acl);
             }
         }
-        if *what != NodeEvent::DataChanged
+        if *what != NodeEventKind::DataChanged
             && let Some(parent) = path::parent(path)
         {
             let watchers = self.children.trigger(parent);

@@ -4,7 +4,9 @@ pub(crate) mod model;
 
 use consensus::{Instant, NodeId, Position, SessionNote, StateMachine, WallTime};
 use core::time::Duration;
-use znodes::{Acl, Answer, CreateMode, Event, Id, Op, Permissions, Query, ReadOp, Request, Response, Settings, Stat, Tree, Txn};
+use znodes::{
+    Acl, CreateMode, Event, Id, Op, OpResponse, Permissions, Query, QueryOp, Request, Response, Settings, Stat, Tree, Txn,
+};
 
 pub(crate) const ME: NodeId = NodeId(1);
 pub(crate) const SESSION: i64 = 0x100;
@@ -81,7 +83,7 @@ impl Leader {
     pub(crate) fn begin(&mut self, session: i64) {
         assert_eq!(
             self.ask_as(session, &[], Op::CreateSession { timeout: 10_000 }),
-            Ok(Answer::SessionCreated { timeout: 10_000 })
+            Ok(OpResponse::SessionCreated { timeout: 10_000 })
         );
     }
 
@@ -101,11 +103,11 @@ impl Leader {
         self.tree.hear(self.now, from, note)
     }
 
-    pub(crate) fn read_as(&self, ids: &[Id], op: ReadOp) -> Response {
+    pub(crate) fn read_as(&self, ids: &[Id], op: QueryOp) -> Response {
         self.tree.read(Query { session: SESSION, ids: ids.to_vec(), op })
     }
 
-    pub(crate) fn read(&self, op: ReadOp) -> Response {
+    pub(crate) fn read(&self, op: QueryOp) -> Response {
         self.read_as(&[], op)
     }
 
@@ -114,8 +116,8 @@ impl Leader {
     }
 
     pub(crate) fn data(&self, path: &str) -> String {
-        match self.read_as(&[id("super", "")], ReadOp::GetData { path: path.into() }) {
-            Ok(Answer::Data { data, .. }) => String::from_utf8(data.unwrap_or_default().to_vec()).unwrap(),
+        match self.read_as(&[id("super", "")], QueryOp::GetData { path: path.into() }) {
+            Ok(OpResponse::Data { data, .. }) => String::from_utf8(data.unwrap_or_default().to_vec()).unwrap(),
             other => panic!("{path}: {other:?}"),
         }
     }
@@ -191,7 +193,7 @@ pub(crate) fn check(path: &str, version: i32) -> Op {
 /// The path that was created.
 pub(crate) fn created(response: Response) -> String {
     match response {
-        Ok(Answer::Created { path, .. }) => path,
+        Ok(OpResponse::Created { path, .. }) => path,
         other => panic!("not created: {other:?}"),
     }
 }

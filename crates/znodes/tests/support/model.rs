@@ -1,7 +1,7 @@
 //! The tree as simply as it can be said: a map, and rules that know nothing of prepared transactions, slots or keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use znodes::{Acl, Answer, CreateMode, ErrorCode, Op, OpAnswer, Response, Stat};
+use znodes::{Acl, CreateMode, ErrorCode, MultiOpResult, Op, OpResponse, Response, Stat};
 
 #[derive(Clone, Default)]
 pub(crate) struct Model {
@@ -54,7 +54,7 @@ impl Model {
                                 Op::SetData { .. } => 5,
                                 _ => 13,
                             };
-                            answers.push(OpAnswer::Done { kind, answer });
+                            answers.push(MultiOpResult::Done { kind, answer });
                         }
                         Err(error) => {
                             *self = before;
@@ -67,15 +67,17 @@ impl Model {
                                     -2
                                 }
                             };
-                            return Ok(Answer::Multi((0..ops.len()).map(|at| OpAnswer::Failed { code: code(at) }).collect()));
+                            return Ok(OpResponse::Multi(
+                                (0..ops.len()).map(|at| MultiOpResult::Failed { code: code(at) }).collect(),
+                            ));
                         }
                     }
                 }
-                Ok(Answer::Multi(answers))
+                Ok(OpResponse::Multi(answers))
             }
             Op::CreateSession { timeout } => {
                 self.sessions.insert(session);
-                Ok(Answer::SessionCreated { timeout: *timeout })
+                Ok(OpResponse::SessionCreated { timeout: *timeout })
             }
             Op::CloseSession => {
                 self.sessions.remove(&session);
@@ -84,7 +86,7 @@ impl Model {
                     self.nodes.remove(&path);
                     self.parent(&path).stat.pzxid = zxid;
                 }
-                Ok(Answer::SessionClosed)
+                Ok(OpResponse::SessionClosed)
             }
             _ if !self.sessions.contains(&session) => Err(ErrorCode::SessionExpired),
             Op::Create { path, data, acl, mode, .. } => self.create(zxid, time, session, path, data.as_deref(), acl, *mode),
@@ -98,7 +100,7 @@ impl Model {
                 }
                 self.nodes.remove(path);
                 self.parent(path).stat.pzxid = zxid;
-                Ok(Answer::Deleted)
+                Ok(OpResponse::Deleted)
             }
             Op::SetData { path, data, version } => {
                 let node = self.nodes.get_mut(path).ok_or(ErrorCode::NoNode)?;
@@ -106,7 +108,7 @@ impl Model {
                 expect(node.stat.version, *version)?;
                 node.data = data.as_deref().unwrap_or(&[]).to_vec();
                 (node.stat.version, node.stat.mzxid, node.stat.mtime) = (node.stat.version + 1, zxid, time);
-                Ok(Answer::Stat(self.stat(path).unwrap()))
+                Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
             Op::SetAcl { path, acl, version } => {
                 let node = self.nodes.get_mut(path).ok_or(ErrorCode::NoNode)?;
@@ -114,13 +116,13 @@ impl Model {
                 expect(node.stat.aversion, *version)?;
                 node.allowed = acl[0].permissions.0;
                 node.stat.aversion += 1;
-                Ok(Answer::Stat(self.stat(path).unwrap()))
+                Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
             Op::Check { path, version } => {
                 let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
                 permit(node, READ)?;
                 expect(node.stat.version, *version)?;
-                Ok(Answer::Deleted)
+                Ok(OpResponse::Deleted)
             }
             other => panic!("the model knows no {other:?}"),
         }
@@ -159,7 +161,7 @@ impl Model {
         let stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, ephemeral_owner, ..Stat::default() };
         let data = data.unwrap_or(&[]).to_vec();
         self.nodes.insert(path.clone(), Node { data, allowed: acl[0].permissions.0, stat, creations: 0, owner });
-        Ok(Answer::Created { stat: self.stat(&path).unwrap(), path })
+        Ok(OpResponse::Created { stat: self.stat(&path).unwrap(), path })
     }
 
     pub(crate) fn stat(&self, path: &str) -> Option<Stat> {

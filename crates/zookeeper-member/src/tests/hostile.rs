@@ -50,11 +50,11 @@ fn records_that_are_bent_a_little_are_survived() {
 fn a_client_that_lets_events_pile_up_holds_a_bounded_memory() {
     let mut world = World::new();
     let (watcher, writer) = (world.client(), world.client());
-    let add = zookeeper::client::ClientRequest::AddWatch { path: "/".to_owned(), mode: znodes::AddMode::PersistentRecursive };
-    world.call(watcher, &Call { xid: 1, op: opcode::ADD_WATCH, request: add });
-    world.call(writer, &Call::write(0, create("/a", "")));
+    let add = zookeeper::client::RequestBody::AddWatch { path: "/".to_owned(), mode: znodes::AddMode::PersistentRecursive };
+    world.call(watcher, &RequestWithHeader { xid: 1, op: opcode::ADD_WATCH, request: add });
+    world.call(writer, &RequestWithHeader::write(0, create("/a", "")));
     for xid in 1..1000 {
-        world.call(writer, &Call::write(xid, set("/a", "")));
+        world.call(writer, &RequestWithHeader::write(xid, set("/a", "")));
         world.turn();
         world.output(writer);
     }

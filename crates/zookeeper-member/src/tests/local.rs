@@ -35,8 +35,8 @@ fn a_local_session_begins_lives_and_ends_without_the_leader() {
     world.send(id, &greeting(0, Bytes::new(), 0));
     let session = world.welcome(id).session;
     assert!(world.connections.take_requests().is_empty());
-    world.call(id, &Call::write(1, create("/a", "x")));
-    world.call(id, &Call::read(2, get("/a"), false));
+    world.call(id, &RequestWithHeader::write(1, create("/a", "x")));
+    world.call(id, &RequestWithHeader::read(2, get("/a"), false));
     world.turn();
     assert_eq!(world.heard(id), ["1 ok", "2 x"]);
     assert!(world.connections.signs_of_life().is_empty() && world.tree.sessions().is_empty());
@@ -44,8 +44,8 @@ fn a_local_session_begins_lives_and_ends_without_the_leader() {
     let again = come_back(&mut world, session);
     assert_eq!(world.welcome(again).session, session);
     assert!(world.is_closed(id) && world.connections.take_requests().is_empty());
-    world.call(again, &Call::write(3, set("/a", "y")));
-    world.call(again, &Call::write(4, Op::CloseSession));
+    world.call(again, &RequestWithHeader::write(3, set("/a", "y")));
+    world.call(again, &RequestWithHeader::write(4, Op::CloseSession));
     assert!(world.heard(again).is_empty(), "the end has its turn after what was written");
     world.turn();
     assert_eq!(world.heard(again), ["3 ok", "4 ok"]);
@@ -62,9 +62,9 @@ fn the_whole_ensemble_knows_a_session_before_it_has_an_ephemeral_node() {
         let mut world = world(true);
         let id = world.client();
         let session = world.connections.session_of(id).expect("it is open");
-        world.call(id, &Call::write(1, create("/first", "")));
-        world.call(id, &Call::write(2, wanted));
-        world.call(id, &Call::write(3, ephemeral("/f")));
+        world.call(id, &RequestWithHeader::write(1, create("/first", "")));
+        world.call(id, &RequestWithHeader::write(2, wanted));
+        world.call(id, &RequestWithHeader::write(3, ephemeral("/f")));
         assert!(world.connections.local_sessions().is_empty());
         world.turn();
         assert_eq!(world.heard(id), ["1 ok", "2 ok", "3 ok"]);
@@ -81,8 +81,8 @@ fn the_whole_ensemble_knows_a_session_before_it_has_an_ephemeral_node() {
 fn a_client_that_numbers_its_requests_from_nothing_gets_its_ephemeral_node_too() {
     let mut world = world(true);
     let id = world.client();
-    world.call(id, &Call::write(0, create("/a", "")));
-    world.call(id, &Call::write(0, ephemeral("/e")));
+    world.call(id, &RequestWithHeader::write(0, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(0, ephemeral("/e")));
     for _ in 0..3 {
         world.turn();
     }
@@ -94,18 +94,18 @@ fn a_client_that_numbers_its_requests_from_nothing_gets_its_ephemeral_node_too()
 fn without_upgrading_an_ephemeral_node_is_refused() {
     let mut world = world(false);
     let id = world.client();
-    world.call(id, &Call::write(1, ephemeral("/e")));
-    world.call(id, &Call::write(2, Op::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
+    world.call(id, &RequestWithHeader::write(1, ephemeral("/e")));
+    world.call(id, &RequestWithHeader::write(2, Op::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
     let heard = world.hear(id);
     let [
         Incoming::Reply { reply: Err(alone), .. },
-        Incoming::Reply { reply: Ok(Reply::Answer(znodes::Answer::Multi(each))), .. },
+        Incoming::Reply { reply: Ok(Reply::Answer(znodes::OpResponse::Multi(each))), .. },
     ] = heard.as_slice()
     else {
         panic!("{heard:?}");
     };
     assert_eq!(*alone, -120);
-    assert_eq!(*each, [0, -120, -2].map(|code| znodes::OpAnswer::Failed { code }));
+    assert_eq!(*each, [0, -120, -2].map(|code| znodes::MultiOpResult::Failed { code }));
     assert!(world.connections.take_requests().is_empty());
 }
 
@@ -119,7 +119,7 @@ fn a_local_session_ends_after_its_time_out_of_silence_and_not_with_its_connectio
         world.look(|connections, view| connections.close_silent(view));
     };
     wait(&mut world, 9);
-    world.call(id, &Call::read(1, get("/"), false));
+    world.call(id, &RequestWithHeader::read(1, get("/"), false));
     wait(&mut world, 9);
     assert!(!world.is_closed(id));
     world.connections.lost(id);

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::string::String;
 use std::{borrow::ToOwned, vec};
-use zookeeper::client::{Call, ClientRequest};
+use zookeeper::client::{RequestBody, RequestWithHeader};
 use zookeeper::digest_md5::CLIENTS;
 use zookeeper::opcode;
 
-fn sasl(xid: i32, token: &[u8]) -> Call {
-    Call { xid, op: opcode::SASL, request: ClientRequest::Sasl { token: Bytes::copy_from_slice(token) } }
+fn sasl(xid: i32, token: &[u8]) -> RequestWithHeader {
+    RequestWithHeader { xid, op: opcode::SASL, request: RequestBody::Sasl { token: Bytes::copy_from_slice(token) } }
 }
 
 fn logins() -> LoginSettings {
@@ -85,7 +85,9 @@ fn hasty_client() -> (World, crate::ConnectionId) {
     let mut world =
         World::with(|settings| settings.logins = LoginSettings { by_tickets: true, required, ..LoginSettings::default() });
     let id = world.client();
-    for call in [sasl(1, b"ticket"), sasl(2, b"choice"), Call { xid: -2, op: opcode::PING, request: ClientRequest::Ping }] {
+    for call in
+        [sasl(1, b"ticket"), sasl(2, b"choice"), RequestWithHeader { xid: -2, op: opcode::PING, request: RequestBody::Ping }]
+    {
         world.call(id, &call);
     }
     assert_eq!(world.connections.take_tokens(), [(id, Bytes::from_static(b"ticket"))]);
@@ -130,10 +132,10 @@ fn a_verdict_on_a_client_that_has_left_is_not_that_of_the_next_one() {
 fn a_client_that_has_to_be_known_may_only_say_who_it_is() {
     let required = vec!["digest".to_owned()];
     let mut world = World::with(|settings| settings.logins = LoginSettings { required, ..LoginSettings::default() });
-    let ping = Call { xid: -2, op: opcode::PING, request: ClientRequest::Ping };
-    let digest = ClientRequest::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"bob:secret")) };
+    let ping = RequestWithHeader { xid: -2, op: opcode::PING, request: RequestBody::Ping };
+    let digest = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"bob:secret")) };
     let known = world.client();
-    world.call(known, &Call { xid: -4, op: opcode::AUTH, request: digest });
+    world.call(known, &RequestWithHeader { xid: -4, op: opcode::AUTH, request: digest });
     world.call(known, &ping);
     assert_eq!(world.heard(known), ["-4 ok", "-2 ok"]);
     let unknown = world.client();

@@ -4,7 +4,7 @@ use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
 use crate::{ConnectionRelay, PublishedNodes};
 use znodes::SharedNode;
-use zookeeper::client::ClientRequest;
+use zookeeper::client::RequestBody;
 use zookeeper::opcode;
 
 pub(super) struct Relays {
@@ -55,7 +55,7 @@ impl World {
     }
 
     fn change(&mut self, id: ConnectionId, op: Op) {
-        self.call(id, &Call::write(1, op));
+        self.call(id, &RequestWithHeader::write(1, op));
         self.turn();
         self.output(id);
     }
@@ -65,14 +65,14 @@ impl World {
     }
 
     /// Whether a relay answers this, and what the client gets.
-    fn ask_relay(&mut self, id: ConnectionId, call: &Call) -> (bool, BytesMut) {
+    fn ask_relay(&mut self, id: ConnectionId, call: &RequestWithHeader) -> (bool, BytesMut) {
         let before = self.relayed();
         self.call(id, call);
         (self.relayed() > before, self.output(id))
     }
 
     fn is_relayed(&mut self, id: ConnectionId, path: &str) -> bool {
-        self.ask_relay(id, &Call::read(2, get(path), false)).0
+        self.ask_relay(id, &RequestWithHeader::read(2, get(path), false)).0
     }
 
     /// Reads a node until a relay answers.
@@ -82,20 +82,20 @@ impl World {
     }
 }
 
-fn log_in(proof: &'static str) -> Call {
-    let request = ClientRequest::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(proof.as_bytes())) };
-    Call { xid: zookeeper::client::xid::AUTH, op: opcode::AUTH, request }
+fn log_in(proof: &'static str) -> RequestWithHeader {
+    let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(proof.as_bytes())) };
+    RequestWithHeader { xid: zookeeper::client::xid::AUTH, op: opcode::AUTH, request }
 }
 
 #[test]
 fn a_relay_answers_with_the_bytes_of_the_server() {
     let path = || "/a".to_owned();
-    let children = Call::read(2, ReadOp::GetChildren { path: path() }, false);
+    let children = RequestWithHeader::read(2, QueryOp::GetChildren { path: path() }, false);
     let calls = [
-        Call::read(2, get("/a"), false),
-        Call::read(2, ReadOp::Exists { path: path() }, false),
-        Call { op: opcode::GET_CHILDREN, ..children.clone() },
-        Call { op: opcode::GET_CHILDREN2, ..children },
+        RequestWithHeader::read(2, get("/a"), false),
+        RequestWithHeader::read(2, QueryOp::Exists { path: path() }, false),
+        RequestWithHeader { op: opcode::GET_CHILDREN, ..children.clone() },
+        RequestWithHeader { op: opcode::GET_CHILDREN2, ..children },
     ];
     for call in calls {
         let (mut world, client) = World::with_relays();
@@ -155,8 +155,8 @@ fn nothing_of_one_tree_is_read_when_another_has_taken_its_place() {
 fn a_read_waits_for_the_write_before_it() {
     let (mut world, client) = World::with_relays();
     world.publish(client, "/a");
-    world.call(client, &Call::write(3, set("/a", "two")));
-    world.call(client, &Call::read(4, get("/a"), false));
+    world.call(client, &RequestWithHeader::write(3, set("/a", "two")));
+    world.call(client, &RequestWithHeader::read(4, get("/a"), false));
     assert_eq!(world.heard(client), [""; 0]);
     world.turn();
     assert_eq!(world.heard(client), ["3 ok", "4 two"]);
@@ -169,7 +169,7 @@ fn what_looks_like_a_read_in_the_middle_of_a_frame_is_none() {
     let before = world.relayed();
     world.send(client, &100_i32.to_be_bytes());
     world.look(|connections, view| connections.resume(view, client));
-    world.call(client, &Call::read(4, get("/a"), false));
+    world.call(client, &RequestWithHeader::read(4, get("/a"), false));
     assert_eq!(world.relayed(), before);
 }
 
@@ -177,7 +177,7 @@ fn what_looks_like_a_read_in_the_middle_of_a_frame_is_none() {
 fn a_read_with_a_watch_is_the_servers() {
     let (mut world, client) = World::with_relays();
     world.publish(client, "/a");
-    assert!(!world.ask_relay(client, &Call::read(3, get("/a"), true)).0);
+    assert!(!world.ask_relay(client, &RequestWithHeader::read(3, get("/a"), true)).0);
     assert_eq!(world.connections.watches().len(), 1);
 }
 
@@ -189,7 +189,7 @@ fn a_relay_judges_access_lists_by_whom_its_client_has_shown_to_be() {
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
     world.change(owner, Op::SetAcl { path: "/a".to_owned(), acl, version: -1 });
     world.publish(owner, "/a");
-    world.call(other, &Call::read(2, get("/a"), false));
+    world.call(other, &RequestWithHeader::read(2, get("/a"), false));
     assert_eq!(world.heard(other), [format!("2 error {}", znodes::ErrorCode::NoAuth.number())]);
     world.call(other, &log_in("ann:secret"));
     assert!(world.is_relayed(other, "/a"));
@@ -206,7 +206,7 @@ fn a_read_that_is_refused_or_has_a_long_answer_publishes_nothing() {
 
     let data = Some(vec![0; crate::relay::BUFFER_BYTES + 1].into());
     world.change(owner, Op::SetData { path: "/a".to_owned(), data, version: -1 });
-    let exists = Call::read(2, ReadOp::Exists { path: "/a".to_owned() }, false);
+    let exists = RequestWithHeader::read(2, QueryOp::Exists { path: "/a".to_owned() }, false);
     assert!(!world.ask_relay(owner, &exists).0 && !world.ask_relay(owner, &exists).0);
 }
 
@@ -250,11 +250,11 @@ fn nothing_is_read_once_the_server_serves_no_more_or_has_hung_for_a_tick() {
 fn a_relay_holds_little_for_a_client_that_does_not_read() {
     let (mut world, client) = World::with_relays();
     world.publish(client, "/a");
-    (0..2_000).for_each(|xid| world.call(client, &Call::read(xid, get("/a"), false)));
+    (0..2_000).for_each(|xid| world.call(client, &RequestWithHeader::read(xid, get("/a"), false)));
     let mut heard = world.output(client);
     assert!(heard.len() < crate::relay::BUFFER_BYTES + 100, "{}", heard.len());
     // There is room again, and answers wait at the server.
-    world.call(client, &Call::read(2_000, get("/a"), false));
+    world.call(client, &RequestWithHeader::read(2_000, get("/a"), false));
     for _ in 0..4 {
         world.look(|connections, view| connections.resume(view, client));
         heard.extend_from_slice(&world.output(client));
@@ -281,8 +281,8 @@ fn relayed_reads_are_counted_as_the_servers_own_and_keep_the_session_alive() {
         count(&mut world);
         world.now = world.now + Duration::from_millis(5);
         let mut bytes = BytesMut::new();
-        (3..8).for_each(|xid| Call::read(xid, get("/a"), false).encode(&mut bytes));
-        Call::read(8, ReadOp::Exists { path: "/a".to_owned() }, false).encode(&mut bytes);
+        (3..8).for_each(|xid| RequestWithHeader::read(xid, get("/a"), false).encode(&mut bytes));
+        RequestWithHeader::read(8, QueryOp::Exists { path: "/a".to_owned() }, false).encode(&mut bytes);
         world.send(client, &bytes);
         assert_eq!(count(&mut world), has_relays);
         let it = &mut world.connections;

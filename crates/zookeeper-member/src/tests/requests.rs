@@ -1,17 +1,17 @@
 //! Tests of the order of requests, and of the errors for those that cannot be served.
 
 use super::*;
-use zookeeper::client::ClientRequest;
+use zookeeper::client::RequestBody;
 
 #[test]
 fn a_session_sees_its_own_earlier_writes_and_not_its_later_ones() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::read(1, get("/a"), false));
-    world.call(id, &Call::write(2, create("/a", "one")));
-    world.call(id, &Call::read(3, get("/a"), false));
-    world.call(id, &Call::write(4, set("/a", "two")));
-    world.call(id, &Call::read(5, get("/a"), false));
+    world.call(id, &RequestWithHeader::read(1, get("/a"), false));
+    world.call(id, &RequestWithHeader::write(2, create("/a", "one")));
+    world.call(id, &RequestWithHeader::read(3, get("/a"), false));
+    world.call(id, &RequestWithHeader::write(4, set("/a", "two")));
+    world.call(id, &RequestWithHeader::read(5, get("/a"), false));
     assert_eq!(world.heard(id), ["1 error -101"], "what was asked before the write is answered at once");
     assert_eq!(world.connections.requests.writes.len(), 1, "the second write waits for the read before it");
     assert!(!world.connections.is_listening_to(id));
@@ -29,7 +29,7 @@ fn writes_of_one_read_go_together_and_are_answered_in_order() {
     let mut bytes = BytesMut::new();
     for xid in 1..=10 {
         world.operations.entry(id).or_default().insert(xid, zookeeper::opcode::CREATE);
-        Call::write(xid, create(&format!("/{xid}"), "")).encode(&mut bytes);
+        RequestWithHeader::write(xid, create(&format!("/{xid}"), "")).encode(&mut bytes);
     }
     world.send(id, &bytes);
     assert_eq!(world.connections.requests.writes.len(), 10);
@@ -43,16 +43,16 @@ fn frames_may_come_in_any_pieces() {
     let whole = {
         let mut world = World::new();
         let id = world.client();
-        world.call(id, &Call::write(1, create("/a", "x")));
-        world.call(id, &Call::read(2, get("/a"), false));
+        world.call(id, &RequestWithHeader::write(1, create("/a", "x")));
+        world.call(id, &RequestWithHeader::read(2, get("/a"), false));
         world.turn();
         world.output(id)
     };
     let mut world = World::new();
     let id = world.client();
     let mut bytes = BytesMut::new();
-    Call::write(1, create("/a", "x")).encode(&mut bytes);
-    Call::read(2, get("/a"), false).encode(&mut bytes);
+    RequestWithHeader::write(1, create("/a", "x")).encode(&mut bytes);
+    RequestWithHeader::read(2, get("/a"), false).encode(&mut bytes);
     for byte in &bytes {
         world.send(id, &[*byte]);
     }
@@ -64,9 +64,9 @@ fn frames_may_come_in_any_pieces() {
 fn a_write_of_the_same_number_waits_for_the_first_and_so_does_what_follows() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::write(7, create("/a", "one")));
-    world.call(id, &Call::write(7, create("/a", "two")));
-    world.call(id, &Call::read(8, get("/a"), false));
+    world.call(id, &RequestWithHeader::write(7, create("/a", "one")));
+    world.call(id, &RequestWithHeader::write(7, create("/a", "two")));
+    world.call(id, &RequestWithHeader::read(8, get("/a"), false));
     assert_eq!(world.connections.requests.writes.len(), 1);
     world.turn();
     assert_eq!(world.heard(id), ["7 ok"]);
@@ -91,7 +91,7 @@ fn a_record_without_sense_is_answered_and_the_connection_lives() {
     world.send(id, &[0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 0, 4, 0xff, 0xff]);
     world.operations.entry(id).or_default().insert(1, 4);
     assert_eq!(world.heard(id), ["1 error -5"]);
-    world.call(id, &Call { xid: -2, op: zookeeper::opcode::PING, request: ClientRequest::Ping });
+    world.call(id, &RequestWithHeader { xid: -2, op: zookeeper::opcode::PING, request: RequestBody::Ping });
     assert_eq!(world.heard(id), ["-2 ok"]);
 }
 
@@ -115,11 +115,11 @@ fn who_does_not_read_is_not_answered_for_ever() {
     if let Op::Create { data, .. } = &mut big {
         *data = Some(Bytes::from(vec![7; 100_000]));
     }
-    world.call(id, &Call::write(1, big));
+    world.call(id, &RequestWithHeader::write(1, big));
     world.turn();
     world.output(id);
     for xid in 2..100 {
-        world.call(id, &Call::read(xid, get("/big"), false));
+        world.call(id, &RequestWithHeader::read(xid, get("/big"), false));
     }
     let held = world.connections.get(id).expect("alive").output.len();
     assert!(held < 500_000, "{held} bytes are held for it");
@@ -139,7 +139,7 @@ fn many_requests_that_wait_keep_others_from_adding_to_them() {
     let mut world = World::with(|settings| settings.outstanding_max = 10);
     let id = world.client();
     for xid in 1..=100 {
-        world.call(id, &Call::write(xid, create(&format!("/{xid}"), "")));
+        world.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), "")));
     }
     assert!(world.connections.requests.writes.len() <= 12, "{}", world.connections.requests.writes.len());
     assert!(!world.connections.is_listening_to(id));
@@ -156,12 +156,12 @@ fn many_requests_that_wait_keep_others_from_adding_to_them() {
 fn an_unknown_outcome_ends_the_connection_a_refusal_does_not() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::write(1, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
     let (token, _) = world.connections.take_requests().writes.remove(0);
     world.connections.on_answer(token, Answer::Refused(replica::Refusal::TooManyRequests));
     world.settle();
     assert_eq!(world.heard(id), ["1 error -127"]);
-    world.call(id, &Call::write(2, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(2, create("/a", "")));
     let (token, _) = world.connections.take_requests().writes.remove(0);
     world.connections.on_answer(token, Answer::Refused(replica::Refusal::LeaderChanged));
     world.settle();
@@ -173,8 +173,8 @@ fn an_unknown_outcome_ends_the_connection_a_refusal_does_not() {
 fn sync_waits_for_the_member_and_reads_wait_for_sync() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::read(1, ReadOp::Sync { path: None }, false));
-    world.call(id, &Call::read(2, get("/a"), false));
+    world.call(id, &RequestWithHeader::read(1, QueryOp::Sync { path: None }, false));
+    world.call(id, &RequestWithHeader::read(2, get("/a"), false));
     assert!(world.heard(id).is_empty());
     world.turn();
     assert_eq!(world.heard(id), ["1 ok", "2 error -101"]);
@@ -188,11 +188,11 @@ fn several_reads_have_one_answer_with_a_bound() {
     if let Op::Create { data, .. } = &mut big {
         *data = Some(Bytes::from(vec![7; 1_000_000]));
     }
-    world.call(id, &Call::write(1, big));
+    world.call(id, &RequestWithHeader::write(1, big));
     world.turn();
-    world.call(id, &Call::read(2, ReadOp::MultiRead(vec![get("/big"), get("/none")]), false));
+    world.call(id, &RequestWithHeader::read(2, QueryOp::MultiRead(vec![get("/big"), get("/none")]), false));
     assert_eq!(world.heard(id), ["1 ok", "2 ok"]);
-    world.call(id, &Call::read(3, ReadOp::MultiRead(vec![get("/big"); 100]), false));
+    world.call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/big"); 100]), false));
     assert_eq!(world.heard(id), ["3 error -5"]);
 }
 
@@ -204,20 +204,20 @@ fn answers_that_were_too_long_are_made_one_at_a_time() {
     if let Op::Create { data, .. } = &mut big {
         *data = Some(Bytes::from(vec![7; 1_000_000]));
     }
-    world.call(id, &Call::write(1, big));
+    world.call(id, &RequestWithHeader::write(1, big));
     world.turn();
     assert_eq!(world.heard(id), ["1 ok"]);
     let mut bytes = BytesMut::new();
     for xid in 2..=5 {
         world.operations.entry(id).or_default().insert(xid, zookeeper::opcode::MULTI_READ);
-        Call::read(xid, ReadOp::MultiRead(vec![get("/big"); 100]), false).encode(&mut bytes);
+        RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get("/big"); 100]), false).encode(&mut bytes);
     }
     let half = bytes.split_off(bytes.len() - 1);
     world.send(id, &bytes);
     for xid in 2..=4 {
         assert_eq!(world.heard(id), [format!("{xid} error -5")]);
         assert_eq!((world.connections.has_more(id), world.connections.is_listening_to(id)), (xid < 4, xid == 4));
-        world.call(other, &Call::read(xid, get("/none"), false));
+        world.call(other, &RequestWithHeader::read(xid, get("/none"), false));
         assert_eq!(world.heard(other), [format!("{xid} error -101")], "others are not kept waiting");
         world.look(|connections, view| connections.resume(view, id));
     }
@@ -225,9 +225,9 @@ fn answers_that_were_too_long_are_made_one_at_a_time() {
     assert_eq!(world.heard(id), ["5 error -5"]);
 
     // The same behind a write, which they wait for.
-    world.call(id, &Call::write(6, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(6, create("/a", "")));
     for xid in 7..=8 {
-        world.call(id, &Call::read(xid, ReadOp::MultiRead(vec![get("/big"); 100]), false));
+        world.call(id, &RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get("/big"); 100]), false));
     }
     world.turn();
     assert_eq!(world.heard(id), ["6 ok", "7 error -5"]);
@@ -240,10 +240,10 @@ fn answers_that_were_too_long_are_made_one_at_a_time() {
 #[test]
 fn proofs_are_looked_at_and_failures_end_the_connection() {
     let mut world = World::with(|settings| settings.tree.super_digest = Some("super:g9oN2HttPfn8MMWJZ2r45Np/LIA=".to_owned()));
-    let auth = |scheme: &str, proof: &'static str| Call {
+    let auth = |scheme: &str, proof: &'static str| RequestWithHeader {
         xid: -4,
         op: zookeeper::opcode::AUTH,
-        request: ClientRequest::Auth { scheme: scheme.to_owned(), auth: Some(Bytes::from_static(proof.as_bytes())) },
+        request: RequestBody::Auth { scheme: scheme.to_owned(), auth: Some(Bytes::from_static(proof.as_bytes())) },
     };
     let id = world.client();
     world.call(id, &auth("digest", "super:superpw"));
@@ -257,10 +257,10 @@ fn proofs_are_looked_at_and_failures_end_the_connection() {
 
 #[test]
 fn a_client_cannot_be_everybody() {
-    let auth = |proof: String| Call {
+    let auth = |proof: String| RequestWithHeader {
         xid: -4,
         op: zookeeper::opcode::AUTH,
-        request: ClientRequest::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(proof)) },
+        request: RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(proof)) },
     };
     let mut world = World::new();
     let many = world.client();

@@ -31,7 +31,7 @@ fn a_session_is_taken_up_again_and_the_old_connection_ends() {
     assert!(world.is_closed(old));
     world.turn();
     assert_eq!(world.welcome(new).session, session);
-    world.call(new, &Call::read(1, get("/"), false));
+    world.call(new, &RequestWithHeader::read(1, get("/"), false));
     assert_eq!(world.heard(new), ["1 "]);
 }
 
@@ -68,9 +68,9 @@ fn who_has_seen_more_than_this_server_is_sent_away() {
 fn the_end_of_a_session_is_answered_before_its_connection_ends() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::write(1, create("/a", "")));
-    world.call(id, &Call::write(2, Op::CloseSession));
-    world.call(id, &Call::write(3, create("/b", "")));
+    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(2, Op::CloseSession));
+    world.call(id, &RequestWithHeader::write(3, create("/b", "")));
     world.turn();
     assert_eq!(world.heard(id), ["1 ok", "2 ok"], "nothing is heard after the end");
     assert!(world.is_closed(id));
@@ -98,7 +98,7 @@ fn a_sign_of_life_is_told_once_with_its_time() {
     assert!(world.connections.signs_of_life().is_empty(), "it has said nothing since");
     world.now = world.now + Duration::from_secs(3);
     let said = world.now;
-    world.call(id, &Call::read(1, get("/"), false));
+    world.call(id, &RequestWithHeader::read(1, get("/"), false));
     world.now = world.now + Duration::from_secs(1);
     assert_eq!(world.connections.signs_of_life(), [sign(said)]);
     assert_eq!((sign(said).left(world.now), sign(said).left(said + Duration::from_secs(11))), (Some(9_000), None));
@@ -118,7 +118,7 @@ fn a_leader_hears_of_its_clients_before_it_looks_who_has_expired_and_of_others_w
     let touched = |timeout| Some(SessionNote::Touched(vec![(session, timeout)]));
     assert_eq!(world.connections.before(&time, leads, world.now), touched(7_000), "what is left of it");
     assert_eq!(world.connections.before(&time, leads, world.now), None, "it has said nothing since");
-    world.call(id, &Call::read(1, get("/"), false));
+    world.call(id, &RequestWithHeader::read(1, get("/"), false));
     assert_eq!(world.connections.before(&asked, follows, world.now), touched(10_000));
 }
 
@@ -127,7 +127,7 @@ fn what_a_client_said_before_its_connection_broke_counts() {
     let mut world = World::new();
     let id = world.client();
     world.connections.signs_of_life();
-    world.call(id, &Call::read(1, get("/"), false));
+    world.call(id, &RequestWithHeader::read(1, get("/"), false));
     world.connections.lost(id);
     world.leave(id);
     assert_eq!(world.connections.signs_of_life().len(), 1);
@@ -138,7 +138,7 @@ fn silence_ends_a_connection() {
     let mut world = World::new();
     let (silent, client) = (world.connect(), world.client());
     world.now = world.now + Duration::from_secs(15);
-    world.call(client, &Call::read(1, get("/"), false));
+    world.call(client, &RequestWithHeader::read(1, get("/"), false));
     world.now = world.now + Duration::from_secs(6);
     world.look(|connections, view| connections.close_silent(view));
     assert!(world.is_closed(silent) && !world.is_closed(client));
@@ -151,7 +151,7 @@ fn silence_ends_a_connection() {
 fn a_server_that_serves_nobody_lets_everybody_go() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::write(1, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
     world.serving = false;
     world.connections.on_serving(false);
     world.settle();
@@ -184,7 +184,7 @@ fn an_address_has_so_many_connections_and_not_more() {
 fn a_server_without_a_leader_serves_those_who_only_read() {
     let mut world = World::new();
     let writer = world.client();
-    world.call(writer, &Call::write(1, create("/a", "x")));
+    world.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
     world.turn();
     let global = world.connections.session_of(writer).expect("it is open");
     (world.serving, world.read_only) = (false, true);
@@ -207,11 +207,11 @@ fn a_server_without_a_leader_serves_those_who_only_read() {
     let id = world.connect();
     world.send(id, &on_connect_request(0, Some(true)));
     assert_eq!(world.welcome(id).read_only, Some(true));
-    world.call(id, &Call::read(1, get("/a"), false));
-    world.call(id, &Call::write(2, set("/a", "y")));
-    world.call(id, &Call::read(3, ReadOp::Sync { path: None }, false));
+    world.call(id, &RequestWithHeader::read(1, get("/a"), false));
+    world.call(id, &RequestWithHeader::write(2, set("/a", "y")));
+    world.call(id, &RequestWithHeader::read(3, QueryOp::Sync { path: None }, false));
     assert!(world.connections.signs_of_life().is_empty(), "nobody is told of it");
-    world.call(id, &Call::write(4, Op::CloseSession));
+    world.call(id, &RequestWithHeader::write(4, Op::CloseSession));
     assert_eq!(world.heard(id), ["1 x", "2 error -119", "3 error -119", "4 ok"]);
     assert!(world.is_closed(id));
     assert!(world.connections.take_requests().writes.is_empty());

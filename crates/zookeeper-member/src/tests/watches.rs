@@ -2,19 +2,19 @@
 
 use super::*;
 use znodes::{AddMode, SetWatches, WatcherType};
-use zookeeper::client::ClientRequest;
+use zookeeper::client::RequestBody;
 use zookeeper::opcode;
 
 #[test]
 fn an_event_comes_before_any_read_that_could_show_it() {
     let mut world = World::new();
     let (watcher, writer) = (world.client(), world.client());
-    world.call(watcher, &Call::read(1, ReadOp::Exists { path: "/a".to_owned() }, true));
+    world.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/a".to_owned() }, true));
     assert_eq!(world.heard(watcher), ["1 error -101"]);
-    world.call(writer, &Call::write(1, create("/a", "x")));
+    world.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
     // This read waits for the watcher's own write, and both are of the turn in which the node comes to be.
-    world.call(watcher, &Call::write(2, create("/b", "")));
-    world.call(watcher, &Call::read(3, get("/a"), false));
+    world.call(watcher, &RequestWithHeader::write(2, create("/b", "")));
+    world.call(watcher, &RequestWithHeader::read(3, get("/a"), false));
     world.turn();
     assert_eq!(world.heard(watcher), ["event Created /a", "2 ok", "3 x"]);
 }
@@ -23,10 +23,10 @@ fn an_event_comes_before_any_read_that_could_show_it() {
 fn the_answer_to_a_sync_names_nothing_that_a_watch_is_still_to_tell() {
     let mut world = World::new();
     let (watcher, writer) = (world.client(), world.client());
-    world.call(watcher, &Call::read(1, ReadOp::Exists { path: "/a".to_owned() }, true));
+    world.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/a".to_owned() }, true));
     world.hear(watcher);
     // In one turn the leader answers, and then something is written.
-    world.call(watcher, &Call::read(2, ReadOp::Sync { path: None }, false));
+    world.call(watcher, &RequestWithHeader::read(2, QueryOp::Sync { path: None }, false));
     let (token, query) = world.connections.take_requests().queries.remove(0);
     world.connections.on_answer(token, Answer::Read(world.tree.applied(), world.tree.read(query)));
     let session = world.connections.session_of(writer).expect("it is open");
@@ -47,12 +47,12 @@ fn the_answer_to_a_sync_names_nothing_that_a_watch_is_still_to_tell() {
 fn a_watch_fires_once_a_lasting_one_until_it_is_removed() {
     let mut world = World::new();
     let id = world.client();
-    let add = ClientRequest::AddWatch { path: "/".to_owned(), mode: AddMode::PersistentRecursive };
-    world.call(id, &Call { xid: 1, op: opcode::ADD_WATCH, request: add });
-    world.call(id, &Call::read(2, ReadOp::GetChildren { path: "/".to_owned() }, true));
+    let add = RequestBody::AddWatch { path: "/".to_owned(), mode: AddMode::PersistentRecursive };
+    world.call(id, &RequestWithHeader { xid: 1, op: opcode::ADD_WATCH, request: add });
+    world.call(id, &RequestWithHeader::read(2, QueryOp::GetChildren { path: "/".to_owned() }, true));
     world.heard(id);
-    world.call(id, &Call::write(3, create("/a", "")));
-    world.call(id, &Call::write(4, create("/b", "")));
+    world.call(id, &RequestWithHeader::write(3, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(4, create("/b", "")));
     world.turn();
     assert_eq!(
         world.heard(id),
@@ -60,13 +60,13 @@ fn a_watch_fires_once_a_lasting_one_until_it_is_removed() {
         "each before the answer to whoever did it"
     );
     let remove = |xid| {
-        let request = ClientRequest::RemoveWatches { path: "/".to_owned(), which: WatcherType::Any };
-        Call { xid, op: opcode::REMOVE_WATCHES, request }
+        let request = RequestBody::RemoveWatches { path: "/".to_owned(), which: WatcherType::Any };
+        RequestWithHeader { xid, op: opcode::REMOVE_WATCHES, request }
     };
     world.call(id, &remove(5));
     world.call(id, &remove(6));
     assert_eq!(world.heard(id), ["5 ok", "6 error -121"]);
-    world.call(id, &Call::write(7, set("/a", "x")));
+    world.call(id, &RequestWithHeader::write(7, set("/a", "x")));
     world.turn();
     assert_eq!(world.heard(id), ["7 ok"]);
 }
@@ -75,13 +75,13 @@ fn a_watch_fires_once_a_lasting_one_until_it_is_removed() {
 fn what_was_missed_is_heard_when_watches_are_renewed() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::write(1, create("/a", "")));
+    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
     world.turn();
-    world.call(id, &Call::write(2, set("/a", "x")));
+    world.call(id, &RequestWithHeader::write(2, set("/a", "x")));
     world.turn();
     world.heard(id);
     let renewal = SetWatches { relative_zxid: 1, data: vec!["/a".to_owned(), "/gone".to_owned()], ..SetWatches::default() };
-    world.call(id, &Call { xid: -8, op: opcode::SET_WATCHES, request: ClientRequest::SetWatches(renewal) });
+    world.call(id, &RequestWithHeader { xid: -8, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) });
     assert_eq!(world.heard(id), ["event DataChanged /a", "event Deleted /gone", "-8 ok"]);
 }
 
@@ -89,12 +89,12 @@ fn what_was_missed_is_heard_when_watches_are_renewed() {
 fn who_may_not_read_a_node_hears_nothing_of_it() {
     let mut world = World::new();
     let (watcher, writer) = (world.client(), world.client());
-    world.call(watcher, &Call::read(1, ReadOp::Exists { path: "/secret".to_owned() }, true));
+    world.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/secret".to_owned() }, true));
     let mut secret = create("/secret", "");
     if let Op::Create { acl, .. } = &mut secret {
         *acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "ip".to_owned(), id: "10.9.9.9".to_owned() } }];
     }
-    world.call(writer, &Call::write(1, secret));
+    world.call(writer, &RequestWithHeader::write(1, secret));
     world.turn();
     assert_eq!(world.heard(watcher), ["1 error -101"]);
     assert_eq!(world.heard(writer), ["1 ok"]);
@@ -104,7 +104,7 @@ fn who_may_not_read_a_node_hears_nothing_of_it() {
 fn the_watches_of_a_connection_end_with_it() {
     let mut world = World::new();
     let id = world.client();
-    world.call(id, &Call::read(1, get("/"), true));
+    world.call(id, &RequestWithHeader::read(1, get("/"), true));
     assert_eq!(world.connections.watches().len(), 1);
     world.connections.lost(id);
     assert!(world.connections.watches().is_empty());
@@ -115,16 +115,16 @@ fn many_watches_go_piece_by_piece_and_fire_for_nobody_meanwhile() {
     let mut world = World::new();
     let (leaver, stays) = (world.client(), world.client());
     for (xid, number) in (1..).zip(0..2_500) {
-        world.call(leaver, &Call::read(xid, ReadOp::Exists { path: format!("/{number:04}") }, true));
+        world.call(leaver, &RequestWithHeader::read(xid, QueryOp::Exists { path: format!("/{number:04}") }, true));
     }
-    world.call(stays, &Call::read(1, ReadOp::Exists { path: "/2499".to_owned() }, true));
+    world.call(stays, &RequestWithHeader::read(1, QueryOp::Exists { path: "/2499".to_owned() }, true));
     world.heard(stays);
     assert_eq!(world.connections.watches().len(), 2_501);
     world.leave(leaver);
     assert!(world.connections.watches().len() > 1_000, "not all at once");
     // A new client in the same slot gets no events from these watches.
     let next = world.client();
-    world.call(stays, &Call::write(2, create("/2499", "")));
+    world.call(stays, &RequestWithHeader::write(2, create("/2499", "")));
     world.turn();
     assert_eq!(world.heard(stays), ["event Created /2499", "2 ok"]);
     assert!(world.heard(next).is_empty());
@@ -139,7 +139,7 @@ fn there_are_never_more_watches_than_were_watched_at_one_time() {
     for _ in 0..4 {
         let id = world.client();
         for (xid, number) in (1..).zip(0..2_000) {
-            world.call(id, &Call::read(xid, ReadOp::Exists { path: format!("/{number:04}") }, true));
+            world.call(id, &RequestWithHeader::read(xid, QueryOp::Exists { path: format!("/{number:04}") }, true));
         }
         assert!(world.connections.watches().len() <= 2_000, "{}", world.connections.watches().len());
         world.leave(id);
@@ -152,12 +152,12 @@ fn others_have_their_turn_while_many_watches_are_renewed() {
     let (back, other) = (world.client(), world.client());
     let exist = (0..2_500).map(|number| format!("/{number:04}")).collect();
     let renewal = SetWatches { relative_zxid: 1, exist, data: vec!["/gone".to_owned()], ..SetWatches::default() };
-    world.call(back, &Call { xid: -8, op: opcode::SET_WATCHES, request: ClientRequest::SetWatches(renewal) });
-    world.call(back, &Call::read(1, get("/gone"), false));
+    world.call(back, &RequestWithHeader { xid: -8, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) });
+    world.call(back, &RequestWithHeader::read(1, get("/gone"), false));
     assert_eq!(world.heard(back), ["event Deleted /gone"]);
     // What happens now is missed by no watch, renewed or not.
-    world.call(other, &Call::write(1, create("/0000", "")));
-    world.call(other, &Call::write(2, create("/2400", "")));
+    world.call(other, &RequestWithHeader::write(1, create("/0000", "")));
+    world.call(other, &RequestWithHeader::write(2, create("/2400", "")));
     world.turn();
     assert_eq!(world.heard(other), ["1 ok", "2 ok"]);
     assert_eq!(world.heard(back), ["event Created /0000"]);

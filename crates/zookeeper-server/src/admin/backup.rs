@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
-use znodes::{Answer as Found, Id, Permissions, ReadOp};
+use znodes::{Id, OpResponse as Found, Permissions, QueryOp};
 
 /// How often something is looked at that is waited for.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -157,7 +157,7 @@ fn identify(clients: &Clients, from: SocketAddr, proof: &HeaderValue) -> Vec<Id>
 fn may_do_everything(clients: &Clients, ids: &[Id]) -> bool {
     let tree = clients.core().tree();
     let operator = [Id { scheme: "super".to_owned(), id: String::new() }];
-    let Ok(Found::Acl { acl, .. }) = tree.look(0, &operator, &ReadOp::GetAcl { path: "/".to_owned() }) else { return false };
+    let Ok(Found::Acl { acl, .. }) = tree.look(0, &operator, &QueryOp::GetAcl { path: "/".to_owned() }) else { return false };
     let each = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
     each.into_iter().all(|bit| tree.settings().allows(&acl, Permissions(bit), ids))
 }

@@ -1,7 +1,7 @@
 //! HTTP response bodies: a complete text, or one that is generated page by page as the client reads it.
 
 use super::super::clients::Clients;
-use super::super::words::{ListWriter, Name, PathList};
+use super::super::words::{ListSink, Name, PathListCursor};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::{Body, Frame, SizeHint};
@@ -20,7 +20,7 @@ const PIECES: usize = 4;
 pub(super) struct TextWithList {
     pub(super) text: String,
     /// The field, which is empty in `text`, and what belongs there.
-    pub(super) list: Option<(&'static str, PathList)>,
+    pub(super) list: Option<(&'static str, PathListCursor)>,
 }
 
 impl From<String> for TextWithList {
@@ -45,8 +45,8 @@ pub(super) struct FilePieces {
 /// The unsent part of a body that is generated page by page.
 pub(super) struct RemainingBody {
     clients: Rc<Clients>,
-    list: Option<PathList>,
-    fields: Fields,
+    list: Option<PathListCursor>,
+    fields: JsonFieldWriter,
     /// What stands behind the list.
     end: String,
     /// Others have their turn before the next page.
@@ -62,7 +62,7 @@ impl ResponseBody {
         // A command that was refused has no such field.
         let Some((place, mut list)) = place else { return ResponseBody::Whole(Full::from(text)) };
         let end = text.split_off(place);
-        let mut fields = Fields { text, has_fields: false, has_values: false };
+        let mut fields = JsonFieldWriter { text, has_fields: false, has_values: false };
         if list.tell(clients, &mut fields) {
             return ResponseBody::Long(RemainingBody {
                 clients: clients.clone(),
@@ -142,13 +142,13 @@ impl RemainingBody {
 }
 
 /// Writes named lists as the fields of a JSON object, for the rest of the response.
-struct Fields {
+struct JsonFieldWriter {
     text: String,
     has_fields: bool,
     has_values: bool,
 }
 
-impl Fields {
+impl JsonFieldWriter {
     /// What was written and not taken yet, and what follows.
     fn finish(&mut self, end: &str) -> String {
         let mut text = std::mem::take(&mut self.text);
@@ -159,7 +159,7 @@ impl Fields {
     }
 }
 
-impl ListWriter for Fields {
+impl ListSink for JsonFieldWriter {
     fn heading(&mut self, name: Name<'_>) {
         if self.has_fields {
             self.text += "\n    ],";
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn fields_are_written_as_any_other_json() {
-        let mut fields = Fields { text: "{\n  \"paths\" : {".to_owned(), has_fields: false, has_values: false };
+        let mut fields = JsonFieldWriter { text: "{\n  \"paths\" : {".to_owned(), has_fields: false, has_values: false };
         for (path, sessions) in [("/\"a\"\\\u{1}é", vec![1, -2]), ("/b", vec![3])] {
             fields.heading(Name::Path(path));
             sessions.into_iter().for_each(|session| fields.line(Name::Session(session)));

@@ -2,8 +2,8 @@
 
 use super::super::clients::Clients;
 use super::super::member::Mode;
-use super::super::metrics::Gauge;
-use super::super::words::{self, NOT_SERVING, PathList, VERSION, folder_bytes, folders};
+use super::super::metrics::GaugeValue;
+use super::super::words::{self, NOT_SERVING, PathListCursor, VERSION, folder_bytes, folders};
 use super::backup;
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
@@ -25,7 +25,7 @@ pub(super) enum HttpMethod {
 type CommandReply = Result<Fields, String>;
 
 /// Creates a list with its cursor at the start.
-type ListConstructor = fn() -> PathList;
+type ListConstructor = fn() -> PathListCursor;
 
 struct Command {
     /// The name under which it is listed, and others.
@@ -50,7 +50,7 @@ const COMMANDS: [Command; 26] = [
     }),
     command(&["connections", "cons"], true, |clients, _| Ok(connections(clients, false))),
     command(&["dirs"], true, dirs),
-    command(&["dump"], true, dump).with(EPHEMERALS, || PathList::Ephemerals(None)),
+    command(&["dump"], true, dump).with(EPHEMERALS, || PathListCursor::Ephemerals(None)),
     command(&["environment", "env", "envi"], false, |_, _| {
         Ok(words::environment().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect())
     }),
@@ -79,9 +79,10 @@ const COMMANDS: [Command; 26] = [
     command(&["system_properties", "sysp"], false, |_, _| Ok(Vec::new())),
     command(&["voting_view"], true, |clients, _| Ok(voting_view(clients))),
     command(&["watch_summary", "wchs"], true, watch_summary),
-    command(&["watches", "wchc"], true, |_, _| Ok(fields([(WATCHERS, no_fields())]))).with(WATCHERS, || PathList::Watchers(None)),
+    command(&["watches", "wchc"], true, |_, _| Ok(fields([(WATCHERS, no_fields())])))
+        .with(WATCHERS, || PathListCursor::Watchers(None)),
     command(&["watches_by_path", "wchp"], true, |_, _| Ok(fields([(WATCHED, no_fields())])))
-        .with(WATCHED, || PathList::Watched(None)),
+        .with(WATCHED, || PathListCursor::Watched(None)),
     command(&["zabstate"], false, |clients, _| Ok(zab_state(clients))),
 ];
 
@@ -252,8 +253,8 @@ fn monitor(clients: &Clients, _: &str) -> CommandReply {
     let mut given = fields([("version", VERSION.into()), ("server_state", words::server_state(clients).into())]);
     given.extend(words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
     let value = |gauge| match gauge {
-        Gauge::Whole(value) => Json::Whole(value),
-        Gauge::Real(value) => Json::Real(value),
+        GaugeValue::Whole(value) => Json::Whole(value),
+        GaugeValue::Real(value) => Json::Real(value),
     };
     given.extend(clients.seen(|seen| seen.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))));
     Ok(given)

@@ -1,7 +1,7 @@
 //! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. Why they are safe: `turn::restore`.
 
 use super::super::disk::UploadedTree;
-use super::super::member::ServerState;
+use super::super::member::SharedServerState;
 use super::super::turn::{AdminRequest, PreparedRestore};
 use super::backup::{Refusal, failed, unavailable, until};
 use consensus::{Position, SmallSet};
@@ -27,7 +27,7 @@ const TRANSFER_RETRY: Duration = Duration::from_millis(200);
 const TRANSFERS_MAX: usize = 10;
 
 /// Puts the tree that a snapshot's file holds in the place of the ensemble's, and tells the zxid that it has there.
-pub(super) async fn restore(core: &ServerState, body: &mut Incoming) -> Result<Position, Refusal> {
+pub(super) async fn restore(core: &SharedServerState, body: &mut Incoming) -> Result<Position, Refusal> {
     core.may_begin_restore().map_err(unavailable)?;
     let upload = receive(core, body).await?;
     let (led, position) = match choose_zxid(core, upload.latest).await {
@@ -46,7 +46,7 @@ pub(super) async fn restore(core: &ServerState, body: &mut Incoming) -> Result<P
     Ok(position)
 }
 
-async fn receive(core: &ServerState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
+async fn receive(core: &SharedServerState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
     let (most, why) = bytes_max(core);
     let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("the snapshot has more than {most} bytes, {why}"));
     if body.size_hint().lower() > most {
@@ -80,7 +80,7 @@ async fn receive(core: &ServerState, body: &mut Incoming) -> Result<UploadedTree
 }
 
 /// How long an upload may be, and why. A disk that it fills would stop the server.
-fn bytes_max(core: &ServerState) -> (u64, &'static str) {
+fn bytes_max(core: &SharedServerState) -> (u64, &'static str) {
     let config = core.config();
     let free = rustix::fs::statvfs(&config.data_dir).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let allowed = (config.admin_restore_bytes_max, "which quorate.admin.restore.maxBytes allows");
@@ -88,7 +88,7 @@ fn bytes_max(core: &ServerState) -> (u64, &'static str) {
 }
 
 /// Makes this server the leader. Tells of which epoch, and the zxid for a tree whose latest transaction is `latest`.
-async fn choose_zxid(core: &ServerState, latest: Position) -> Result<(u64, Position), Refusal> {
+async fn choose_zxid(core: &SharedServerState, latest: Position) -> Result<(u64, Position), Refusal> {
     let accepted = core.protocol().accepted_epoch();
     if latest.epoch > accepted && latest.epoch > (accepted + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX) {
         return Err(failed(format!(
@@ -110,7 +110,7 @@ async fn choose_zxid(core: &ServerState, latest: Position) -> Result<(u64, Posit
 }
 
 /// Asks for the leadership until this server leads, or `initLimit` has passed.
-async fn lead(core: &ServerState) {
+async fn lead(core: &SharedServerState) {
     let leads = || core.serving() && core.protocol().established().is_some();
     let (begun, mut asked) = (Instant::now(), SmallSet::new());
     while !leads() && asked.len() < TRANSFERS_MAX && begun.elapsed() < core.config().init_timeout() {
@@ -124,7 +124,7 @@ async fn lead(core: &ServerState) {
 
 /// Waits until the snapshot is committed: nobody serves a history before a quorum has synced it, and only a leader's snapshot can take this one
 /// away. `installs` is how many snapshots it had installed before.
-async fn confirm(core: &ServerState, installs: u64) -> Result<(), Refusal> {
+async fn confirm(core: &SharedServerState, installs: u64) -> Result<(), Refusal> {
     // An election, and three steps that each have that limit.
     if !until(core.config().init_timeout() * 4, || core.serving()).await {
         return Err(failed(

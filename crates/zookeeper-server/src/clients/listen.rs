@@ -5,7 +5,7 @@ use super::super::admin;
 use super::super::config::Config;
 use super::super::encryption::{ClientStream, ClientTls};
 use super::super::error::StartError;
-use super::super::member::ServerState;
+use super::super::member::SharedServerState;
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -77,7 +77,7 @@ impl ClientPorts {
     }
 
     /// Lets clients and operators in. To be called on a [`tokio::task::LocalSet`].
-    pub(crate) fn open(self, core: &Rc<ServerState>) -> Result<Rc<Clients>, StartError> {
+    pub(crate) fn open(self, core: &Rc<SharedServerState>) -> Result<Rc<Clients>, StartError> {
         const WEB_BACKLOG: u32 = 64;
         let (clients, panic_watch) = (Clients::new(core.clone()), &core.panic_watch);
         let tls = &core.config().client_tls;
@@ -89,7 +89,7 @@ impl ClientPorts {
                 spawn_local(panic_watch.task(accept(clients.clone(), listener, encryption)));
             }
         }
-        for (port, offer) in [(self.admin, admin::AdminService::Commands), (self.metrics, admin::AdminService::Metrics)] {
+        for (port, offer) in [(self.admin, admin::HttpServiceKind::Commands), (self.metrics, admin::HttpServiceKind::Metrics)] {
             if let Some(port) = port {
                 spawn_local(panic_watch.task(admin::serve(clients.clone(), port.listen(WEB_BACKLOG)?, offer)));
             }

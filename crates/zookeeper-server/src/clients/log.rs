@@ -2,7 +2,7 @@
 
 use tracing::field::display;
 use tracing::{Level, debug, enabled, info, warn};
-use zookeeper_member::{ConnectionEvent, Reason, Severity};
+use zookeeper_member::{ConnectionEvent, ConnectionEventKind, Severity};
 
 pub(super) fn write(notice: &ConnectionEvent) {
     let ConnectionEvent { address, session, reason } = notice;
@@ -10,10 +10,17 @@ pub(super) fn write(notice: &ConnectionEvent) {
         return;
     }
     // What the sentence names need not stand beside it.
-    let is_named = matches!(reason, Reason::SeenMore { .. } | Reason::SessionEstablished { .. } | Reason::InvalidSession);
+    let is_named = matches!(
+        reason,
+        ConnectionEventKind::SeenMore { .. }
+            | ConnectionEventKind::SessionEstablished { .. }
+            | ConnectionEventKind::InvalidSession
+    );
     let session = (*session != 0 && !is_named).then(|| display(format!("0x{session:x}")));
     let scheme = match reason {
-        Reason::Authenticated { scheme } | Reason::AuthenticationFailed { scheme, .. } => Some(scheme.as_str()),
+        ConnectionEventKind::Authenticated { scheme } | ConnectionEventKind::AuthenticationFailed { scheme, .. } => {
+            Some(scheme.as_str())
+        }
         _ => None,
     };
     match reason.weight() {

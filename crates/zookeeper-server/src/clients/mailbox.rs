@@ -20,7 +20,7 @@ pub(super) struct Mailbox(Mutex<State>);
 struct State {
     relay: ConnectionRelay,
     admission: Option<HandshakeOutcome>,
-    server: ServerStage,
+    server: ServerSideConnectionState,
     /// The client sends nothing more.
     has_input_ended: bool,
     /// The socket is given nothing more: it has everything, or has failed.
@@ -31,7 +31,7 @@ struct State {
 
 /// The state of a connection on the server's thread.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(super) enum ServerStage {
+pub(super) enum ServerSideConnectionState {
     #[default]
     Open,
     /// It has said everything.
@@ -86,7 +86,7 @@ impl Mailbox {
 
     /// Says that there is no more to come.
     pub(super) fn hang_up(&self) {
-        self.end(ServerStage::HungUp);
+        self.end(ServerSideConnectionState::HungUp);
     }
 
     /// Whether the socket has all that was said before [`Mailbox::hang_up`], or never will.
@@ -97,13 +97,13 @@ impl Mailbox {
 
     /// Has the socket closed, whatever is left to send.
     pub(super) fn close(&self) {
-        self.end(ServerStage::Closed);
+        self.end(ServerSideConnectionState::Closed);
     }
 
-    fn end(&self, stage: ServerStage) {
+    fn end(&self, stage: ServerSideConnectionState) {
         let mut state = self.lock();
         state.relay.revoke_permit();
-        if state.server != ServerStage::Closed {
+        if state.server != ServerSideConnectionState::Closed {
             state.server = stage;
         }
         wake_client(state, true);
@@ -123,7 +123,7 @@ impl Mailbox {
         let published = published.read().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
         // What a client sends after it was let go is thrown away here, so that it cannot keep the server's thread busy.
-        if state.server == ServerStage::Open {
+        if state.server == ServerSideConnectionState::Open {
             state.relay.receive(&published, clock.now(), bytes);
         }
         drop(published);
@@ -133,7 +133,7 @@ impl Mailbox {
 
     /// Fills `output` if it is empty. Says how far the server has come, and whether it wants more input. The task is woken when any of that
     /// changes.
-    pub(super) fn exchange(&self, context: &Context<'_>, output: &mut BytesMut) -> (ServerStage, bool) {
+    pub(super) fn exchange(&self, context: &Context<'_>, output: &mut BytesMut) -> (ServerSideConnectionState, bool) {
         let mut state = self.lock();
         state.client_task.get_or_insert_with(|| context.waker().clone());
         let makes_room = output.is_empty() && !state.relay.has_room();

@@ -2,7 +2,7 @@
 
 use super::super::encryption::{ClientStream, ClientTls};
 use super::SCRATCH_BYTES;
-use super::mailbox::{Mailbox, ServerStage};
+use super::mailbox::{Mailbox, ServerSideConnectionState};
 use super::socket_task::READS_PER_TURN;
 use bytes::BytesMut;
 use server::clock::Clock;
@@ -61,7 +61,8 @@ impl SocketThreads {
                         Err(error) => return end.0.admit(Err(error)),
                     },
                 };
-                let mut it = RelayedSocket { stream, end, published, clock, output: BytesMut::new(), sent: 0, is_shut: false };
+                let mut it =
+                    ClientThreadSocket { stream, end, published, clock, output: BytesMut::new(), sent: 0, is_shut: false };
                 poll_fn(move |context| it.poll(context)).await;
             })
         });
@@ -79,7 +80,7 @@ impl Drop for ClientEnd {
     }
 }
 
-struct RelayedSocket {
+struct ClientThreadSocket {
     stream: ClientStream,
     end: ClientEnd,
     published: Arc<RwLock<PublishedNodes>>,
@@ -91,7 +92,7 @@ struct RelayedSocket {
     is_shut: bool,
 }
 
-impl RelayedSocket {
+impl ClientThreadSocket {
     /// Ready when the socket has failed, or is to be closed.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let _ = ready!(self.poll_both_ways(context));
@@ -103,7 +104,7 @@ impl RelayedSocket {
     fn poll_both_ways(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         for _ in 0..READS_PER_TURN {
             match self.send(context)? {
-                (ServerStage::Closed, _) => return Poll::Ready(Ok(())),
+                (ServerSideConnectionState::Closed, _) => return Poll::Ready(Ok(())),
                 (_, false) => return Poll::Pending,
                 (_, true) => ready!(SCRATCH.with_borrow_mut(|scratch| self.poll_receive(context, scratch)))?,
             }
@@ -122,7 +123,7 @@ impl RelayedSocket {
     }
 
     /// Sends what the socket takes. Says how far the server has come, and whether it wants more input.
-    fn send(&mut self, context: &mut Context<'_>) -> io::Result<(ServerStage, bool)> {
+    fn send(&mut self, context: &mut Context<'_>) -> io::Result<(ServerSideConnectionState, bool)> {
         loop {
             let (stage, wants_input) = self.end.0.exchange(context, &mut self.output);
             if self.output.is_empty() {
@@ -145,8 +146,8 @@ impl RelayedSocket {
     }
 
     /// The mailbox is empty: what TLS still holds is sent, and then the end if the server has hung up.
-    fn finish(&mut self, context: &mut Context<'_>, stage: ServerStage) -> io::Result<()> {
-        if stage == ServerStage::Open {
+    fn finish(&mut self, context: &mut Context<'_>, stage: ServerSideConnectionState) -> io::Result<()> {
+        if stage == ServerSideConnectionState::Open {
             let _ = self.stream.poll_flush(context)?;
         } else if !self.is_shut && self.stream.poll_shut(context)?.is_ready() {
             self.is_shut = true;

@@ -1,7 +1,7 @@
 //! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots, the journal.
 
 use super::super::engine::Tree;
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::{DiskEvent, LogCommand, ReceivedSnapshot, failed};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Position, StateMachine};
@@ -48,7 +48,7 @@ pub(crate) fn start(
             failed(events)(Some(stop));
             worker.journal.write_last(commands, |command| if let DataCommand::Note(note) = command { Some(note) } else { None });
         }
-        Ok::<(), StopError>(())
+        Ok::<(), FatalError>(())
     })
 }
 
@@ -63,7 +63,7 @@ struct DataWorker {
 }
 
 impl DataWorker {
-    fn run(&mut self, commands: &Receiver<DataCommand>) -> Result<(), StopError> {
+    fn run(&mut self, commands: &Receiver<DataCommand>) -> Result<(), FatalError> {
         while let Some(command) = self.journal.next(commands) {
             if let Some(event) = self.carry_out(command)? {
                 // A member that is gone needs no answer.
@@ -73,7 +73,7 @@ impl DataWorker {
         Ok(())
     }
 
-    fn carry_out(&mut self, command: DataCommand) -> Result<Option<DiskEvent>, StopError> {
+    fn carry_out(&mut self, command: DataCommand) -> Result<Option<DiskEvent>, FatalError> {
         match command {
             DataCommand::Fetch(Fetch { reader, first, last, budget }) => {
                 let entries = self.reader.read(first, last, budget)?;
@@ -93,7 +93,7 @@ impl DataWorker {
             DataCommand::Merge { arrived: ReceivedSnapshot { sealed, tree }, entries } => {
                 self.taking = None;
                 let merged = merge(&self.snapshots, sealed, &entries, |_| Ok(*tree), apply);
-                let (sealed, mut tree) = merged.map_err(|error| StopError::Data(error.to_string()))?;
+                let (sealed, mut tree) = merged.map_err(|error| FatalError::Data(error.to_string()))?;
                 tree.settle();
                 let shared = self.shared(&tree);
                 let _ = self.log.send(LogCommand::Install { sealed, tree: Box::new(tree), shared });
@@ -136,7 +136,7 @@ impl DataWorker {
     }
 
     /// The writer of the snapshot of `position`; a new one takes the place of another's.
-    fn writer(&mut self, position: Position) -> Result<&mut SnapshotWriter, StopError> {
+    fn writer(&mut self, position: Position) -> Result<&mut SnapshotWriter, FatalError> {
         if self.taking.as_ref().is_none_or(|(taken, _)| *taken != position) {
             self.taking = Some((position, self.snapshots.take(position)?));
         }

@@ -1,7 +1,7 @@
 //! The thread that writes the log.
 
 use super::super::engine::Tree;
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::{DiskEvent, failed};
 use consensus::{Persist, Position};
 use server::disk_thread::{DiskThread, LogWriter, write_log};
@@ -32,7 +32,7 @@ pub(crate) fn start(log: Log, lock: Lock, events: UnboundedSender<DiskEvent>) ->
     DiskThread::start("log".to_owned(), failed, move |commands| {
         let _lock = lock;
         let mut writer = LogWorker { log, events, purges: false };
-        write_log(&mut writer, commands).map_err(StopError::from)?;
+        write_log(&mut writer, commands).map_err(FatalError::from)?;
         if let Err(fault) = writer.log.close() {
             error!(%fault, "the log could not be closed");
         }

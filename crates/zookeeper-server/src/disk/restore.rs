@@ -2,7 +2,7 @@
 
 use super::super::config::Config;
 use super::super::engine::Tree;
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use bytes::Bytes;
 use consensus::{RestoreError, StateMachine};
 use server::clock::wall;
@@ -46,7 +46,7 @@ impl TreeLoader {
     }
 
     /// The tree that a snapshot holds.
-    pub(crate) fn read(&self, mut reader: SnapshotReader) -> Result<Tree, StopError> {
+    pub(crate) fn read(&self, mut reader: SnapshotReader) -> Result<Tree, FatalError> {
         let mut failed = None;
         let mut chunks = std::iter::from_fn(|| {
             reader.next_chunk().unwrap_or_else(|error| {
@@ -58,8 +58,8 @@ impl TreeLoader {
         // What the checksums say comes first: a tree made of wrong bytes is none, and its complaint is beside the point.
         chunks.by_ref().for_each(drop);
         match failed {
-            Some(error) => Err(StopError::Data(error.to_string())),
-            None => tree.map_err(|error| StopError::Data(error.to_string())),
+            Some(error) => Err(FatalError::Data(error.to_string())),
+            None => tree.map_err(|error| FatalError::Data(error.to_string())),
         }
     }
 

@@ -1,13 +1,13 @@
 //! Snapshot transfers between the disk and other servers.
 
 use super::super::engine::Tree;
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::super::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
 use super::TreeLoader;
 use bytes::Bytes;
 use consensus::Position;
 use std::sync::{Arc, Mutex};
-use storage::zookeeper::{Progress, SealedSnapshot, SnapshotReceiver, Snapshots};
+use storage::zookeeper::{ReceiveProgress, SealedSnapshot, SnapshotReceiver, Snapshots};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use zookeeper::quorum::snapshot::signature;
@@ -86,7 +86,7 @@ fn receive(
     restorer: &TreeLoader,
     arrived: &Mutex<Option<ReceivedSnapshot>>,
     mut pieces: mpsc::Receiver<Bytes>,
-    tell: &mpsc::Sender<Result<Progress, String>>,
+    tell: &mpsc::Sender<Result<ReceiveProgress, String>>,
 ) {
     while let Some(piece) = pieces.blocking_recv() {
         let step = receiving.write(&piece).map_err(|error| error.to_string());
@@ -104,11 +104,11 @@ fn receive(
 }
 
 /// Keeps a whole snapshot that makes sense, in place of an earlier one that the member has not asked for.
-fn keep(receiving: SnapshotReceiver, restorer: &TreeLoader, arrived: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), StopError> {
+fn keep(receiving: SnapshotReceiver, restorer: &TreeLoader, arrived: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), FatalError> {
     let sealed = receiving.finish()?;
     let tree = match sealed.read() {
         Ok(reader) => restorer.read(reader),
-        Err(error) => Err(StopError::Data(error.to_string())),
+        Err(error) => Err(FatalError::Data(error.to_string())),
     };
     let tree = match tree {
         Ok(tree) => Box::new(tree),

@@ -1,12 +1,12 @@
 //! Updates the member side's metrics during its turns.
 
-use super::Metrics;
+use super::MemberCounters;
 use consensus::{Append, Instant, Persist, Position, Role};
 use std::time::Duration;
 
 /// The state kept between turns to compute these metrics.
 #[derive(Default)]
-pub(crate) struct MetricsState {
+pub(crate) struct MetricsTransitionTracker {
     role: Option<Role>,
     looking_since: Option<Instant>,
     unavailable_since: Option<Instant>,
@@ -15,9 +15,9 @@ pub(crate) struct MetricsState {
     is_serving: bool,
 }
 
-impl MetricsState {
+impl MetricsTransitionTracker {
     /// This server is something else now. If that ends an election: how many milliseconds it took.
-    pub(crate) fn on_role(&mut self, metrics: &mut Metrics, now: Instant, role: Role) -> Option<u64> {
+    pub(crate) fn on_role(&mut self, metrics: &mut MemberCounters, now: Instant, role: Role) -> Option<u64> {
         let looks = |role: Role| matches!(role, Role::Candidate | Role::PreCandidate);
         let mut took = None;
         if looks(role) && !self.role.is_some_and(looks) {
@@ -32,7 +32,7 @@ impl MetricsState {
     }
 
     /// Clients are served, or are not any more.
-    pub(crate) fn on_serving(&mut self, metrics: &mut Metrics, now: Instant, serving: bool) {
+    pub(crate) fn on_serving(&mut self, metrics: &mut MemberCounters, now: Instant, serving: bool) {
         self.is_serving = serving;
         if !serving {
             self.unavailable_since = Some(now);
@@ -42,7 +42,7 @@ impl MetricsState {
     }
 
     /// This is to be written.
-    pub(crate) fn on_persist(&mut self, metrics: &mut Metrics, persist: &Persist) {
+    pub(crate) fn on_persist(&mut self, metrics: &mut MemberCounters, persist: &Persist) {
         let Some(Append { entries, .. }) = &persist.append else { return };
         if self.role == Some(Role::Leader) {
             metrics.proposal_count += entries.len() as u64;
@@ -53,7 +53,7 @@ impl MetricsState {
     }
 
     /// The log was synced; `count` writes waited for it.
-    pub(crate) fn on_synced(&mut self, metrics: &mut Metrics, took: Duration, count: usize) {
+    pub(crate) fn on_synced(&mut self, metrics: &mut MemberCounters, took: Duration, count: usize) {
         metrics.fsynctime.add(millis(took));
         metrics.sync_processor_batch_size.add(count as u64);
     }
@@ -64,14 +64,14 @@ impl MetricsState {
     }
 
     /// … and durable.
-    pub(crate) fn on_saved(&mut self, metrics: &mut Metrics, now: Instant) {
+    pub(crate) fn on_saved(&mut self, metrics: &mut MemberCounters, now: Instant) {
         if let Some(since) = self.snapshot_since.take() {
             metrics.snapshottime.add(millis(now.since(since)));
         }
     }
 
     /// The tree holds everything up to `applied`. Before it serves, a server only repeats what was committed earlier.
-    pub(crate) fn on_applied(&mut self, metrics: &mut Metrics, applied: Position) {
+    pub(crate) fn on_applied(&mut self, metrics: &mut MemberCounters, applied: Position) {
         let before = std::mem::replace(&mut self.applied, applied);
         let from = if before.epoch == applied.epoch { before.index } else { 0 };
         let count = applied.index.saturating_sub(from);
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn an_election_is_as_long_as_this_server_looks() {
-        let (mut tally, mut metrics) = (MetricsState::default(), Metrics::default());
+        let (mut tally, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
         tally.on_role(&mut metrics, at(0), Role::Candidate);
         tally.on_serving(&mut metrics, at(0), false);
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn what_is_applied_is_counted_once() {
-        let (mut tally, mut metrics) = (MetricsState::default(), Metrics::default());
+        let (mut tally, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
         tally.on_role(&mut metrics, Instant::ZERO, Role::Leader);
         tally.on_applied(&mut metrics, Position::new(1, 3));
         assert_eq!(metrics.commit_count, 0, "that was committed before the start");

@@ -1,13 +1,13 @@
 //! Text formats for metrics.
 
-use super::{Gauge, MetricsInput};
+use super::{GaugeValue, MetricsInput};
 use std::fmt::{self, Write};
 use zookeeper_member::Distribution;
 
 /// A metric's value, as passed to the code that lists the metrics.
 pub(super) enum Value<'a> {
     /// Goes up and down.
-    Gauge(Gauge),
+    Gauge(GaugeValue),
     /// Only goes up.
     Counter(u64),
     /// Of many values: how many, and what they come to.
@@ -23,13 +23,13 @@ const PLAIN: &[f64] = &[0.5];
 const SPREAD: &[f64] = &[0.5, 0.9, 0.99];
 
 /// As `mntr` says it (Java: `AvgMinMaxCounter.values`, `AvgMinMaxPercentileCounter.values`).
-pub(super) fn flatten(name: &str, value: Value<'_>, lines: &mut Vec<(String, Gauge)>) {
+pub(super) fn flatten(name: &str, value: Value<'_>, lines: &mut Vec<(String, GaugeValue)>) {
     match value {
         Value::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
         Value::Counter(count) => lines.push((name.to_owned(), whole(count))),
         Value::Summary(spread) => {
             let summary = spread.summary();
-            lines.push((format!("avg_{name}"), Gauge::Real(summary.mean())));
+            lines.push((format!("avg_{name}"), GaugeValue::Real(summary.mean())));
             lines.push((format!("min_{name}"), whole(summary.least())));
             lines.push((format!("max_{name}"), whole(summary.greatest())));
             lines.push((format!("cnt_{name}"), whole(summary.count())));
@@ -44,8 +44,8 @@ pub(super) fn flatten(name: &str, value: Value<'_>, lines: &mut Vec<(String, Gau
     }
 }
 
-fn whole(value: u64) -> Gauge {
-    Gauge::Whole(i64::try_from(value).unwrap_or(i64::MAX))
+fn whole(value: u64) -> GaugeValue {
+    GaugeValue::Whole(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 /// As Prometheus reads it. Counters keep ZooKeeper's names, which do not end in `_total`: its own provider writes them so, and dashboards
@@ -77,28 +77,28 @@ fn put(text: &mut String, line: fmt::Arguments<'_>) {
 }
 
 /// As Java prints a long or a double.
-impl fmt::Display for Gauge {
+impl fmt::Display for GaugeValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Gauge::Whole(value) => write!(f, "{value}"),
-            Gauge::Real(value) => write!(f, "{value:?}"),
+            GaugeValue::Whole(value) => write!(f, "{value}"),
+            GaugeValue::Real(value) => write!(f, "{value:?}"),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Metrics;
+    use super::super::MemberCounters;
     use super::*;
     use zookeeper_member::Counters;
 
     #[test]
     fn a_monitor_reads_keys_and_values_as_it_is_used_to() {
-        let (mut of_clients, mut of_member) = (Counters::default(), Metrics::default());
+        let (mut of_clients, mut of_member) = (Counters::default(), MemberCounters::default());
         of_clients.readlatency.add(3);
         of_member.fsynctime.add(2);
         of_member.fsynctime.add(3);
-        let gauges = vec![("znode_count", Gauge::Whole(5)), ("avg_latency", Gauge::Real(0.0))];
+        let gauges = vec![("znode_count", GaugeValue::Whole(5)), ("avg_latency", GaugeValue::Real(0.0))];
         let lines = MetricsInput { gauges, of_clients: &of_clients, of_member: &of_member }.flat();
         let value = |key: &str| lines.iter().find(|(name, _)| name == key).map(|(_, value)| value.to_string());
         assert_eq!(value("znode_count").as_deref(), Some("5"));
@@ -112,8 +112,8 @@ mod tests {
     fn prometheus_finds_what_it_looks_for() {
         let mut of_clients = Counters::default();
         of_clients.readlatency.add(1);
-        let of_member = Metrics { commit_count: 7, ..Metrics::default() };
-        let gauges = vec![("watch_count", Gauge::Whole(2))];
+        let of_member = MemberCounters { commit_count: 7, ..MemberCounters::default() };
+        let gauges = vec![("watch_count", GaugeValue::Whole(2))];
         let text = MetricsInput { gauges, of_clients: &of_clients, of_member: &of_member }.prometheus();
         for line in [
             "# TYPE commit_count counter\ncommit_count 7\n",
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_summary_has_javas_quantiles() {
-        let mut of_member = Metrics::default();
+        let mut of_member = MemberCounters::default();
         (1..=100).for_each(|millis| of_member.fsynctime.add(millis));
         let text = MetricsInput { gauges: Vec::new(), of_clients: &Counters::default(), of_member: &of_member }.prometheus();
         let quantiles = |name: &str| -> Vec<&str> {

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::{NodeId, Position};
 use std::io::{self, ErrorKind};
 use std::time::Duration;
-use storage::zookeeper::Progress;
+use storage::zookeeper::ReceiveProgress;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use zookeeper::quorum::snapshot::signature;
@@ -20,7 +20,7 @@ const TELL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     pub(crate) bytes: mpsc::Sender<Bytes>,
-    pub(crate) progress: mpsc::Receiver<Result<Progress, String>>,
+    pub(crate) progress: mpsc::Receiver<Result<ReceiveProgress, String>>,
 }
 
 /// Begins to receive the snapshot of a position from a leader.
@@ -58,7 +58,7 @@ pub(crate) async fn receive(
             }
         };
         let progress = progress.unwrap_or_else(|| Err("the disk's thread has gone".to_owned()));
-        let Progress { taken, whole } = progress.map_err(|why| io::Error::new(ErrorKind::InvalidData, why))?;
+        let ReceiveProgress { taken, whole } = progress.map_err(|why| io::Error::new(ErrorKind::InvalidData, why))?;
         buffer.extend_from_slice(&piece[taken..]);
         if whole {
             return take_signature(stream, buffer).await;

@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
-use storage::zookeeper::Progress;
+use storage::zookeeper::ReceiveProgress;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -86,7 +86,7 @@ fn receive(arrived: Rc<RefCell<Vec<u8>>>) -> IncomingSnapshot {
             let end = piece.iter().position(|&byte| byte == END);
             let taken = end.map_or(piece.len(), |end| end + 1);
             arrived.borrow_mut().extend_from_slice(&piece[..taken]);
-            let _ = tell.send(Ok(Progress { taken, whole: end.is_some() })).await;
+            let _ = tell.send(Ok(ReceiveProgress { taken, whole: end.is_some() })).await;
         }
     });
     IncomingSnapshot { bytes, progress }

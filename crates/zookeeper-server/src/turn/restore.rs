@@ -16,7 +16,7 @@ use super::super::assemble;
 use super::super::config::Config;
 use super::super::disk::{DataCommand, DiskEvent, LogCommand, ReceivedSnapshot};
 use super::super::engine::{Event, Tree};
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::ServerLoop;
 use consensus::{Link, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
 use replica::Token;
@@ -96,7 +96,7 @@ impl ServerLoop {
 
     /// Comes between two turns. Until it is done the followers hear nothing, and wait: if they were let go before, they would elect one of
     /// themselves.
-    pub(super) async fn finish_restore(&mut self) -> Result<(), StopError> {
+    pub(super) async fn finish_restore(&mut self) -> Result<(), FatalError> {
         let Some(PreparedRestore { snapshot, beyond, tell, .. }) = self.orders.replacement.take() else { return Ok(()) };
         let (accepted, current) = (self.core.protocol().accepted_epoch(), self.core.protocol().current_epoch());
         // This is durable before the snapshot is. A server that gets the snapshot has accepted an even later epoch, so every leader of this
@@ -106,7 +106,7 @@ impl ServerLoop {
         self.tell_data(DataCommand::Replace(snapshot));
         // It goes through both threads, so whatever they had to say to the old replica comes before.
         let (position, tree) = loop {
-            match self.inputs.disk.recv().await.ok_or(StopError::Panicked)? {
+            match self.inputs.disk.recv().await.ok_or(FatalError::Panicked)? {
                 DiskEvent::Installed { position, tree } => break (position, tree),
                 DiskEvent::Failed(stop) => return Err(stop),
                 _ => {}

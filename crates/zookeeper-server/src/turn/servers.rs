@@ -1,6 +1,6 @@
 //! Server lists within a turn: learning which lists peers use, and keeping those that count.
 
-use super::super::error::StopError;
+use super::super::error::FatalError;
 use super::ServerLoop;
 use consensus::{Link, NodeId, Position};
 use server::page::wall_ms;
@@ -39,7 +39,7 @@ impl ServerLoop {
     }
 
     /// Keeps the lists of servers that count, before anything is done that follows from them.
-    pub(super) fn keep_memberships(&mut self) -> Result<(), StopError> {
+    pub(super) fn keep_memberships(&mut self) -> Result<(), FatalError> {
         let Some(files) = &mut self.files else { return Ok(()) };
         let protocol = self.core.protocol();
         if protocol.memberships().map(|membership| membership.version).eq(self.kept.iter().copied()) {
@@ -48,10 +48,12 @@ impl ServerLoop {
         self.kept = protocol.memberships().map(|membership| membership.version).collect();
         let lists: Result<Vec<Ensemble>, String> = protocol.memberships().map(list_of).collect();
         drop(protocol);
-        let mut pending = lists.map_err(StopError::Data)?;
+        let mut pending = lists.map_err(FatalError::Data)?;
         let present = pending.remove(0);
         files.keep(&present, pending.last()).map_err(|error| {
-            StopError::Setting(format!("reconfigEnabled=true, and the list of servers cannot be written beside zoo.cfg: {error}"))
+            FatalError::Setting(format!(
+                "reconfigEnabled=true, and the list of servers cannot be written beside zoo.cfg: {error}"
+            ))
         })?;
         let config = self.core.config();
         if let (Some(new), Some(old)) = (present.servers.get(&config.me()), config.ensemble.servers.get(&config.me())) {
@@ -60,7 +62,7 @@ impl ServerLoop {
             self.has_moved |= new.addresses != old.addresses || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
         }
         self.core.change_servers(present.clone());
-        self.lists.follow_log(present, pending).map_err(|error| StopError::Data(error.to_string()))?;
+        self.lists.follow_log(present, pending).map_err(|error| FatalError::Data(error.to_string()))?;
         self.outputs.election.learn(&self.lists);
         self.outputs.quorum.learn(&self.lists);
         self.show_list();

@@ -14,7 +14,7 @@ use zookeeper_member::ConnectionId;
 const PAGE_BYTES: usize = 64 << 10;
 
 /// A list, and the position up to which it was written.
-pub(crate) enum PathList {
+pub(crate) enum PathListCursor {
     /// Each session with the paths that it watches.
     Watchers(ListCursor<ConnectionId>),
     /// Each path with the sessions that watch it.
@@ -34,7 +34,7 @@ pub(crate) enum Name<'a> {
 }
 
 /// The output to which a list is written.
-pub(crate) trait ListWriter {
+pub(crate) trait ListSink {
     /// What follows belongs to this one.
     fn heading(&mut self, name: Name<'_>);
     fn line(&mut self, name: Name<'_>);
@@ -42,16 +42,16 @@ pub(crate) trait ListWriter {
     fn len(&self) -> usize;
 }
 
-impl PathList {
+impl PathListCursor {
     /// Writes the next page. Whether there are more.
-    pub(crate) fn tell(&mut self, clients: &Clients, sheet: &mut impl ListWriter) -> bool {
+    pub(crate) fn tell(&mut self, clients: &Clients, sheet: &mut impl ListSink) -> bool {
         let connections = clients.connections();
         match self {
-            PathList::Watchers(place) => {
+            PathListCursor::Watchers(place) => {
                 paths(connections.watches().by_watcher(), |paths| paths, place, |id| connections.session_of(id), sheet)
             }
-            PathList::Ephemerals(place) => paths(clients.core().tree().ephemerals(), |paths| paths, place, Some, sheet),
-            PathList::Watched(place) => {
+            PathListCursor::Ephemerals(place) => paths(clients.core().tree().ephemerals(), |paths| paths, place, Some, sheet),
+            PathListCursor::Watched(place) => {
                 let last = place.take();
                 for (path, watchers) in connections.watches().by_path(last.as_deref()) {
                     let mut sessions = watchers.filter_map(|id| connections.session_of(id)).peekable();
@@ -76,7 +76,7 @@ fn paths<K: Ord + Copy, P>(
     set: fn(&P) -> &BTreeSet<Arc<str>>,
     place: &mut ListCursor<K>,
     session: impl Fn(K) -> Option<i64>,
-    sheet: &mut impl ListWriter,
+    sheet: &mut impl ListSink,
 ) -> bool {
     let from = place.as_ref().map_or(Bound::Unbounded, |(key, _)| Bound::Included(*key));
     for (&key, paths) in all.range((from, Bound::Unbounded)) {

@@ -3,7 +3,7 @@
 use super::super::clients::Clients;
 use super::super::member::Mode;
 use super::date::date;
-use super::list_cursor::{ListWriter, Name, PathList};
+use super::list_cursor::{ListSink, Name, PathListCursor};
 use consensus::Instant;
 use server::clock::wall;
 use std::collections::BTreeMap;
@@ -65,7 +65,7 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<RemainingOutput>) {
         }
     }
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
-    (text, Some(RemainingOutput { roll: PathList::Ephemerals(None), colon: ":", end: silences }))
+    (text, Some(RemainingOutput { roll: PathListCursor::Ephemerals(None), colon: ":", end: silences }))
 }
 
 /// Which sessions end when.
@@ -114,17 +114,17 @@ pub(super) fn wchs(clients: &Clients) -> String {
 
 /// `wchc`: by session.
 pub(super) fn wchc() -> (String, Option<RemainingOutput>) {
-    (String::new(), Some(RemainingOutput { roll: PathList::Watchers(None), colon: "", end: |_| "\n".to_owned() }))
+    (String::new(), Some(RemainingOutput { roll: PathListCursor::Watchers(None), colon: "", end: |_| "\n".to_owned() }))
 }
 
 /// `wchp`: by path.
 pub(super) fn wchp() -> (String, Option<RemainingOutput>) {
-    (String::new(), Some(RemainingOutput { roll: PathList::Watched(None), colon: "", end: |_| "\n".to_owned() }))
+    (String::new(), Some(RemainingOutput { roll: PathListCursor::Watched(None), colon: "", end: |_| "\n".to_owned() }))
 }
 
 /// The unsent rest of a response, after its first part.
 pub(crate) struct RemainingOutput {
-    roll: PathList,
+    roll: PathListCursor,
     /// What stands behind headings.
     colon: &'static str,
     end: fn(&Clients) -> String,
@@ -157,7 +157,7 @@ impl TextListWriter {
     }
 }
 
-impl ListWriter for TextListWriter {
+impl ListSink for TextListWriter {
     fn heading(&mut self, name: Name<'_>) {
         self.write(name);
         self.text += self.colon;

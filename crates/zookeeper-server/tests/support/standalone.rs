@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
 use tokio::sync::oneshot;
-use zookeeper::client::{Call, ConnectRequest, ConnectResponse};
+use zookeeper::client::{ConnectRequest, ConnectResponse, RequestWithHeader};
 use zookeeper_server::{Config, run_until};
 
 /// A server that stands alone, on a thread of its own and two more for its clients.
@@ -117,7 +117,7 @@ impl Client {
         welcome.is_some()
     }
 
-    pub(crate) fn send(&mut self, call: &Call) {
+    pub(crate) fn send(&mut self, call: &RequestWithHeader) {
         let mut bytes = BytesMut::new();
         call.encode(&mut bytes);
         self.stream.write_all(&bytes).expect("the server listens");

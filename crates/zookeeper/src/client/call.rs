@@ -6,28 +6,28 @@ use crate::operation::{
 };
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
-use znodes::{AddMode, ErrorCode, Op, ReadOp, Reconfig, SetWatches, WatcherType};
+use znodes::{AddMode, ErrorCode, Op, QueryOp, Reconfig, SetWatches, WatcherType};
 
 /// A request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Call {
+pub struct RequestWithHeader {
     /// The client's number for it, which the reply repeats.
     pub xid: i32,
     /// The number of the operation, which decides how it is answered.
     pub op: i32,
     /// What is asked for.
-    pub request: ClientRequest,
+    pub request: RequestBody,
 }
 
 /// The content of a client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ClientRequest {
+pub enum RequestBody {
     /// A write, closeSession among them. One that is [`Op::Refused`] is answered through the log.
     Write(Op),
     /// A read.
     Read {
         /// What it wants to know.
-        op: ReadOp,
+        op: QueryOp,
         /// Whether it wants to hear of a change.
         watch: bool,
     },
@@ -74,32 +74,32 @@ pub enum ClientRequest {
     Refused(ErrorCode),
 }
 
-impl Call {
+impl RequestWithHeader {
     /// A write.
-    pub fn write(xid: i32, op: Op) -> Call {
-        Call { xid, op: number_of(&op), request: ClientRequest::Write(op) }
+    pub fn write(xid: i32, op: Op) -> RequestWithHeader {
+        RequestWithHeader { xid, op: number_of(&op), request: RequestBody::Write(op) }
     }
 
     /// A read. Children are asked for with their node's Stat (getChildren2).
-    pub fn read(xid: i32, op: ReadOp, watch: bool) -> Call {
-        Call { xid, op: number_of_query(&op, true), request: ClientRequest::Read { op, watch } }
+    pub fn read(xid: i32, op: QueryOp, watch: bool) -> RequestWithHeader {
+        RequestWithHeader { xid, op: number_of_query(&op, true), request: RequestBody::Read { op, watch } }
     }
 
-    /// What a frame says. After an error the connection is to be closed; requests that can be answered are [`ClientRequest::Refused`] or
+    /// What a frame says. After an error the connection is to be closed; requests that can be answered are [`RequestBody::Refused`] or
     /// [`Op::Refused`] instead. `limit` is [`crate::jute::length_limit`].
-    pub fn decode(frame: &Bytes, limit: usize) -> Result<Call, Malformed> {
+    pub fn decode(frame: &Bytes, limit: usize) -> Result<RequestWithHeader, Malformed> {
         let mut reader = Reader::new(frame, limit);
         let (xid, op) = (reader.int()?, reader.int()?);
         let request = match op {
-            opcode::PING => ClientRequest::Ping,
+            opcode::PING => RequestBody::Ping,
             opcode::AUTH => auth(&mut reader)?,
             opcode::SASL => match reader.buffer()? {
-                Some(token) => ClientRequest::Sasl { token },
+                Some(token) => RequestBody::Sasl { token },
                 None => return reader.refuse("a token before this, not null"),
             },
             _ => answerable(op, reader, limit),
         };
-        Ok(Call { xid, op, request })
+        Ok(RequestWithHeader { xid, op, request })
     }
 
     /// Appends it as a frame.
@@ -115,59 +115,59 @@ impl Call {
 
     fn write_record(&self, writer: &mut Writer) {
         match &self.request {
-            ClientRequest::Write(op) => write_write(op, writer),
-            ClientRequest::Read { op, watch } => write_query(op, *watch, writer),
-            ClientRequest::Ping | ClientRequest::Refused(_) => {}
-            ClientRequest::Auth { scheme, auth } => {
+            RequestBody::Write(op) => write_write(op, writer),
+            RequestBody::Read { op, watch } => write_query(op, *watch, writer),
+            RequestBody::Ping | RequestBody::Refused(_) => {}
+            RequestBody::Auth { scheme, auth } => {
                 writer.int(0);
                 writer.string(scheme);
                 writer.buffer(auth.as_deref());
             }
-            ClientRequest::Sasl { token } => writer.buffer(Some(token)),
-            ClientRequest::SetWatches(watched) => write_watched(watched, self.op == opcode::SET_WATCHES2, writer),
-            ClientRequest::AddWatch { path, mode } => {
+            RequestBody::Sasl { token } => writer.buffer(Some(token)),
+            RequestBody::SetWatches(watched) => write_watched(watched, self.op == opcode::SET_WATCHES2, writer),
+            RequestBody::AddWatch { path, mode } => {
                 writer.string(path);
                 writer.int(number_of_mode(*mode));
             }
-            ClientRequest::RemoveWatches { path, which } | ClientRequest::CheckWatches { path, which } => {
+            RequestBody::RemoveWatches { path, which } | RequestBody::CheckWatches { path, which } => {
                 writer.string(path);
                 writer.int(number_of_type(*which));
             }
-            ClientRequest::Reconfig(ask) => write_reconfig(ask, writer),
+            RequestBody::Reconfig(ask) => write_reconfig(ask, writer),
         }
     }
 }
 
-fn auth(reader: &mut Reader<'_>) -> Result<ClientRequest, Malformed> {
+fn auth(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
     reader.int()?;
-    Ok(ClientRequest::Auth { scheme: reader.string()?.unwrap_or_default(), auth: reader.buffer()? })
+    Ok(RequestBody::Auth { scheme: reader.string()?.unwrap_or_default(), auth: reader.buffer()? })
 }
 
 /// A request that is answered, whatever its record says.
-fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> ClientRequest {
+fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
     let read = match op {
-        opcode::SET_WATCHES | opcode::SET_WATCHES2 => watched(op, &mut reader).map(ClientRequest::SetWatches),
+        opcode::SET_WATCHES | opcode::SET_WATCHES2 => watched(op, &mut reader).map(RequestBody::SetWatches),
         opcode::ADD_WATCH => add_watch(&mut reader),
-        opcode::REMOVE_WATCHES => of_kind(&mut reader).map(|(path, which)| ClientRequest::RemoveWatches { path, which }),
-        opcode::CHECK_WATCHES => of_kind(&mut reader).map(|(path, which)| ClientRequest::CheckWatches { path, which }),
-        opcode::RECONFIG => read_reconfig(&mut reader).map(ClientRequest::Reconfig),
+        opcode::REMOVE_WATCHES => of_kind(&mut reader).map(|(path, which)| RequestBody::RemoveWatches { path, which }),
+        opcode::CHECK_WATCHES => of_kind(&mut reader).map(|(path, which)| RequestBody::CheckWatches { path, which }),
+        opcode::RECONFIG => read_reconfig(&mut reader).map(RequestBody::Reconfig),
         // A session begins with ConnectRequest, and only the leader deletes containers: Java looks at neither's permission.
-        opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => Ok(ClientRequest::Refused(ErrorCode::Unimplemented)),
+        opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => Ok(RequestBody::Refused(ErrorCode::Unimplemented)),
         _ => match read_query(op, &mut reader) {
-            Some(query) => query.map(|(op, watch)| ClientRequest::Read { op, watch }),
+            Some(query) => query.map(|(op, watch)| RequestBody::Read { op, watch }),
             None => match try_write(op, &reader.rest(), limit) {
                 // A multi has its zxid before it is read (Java: PrepRequestProcessor).
                 Some(Err(_)) if op == opcode::MULTI => {
-                    Ok(ClientRequest::Write(Op::Refused { op, error: ErrorCode::MarshallingError }))
+                    Ok(RequestBody::Write(Op::Refused { op, error: ErrorCode::MarshallingError }))
                 }
-                Some(op) => op.map(ClientRequest::Write),
+                Some(op) => op.map(RequestBody::Write),
                 // Java: UnimplementedRequestProcessor.
-                None => Ok(ClientRequest::Refused(ErrorCode::Unimplemented)),
+                None => Ok(RequestBody::Refused(ErrorCode::Unimplemented)),
             },
         },
     };
     // Java: FinalRequestProcessor, which answers so whatever goes wrong.
-    read.unwrap_or(ClientRequest::Refused(ErrorCode::MarshallingError))
+    read.unwrap_or(RequestBody::Refused(ErrorCode::MarshallingError))
 }
 
 fn watched(op: i32, reader: &mut Reader<'_>) -> Result<SetWatches, Malformed> {
@@ -211,10 +211,10 @@ fn write_watched(watched: &SetWatches, with_persistent: bool, writer: &mut Write
     }
 }
 
-fn add_watch(reader: &mut Reader<'_>) -> Result<ClientRequest, Malformed> {
+fn add_watch(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
     let path = reader.text_or_null()?;
     match AddMode::from_number(reader.int()?) {
-        Some(mode) => Ok(ClientRequest::AddWatch { path, mode }),
+        Some(mode) => Ok(RequestBody::AddWatch { path, mode }),
         None => reader.refuse("a mode of watching, 0 or 1, before this"),
     }
 }

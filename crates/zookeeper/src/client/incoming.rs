@@ -5,7 +5,7 @@ use crate::jute::Reader;
 use crate::operation::MultiHeader;
 use crate::{Malformed, opcode};
 use bytes::Bytes;
-use znodes::{Answer, ClientInfo, OpAnswer, Stat, WatchEventKind};
+use znodes::{ClientInfo, MultiOpResult, OpResponse, Stat, WatchEventKind};
 
 /// A frame from the server, after its first.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,7 +36,7 @@ pub enum Reply {
     /// That it was done: pings, setWatches, removeWatches, delete, closeSession, …
     Done,
     /// What was done or found. Where the server does not tell a Stat (create, getChildren), it is all zeros.
-    Answer(Answer),
+    Answer(OpResponse),
     /// The server's step of SASL.
     Sasl(Option<Bytes>),
 }
@@ -74,29 +74,29 @@ fn event(zxid: i64, reader: &mut Reader<'_>) -> Result<Incoming, Malformed> {
 fn reply(op: i32, reader: &mut Reader<'_>) -> Result<Reply, Malformed> {
     match op {
         opcode::SASL => Ok(Reply::Sasl(reader.buffer()?)),
-        opcode::CLOSE_SESSION => Ok(Reply::Answer(Answer::SessionClosed)),
+        opcode::CLOSE_SESSION => Ok(Reply::Answer(OpResponse::SessionClosed)),
         _ => Ok(answer(op, reader)?.map_or(Reply::Done, Reply::Answer)),
     }
 }
 
 /// `None`: the operation has no record in its reply.
-fn answer(op: i32, reader: &mut Reader<'_>) -> Result<Option<Answer>, Malformed> {
+fn answer(op: i32, reader: &mut Reader<'_>) -> Result<Option<OpResponse>, Malformed> {
     Ok(Some(match op {
-        opcode::CREATE => Answer::Created { path: reader.text("a path")?, stat: Stat::default() },
+        opcode::CREATE => OpResponse::Created { path: reader.text("a path")?, stat: Stat::default() },
         opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => {
-            Answer::Created { path: reader.text("a path")?, stat: reader.stat()? }
+            OpResponse::Created { path: reader.text("a path")?, stat: reader.stat()? }
         }
-        opcode::DELETE | opcode::DELETE_CONTAINER => Answer::Deleted,
-        opcode::SET_DATA | opcode::SET_ACL | opcode::EXISTS => Answer::Stat(reader.stat()?),
-        opcode::GET_DATA | opcode::RECONFIG => Answer::Data { data: reader.buffer()?, stat: reader.stat()? },
-        opcode::GET_ACL => Answer::Acl { acl: reader.acl()?, stat: reader.stat()? },
-        opcode::GET_CHILDREN => Answer::Children { children: reader.texts("a name")?, stat: Stat::default() },
-        opcode::GET_CHILDREN2 => Answer::Children { children: reader.texts("a name")?, stat: reader.stat()? },
-        opcode::GET_ALL_CHILDREN_NUMBER => Answer::Count(reader.int()?),
-        opcode::GET_EPHEMERALS => Answer::Paths(reader.texts("a path")?),
-        opcode::WHO_AM_I => Answer::Who(reader.vector(client_info)?.unwrap_or_default()),
-        opcode::SYNC => Answer::Synced { path: reader.string()? },
-        opcode::MULTI | opcode::MULTI_READ => Answer::Multi(multi(reader)?),
+        opcode::DELETE | opcode::DELETE_CONTAINER => OpResponse::Deleted,
+        opcode::SET_DATA | opcode::SET_ACL | opcode::EXISTS => OpResponse::Stat(reader.stat()?),
+        opcode::GET_DATA | opcode::RECONFIG => OpResponse::Data { data: reader.buffer()?, stat: reader.stat()? },
+        opcode::GET_ACL => OpResponse::Acl { acl: reader.acl()?, stat: reader.stat()? },
+        opcode::GET_CHILDREN => OpResponse::Children { children: reader.texts("a name")?, stat: Stat::default() },
+        opcode::GET_CHILDREN2 => OpResponse::Children { children: reader.texts("a name")?, stat: reader.stat()? },
+        opcode::GET_ALL_CHILDREN_NUMBER => OpResponse::Count(reader.int()?),
+        opcode::GET_EPHEMERALS => OpResponse::Paths(reader.texts("a path")?),
+        opcode::WHO_AM_I => OpResponse::Who(reader.vector(client_info)?.unwrap_or_default()),
+        opcode::SYNC => OpResponse::Synced { path: reader.string()? },
+        opcode::MULTI | opcode::MULTI_READ => OpResponse::Multi(multi(reader)?),
         _ => return Ok(None),
     }))
 }
@@ -105,7 +105,7 @@ fn client_info(reader: &mut Reader<'_>) -> Result<ClientInfo, Malformed> {
     Ok(ClientInfo { scheme: reader.text("a scheme")?, user: reader.text("a user")? })
 }
 
-fn multi(reader: &mut Reader<'_>) -> Result<Vec<OpAnswer>, Malformed> {
+fn multi(reader: &mut Reader<'_>) -> Result<Vec<MultiOpResult>, Malformed> {
     let mut results = Vec::new();
     loop {
         let offset = reader.offset();
@@ -114,11 +114,11 @@ fn multi(reader: &mut Reader<'_>) -> Result<Vec<OpAnswer>, Malformed> {
             return Ok(results);
         }
         results.push(match header.kind {
-            opcode::ERROR => OpAnswer::Failed { code: reader.int()? },
-            opcode::CHECK => OpAnswer::Done { kind: opcode::CHECK, answer: Answer::Deleted },
+            opcode::ERROR => MultiOpResult::Failed { code: reader.int()? },
+            opcode::CHECK => MultiOpResult::Done { kind: opcode::CHECK, answer: OpResponse::Deleted },
             opcode::MULTI | opcode::MULTI_READ => return Err(Malformed::at(offset, "no multi within a multi")),
             kind => match answer(kind, reader)? {
-                Some(answer) => OpAnswer::Done { kind, answer },
+                Some(answer) => MultiOpResult::Done { kind, answer },
                 None => return Err(Malformed::number(offset, "the result of an operation", kind.into())),
             },
         });

@@ -5,7 +5,7 @@ use crate::jute::Writer;
 use crate::opcode;
 use crate::operation::MultiHeader;
 use bytes::BytesMut;
-use znodes::{Answer, OpAnswer, Response, Stat, WatchEventKind};
+use znodes::{MultiOpResult, OpResponse, Response, Stat, WatchEventKind};
 
 /// The state of a connection that events name: SyncConnected (Java: `KeeperState`).
 const CONNECTED: i32 = 3;
@@ -77,46 +77,46 @@ fn reply(xid: i32, zxid: i64, err: i32, out: &mut BytesMut, record: impl FnOnce(
     });
 }
 
-fn record(op: i32, answer: &Answer, writer: &mut Writer) {
+fn record(op: i32, answer: &OpResponse, writer: &mut Writer) {
     match answer {
-        Answer::SessionCreated { .. } | Answer::SessionClosed | Answer::Deleted => {}
-        Answer::Created { path, stat } => {
+        OpResponse::SessionCreated { .. } | OpResponse::SessionClosed | OpResponse::Deleted => {}
+        OpResponse::Created { path, stat } => {
             writer.string(path);
             if op != opcode::CREATE {
                 writer.stat(stat);
             }
         }
-        Answer::Stat(stat) => writer.stat(stat),
-        Answer::Data { data, stat } => {
+        OpResponse::Stat(stat) => writer.stat(stat),
+        OpResponse::Data { data, stat } => {
             writer.buffer(data.as_deref());
             writer.stat(stat);
         }
-        Answer::Acl { acl, stat } => {
+        OpResponse::Acl { acl, stat } => {
             writer.acl(acl);
             writer.stat(stat);
         }
-        Answer::Children { children, stat } => {
+        OpResponse::Children { children, stat } => {
             writer.strings(children);
             if op == opcode::GET_CHILDREN2 {
                 writer.stat(stat);
             }
         }
-        Answer::Count(count) => writer.int(*count),
-        Answer::Paths(paths) => writer.strings(paths),
-        Answer::Who(who) => writer.vector(who, |writer, one| {
+        OpResponse::Count(count) => writer.int(*count),
+        OpResponse::Paths(paths) => writer.strings(paths),
+        OpResponse::Who(who) => writer.vector(who, |writer, one| {
             writer.string(&one.scheme);
             writer.string(&one.user);
         }),
-        Answer::Synced { path } => writer.buffer(path.as_ref().map(|path| path.as_bytes())),
-        Answer::Multi(results) => multi(results, writer),
+        OpResponse::Synced { path } => writer.buffer(path.as_ref().map(|path| path.as_bytes())),
+        OpResponse::Multi(results) => multi(results, writer),
     }
 }
 
 /// Each result behind a header of its own (Java: `MultiResponse`).
-fn multi(results: &[OpAnswer], writer: &mut Writer) {
+fn multi(results: &[MultiOpResult], writer: &mut Writer) {
     for result in results {
         match result {
-            OpAnswer::Done { kind, answer } => {
+            MultiOpResult::Done { kind, answer } => {
                 // Every create that returns a Stat is answered as create2, and deleteContainer as delete.
                 let kind = match *kind {
                     opcode::CREATE_CONTAINER | opcode::CREATE_TTL => opcode::CREATE2,
@@ -126,7 +126,7 @@ fn multi(results: &[OpAnswer], writer: &mut Writer) {
                 MultiHeader { kind, done: false, err: 0 }.write(writer);
                 record(kind, answer, writer);
             }
-            OpAnswer::Failed { code } => {
+            MultiOpResult::Failed { code } => {
                 MultiHeader { kind: opcode::ERROR, done: false, err: *code }.write(writer);
                 writer.int(*code);
             }

@@ -8,7 +8,7 @@ use super::write::OpContext;
 use super::{DecodeResult, query, write};
 use crate::jute::{Reader, Writer};
 use crate::{Malformed, opcode};
-use znodes::{Op, ReadOp};
+use znodes::{Op, QueryOp};
 
 /// The header before each operation, before each result, and at the end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,12 +57,12 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<Op> {
 }
 
 /// The operations of a multiRead.
-pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<ReadOp> {
+pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<QueryOp> {
     let ops = each(reader, |kind, reader| match kind {
         opcode::GET_DATA | opcode::GET_CHILDREN => Some(query::single(kind, reader)?.map(|(op, _watch)| op)),
         _ => None,
     })?;
-    Ok(ReadOp::MultiRead(ops))
+    Ok(QueryOp::MultiRead(ops))
 }
 
 pub(super) fn write_writes(ops: &[Op], writer: &mut Writer) {
@@ -73,7 +73,7 @@ pub(super) fn write_writes(ops: &[Op], writer: &mut Writer) {
     MultiHeader::END.write(writer);
 }
 
-pub(super) fn write_queries(ops: &[ReadOp], writer: &mut Writer) {
+pub(super) fn write_queries(ops: &[QueryOp], writer: &mut Writer) {
     for op in ops {
         // Of getChildren and getChildren2 only the former may stand here.
         MultiHeader::of(query::number_of_query(op, false)).write(writer);

@@ -1,6 +1,6 @@
 //! Writes the gateway's responses and errors.
 
-use super::super::context::ClientPort;
+use super::super::context::ClientServiceContext;
 use super::{JSON, to_json};
 use bytes::{Buf, Bytes, BytesMut};
 use etcd::json;
@@ -64,7 +64,7 @@ pub(super) fn lines(
     first: Option<Bytes>,
     answers: GrpcMessages,
     kind: &'static MessageType,
-    port: Arc<ClientPort>,
+    port: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
     StreamBody::new(stream::unfold(Some((first, answers)), move |state| {
         let port = port.clone();

@@ -1,7 +1,7 @@
 //! Maps HTTP paths to RPCs, following the options in etcd's .proto files.
 
 use consensus::SmallMap;
-use etcd::transcode::{MessageType, MethodType};
+use etcd::transcode::{MessageType, MethodDescriptor};
 use hyper::Uri;
 use std::sync::LazyLock;
 
@@ -78,7 +78,8 @@ static METHODS: LazyLock<SmallMap<&str, RpcMethod>> =
     LazyLock::new(|| PATHS.into_iter().map(|(path, rpc)| (path, describe(rpc))).collect());
 
 fn describe(rpc: &'static str) -> RpcMethod {
-    let MethodType { input, output, takes_many, answers_many } = MethodType::named(rpc).expect("a method of the .proto files");
+    let MethodDescriptor { input, output, takes_many, answers_many } =
+        MethodDescriptor::named(rpc).expect("a method of the .proto files");
     RpcMethod {
         rpc,
         input,

@@ -1,11 +1,11 @@
 use crate::grpc::Streaming;
-use crate::grpc::client::{Client, Connection};
+use crate::grpc::client::{Client, GrpcTransport};
 use tonic::codec::CompressionEncoding;
 use tonic::codegen::http::Uri;
 use tonic::{IntoRequest, IntoStreamingRequest, Response, Status};
 #[derive(Debug, Clone)]
 pub struct KvClient<T>(Client<T>);
-impl<T: Connection> KvClient<T> {
+impl<T: GrpcTransport> KvClient<T> {
     pub fn new(connection: T) -> Self {
         Self(Client::new(connection))
     }

@@ -1,11 +1,11 @@
 use crate::grpc::Streaming;
-use crate::grpc::client::{Client, Connection};
+use crate::grpc::client::{Client, GrpcTransport};
 use tonic::codec::CompressionEncoding;
 use tonic::codegen::http::Uri;
 use tonic::{IntoRequest, IntoStreamingRequest, Response, Status};
 #[derive(Debug, Clone)]
 pub struct HealthClient<T>(Client<T>);
-impl<T: Connection> HealthClient<T> {
+impl<T: GrpcTransport> HealthClient<T> {
     pub fn new(connection: T) -> Self {
         Self(Client::new(connection))
     }

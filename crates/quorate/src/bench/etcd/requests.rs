@@ -5,7 +5,7 @@ use super::servers::{Servers, connect_all, whose};
 use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
 use crate::cli::etcd::{ClientArgs, RequestArgs};
-use crate::client::Member;
+use crate::client::MemberEndpoint;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
@@ -56,7 +56,11 @@ async fn with(kind: Kind, options: &RequestArgs, servers: &Servers) -> Result<Lo
 }
 
 /// One connection a client, or as many as were asked for; each has answered before it is measured.
-pub(super) async fn connect(members: &[Member], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(
+    members: &[MemberEndpoint],
+    clients: u32,
+    connections: Option<u32>,
+) -> Result<Vec<Connection>, String> {
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
     for connection in &connections {

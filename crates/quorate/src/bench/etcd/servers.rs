@@ -3,13 +3,13 @@
 use crate::bench::cluster::{Cluster, Program};
 use crate::bench::usage::processes;
 use crate::cli::etcd::{EtcdServerKind, ServerArgs as Options};
-use crate::client::Member;
+use crate::client::MemberEndpoint;
 use load::etcd::Connection;
 
 /// The members under test.
 pub(super) struct Servers {
     /// Where clients reach them.
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<MemberEndpoint>,
     /// The processes of those that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
     /// Those that were started here.
@@ -19,7 +19,7 @@ pub(super) struct Servers {
 impl Servers {
     /// Those that the options name; else `count` are started with these flags, if the options do not say how many.
     pub(super) async fn find(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
-        let (members, cluster): (Vec<Member>, _) = if options.endpoints.is_empty() {
+        let (members, cluster): (Vec<MemberEndpoint>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
                 EtcdServerKind::Quorate => Program::quorate(options.binary.as_deref()),
                 EtcdServerKind::Go => Program::go(options.binary.as_deref())?,
@@ -30,7 +30,7 @@ impl Servers {
             (cluster.reached(), Some(cluster))
         } else {
             let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));
-            (options.endpoints.iter().map(|endpoint| Member::plain(&url(endpoint))).collect(), None)
+            (options.endpoints.iter().map(|endpoint| MemberEndpoint::plain(&url(endpoint))).collect(), None)
         };
         let urls: Vec<String> = members.iter().map(|member| member.url.clone()).collect();
         Ok(Servers { processes: processes(&urls), members, cluster })
@@ -54,7 +54,7 @@ pub(super) fn whose(options: &Options) -> &'static str {
 }
 
 /// So many connections, spread over the members.
-pub(super) async fn connect_all(members: &[Member], count: usize) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect_all(members: &[MemberEndpoint], count: usize) -> Result<Vec<Connection>, String> {
     let mut connections = Vec::new();
     for member in members.iter().cycle().take(count) {
         connections.push(Connection::open(&member.url, member.tls.as_ref()).await?);

@@ -36,7 +36,7 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<String, String> 
     let clients = &options.clients;
     let watching = connect_all(&servers.members, (options.streams as usize).min(CONNECTIONS_MAX)).await?;
     let begin = Instant::now();
-    let seen = Rc::new(WatchCounts { counts: RefCell::new(RequestStats::default()), news: Notify::new() });
+    let seen = Rc::new(WatchLatencyStats { counts: RefCell::new(RequestStats::default()), news: Notify::new() });
     let mut readers = Vec::new();
     for (index, watchers) in dealt(options.watchers, options.streams).into_iter().enumerate() {
         let watched = watchers.iter().map(|watcher| (key(u64::from(*watcher) % options.keys, clients.key_size), Bytes::new()));
@@ -83,12 +83,12 @@ fn expected(options: &WatchArgs) -> u64 {
 }
 
 /// Statistics of the events that all watchers have received.
-struct WatchCounts {
+struct WatchLatencyStats {
     counts: RefCell<RequestStats>,
     news: Notify,
 }
 
-impl WatchCounts {
+impl WatchLatencyStats {
     fn received(&self) -> u64 {
         self.counts.borrow().latency.len()
     }
@@ -101,7 +101,7 @@ impl WatchCounts {
 }
 
 /// Reads until it is aborted; each value says when it was sent.
-async fn read(mut stream: Stream, begin: Instant, seen: Rc<WatchCounts>) {
+async fn read(mut stream: Stream, begin: Instant, seen: Rc<WatchLatencyStats>) {
     while let Ok(Some(response)) = stream.responses.message().await {
         let now = begin.elapsed();
         let mut counts = seen.counts.borrow_mut();

@@ -10,7 +10,7 @@ use load::zookeeper::{Kind, Requests, create};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
-use znodes::{Op, ReadOp};
+use znodes::{Op, QueryOp};
 
 /// Long enough for a server that is kept busy.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -80,8 +80,8 @@ pub(super) async fn run(
 
 /// Deletes what the run has made: children first.
 pub(super) async fn clean(client: &mut Connection, window: usize) -> Result<(), ClientError> {
-    let listed = client.read(ReadOp::GetChildren { path: root() }, false).await?;
-    if let zookeeper::client::Reply::Answer(znodes::Answer::Children { children, .. }) = listed {
+    let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
+    if let zookeeper::client::Reply::Answer(znodes::OpResponse::Children { children, .. }) = listed {
         for some in children.chunks(window.max(1)) {
             let deletes = some.iter().map(|name| Op::Delete { path: format!("{}/{name}", root()), version: -1 });
             client.write(Op::Multi(deletes.collect())).await?;

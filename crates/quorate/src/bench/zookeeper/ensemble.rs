@@ -1,7 +1,7 @@
 //! ZooKeeper servers on free ports of loopback, in a folder of their own, that end with this process.
 
 use super::super::member::{Member, peer};
-use crate::certificates::Certificates;
+use crate::certificates::CertificateFolder;
 use crate::cli::ZooKeeperServer;
 use crate::processes::{free_ports, this_program};
 use crate::zk::{ZkTlsArgs, srvr};
@@ -42,7 +42,7 @@ impl Ensemble {
             (0..count).map(|i| format!("server.{}=127.0.0.1:{}:{}\n", i + 1, ports[3 * i + 1], ports[3 * i + 2])).collect();
         let (program, first) = program(whose, binary)?;
         let unwritten = |error| format!("cannot write into {}: {error}", folder.display());
-        let (certificates, secure_ports) = (Certificates::of(&folder), &ports[3 * count..]);
+        let (certificates, secure_ports) = (CertificateFolder::of(&folder), &ports[3 * count..]);
         let secured =
             if tls { Some(certificates.prepare().and_then(|()| certificates.zoo_cfg().map_err(unwritten))?) } else { None };
         let mut members = Vec::new();

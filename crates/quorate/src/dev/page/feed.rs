@@ -1,8 +1,8 @@
 //! The data for the page: the members' current state, and the leaders and write delays of the last minutes.
 
-use super::super::board::{ClusterView, Member, State, wall_ms};
+use super::super::board::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
-use super::super::links::Links;
+use super::super::links::LinkCutter;
 use super::super::writer::FinishedWrite;
 use etcd_server::page::{self, EventText, LeaderHistory, Link, LinkState, Vote, vote_in};
 use serde::Serialize;
@@ -68,7 +68,7 @@ impl Feed {
     }
 
     /// Something may have changed.
-    pub(in super::super) fn update(&mut self, board: &ClusterView, links: &Links) {
+    pub(in super::super) fn update(&mut self, board: &ClusterView, links: &LinkCutter) {
         let now = wall_ms();
         self.paused.retain(|&paused| board.members.iter().any(|member| member.pid() == Some(paused)));
         let leader = board.leader().and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
@@ -106,11 +106,11 @@ impl Feed {
     fn show(&self, board: &ClusterView, member: &Member) -> page::Member {
         let report = member.report.as_ref().filter(|_| member.answers());
         let (why, restart) = match &member.state {
-            State::Down { why, restart } => {
+            ProcessState::Down { why, restart } => {
                 let left = restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
                 (Some(why.clone()), left)
             }
-            State::Running { .. } => (None, None),
+            ProcessState::Running { .. } => (None, None),
         };
         let numbers = report.map_or_else(Default::default, |report| match board.flavor {
             ClusterKind::Etcd => [report.log.to_string(), report.commit.to_string()],
@@ -140,7 +140,7 @@ impl Feed {
 }
 
 /// What stands between each two members, as far as either says so.
-fn show_links(board: &ClusterView, links: &Links) -> Vec<Link> {
+fn show_links(board: &ClusterView, links: &LinkCutter) -> Vec<Link> {
     let present: Vec<(usize, &Member)> = board.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
     let mut shown = Vec::new();
     for (place, &(one, first)) in present.iter().enumerate() {

@@ -91,7 +91,7 @@ fn a_cluster_with_tls_has_certificates_in_its_folder() {
     prepare(&options, &members).expect("a new folder");
     let text = fs::read_to_string(dir.join("m1.yml")).expect("it was written");
     assert!(text.contains("client-cert-auth: true") && text.contains("listen-peer-urls: https://127.0.0.1:"), "{text}");
-    Certificates::connector(members[0].tls.as_ref()).expect("what was written can be read");
+    CertificateFolder::connector(members[0].tls.as_ref()).expect("what was written can be read");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::super::fault::ConfigFault;
 use super::super::flags::FlagKind;
 use super::super::sources::FlagValues;
-use super::super::value::Value;
+use super::super::value::ParsedFlagValue;
 use etcd_server::TokenKind;
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ pub(super) struct TokenSettings {
 }
 
 pub(super) fn read(given: &FlagValues, warnings: &mut Vec<String>) -> Result<TokenSettings, ConfigFault> {
-    let span = |text: &str| match Value::parse(FlagKind::Span, text) {
-        Ok(Value::Span(nanoseconds)) => u64::try_from(nanoseconds).ok().map(Duration::from_nanos),
+    let span = |text: &str| match ParsedFlagValue::parse(FlagKind::Span, text) {
+        Ok(ParsedFlagValue::Span(nanoseconds)) => u64::try_from(nanoseconds).ok().map(Duration::from_nanos),
         _ => None,
     };
     let kind = TokenKind::read(given.text("auth-token"), span)

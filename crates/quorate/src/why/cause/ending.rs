@@ -35,7 +35,7 @@ const GOES: [&str; 7] = [
 ];
 
 /// The end of a leader period.
-pub(super) struct LeadershipEnd<'a> {
+pub(super) struct LeadershipEndEvidence<'a> {
     pub(super) journals: &'a Journals,
     pub(super) ended: &'a LeaderPeriod,
     pub(super) next: Option<&'a LeaderPeriod>,
@@ -48,12 +48,12 @@ pub(super) struct LeadershipEnd<'a> {
     pub(super) others: Vec<&'a Entry>,
 }
 
-impl<'a> LeadershipEnd<'a> {
+impl<'a> LeadershipEndEvidence<'a> {
     pub(super) fn find(
         journals: &'a Journals,
         ended: &'a LeaderPeriod,
         next: Option<&'a LeaderPeriod>,
-    ) -> Option<LeadershipEnd<'a>> {
+    ) -> Option<LeadershipEndEvidence<'a>> {
         let until = next.map_or(Timestamp::MAX, |next| next.at);
         let entries = || journals.between(ended.at, until).rev();
         let earliest =
@@ -66,7 +66,7 @@ impl<'a> LeadershipEnd<'a> {
             .between(ended.at.max(begun - SOON), Timestamp::MAX)
             .partition::<Vec<_>, _>(|entry| entry.member == ended.leader);
         let others = others.into_iter().filter(|entry| entry.at <= until).collect();
-        Some(LeadershipEnd { journals, ended, next, begun, until, own, others })
+        Some(LeadershipEndEvidence { journals, ended, next, begun, until, own, others })
     }
 
     /// Whether the leader is gone though nobody followed it. One member that lost sight of it for a moment proves nothing.

@@ -13,7 +13,7 @@
 
 use super::super::{exact, shown, span_of};
 use super::Cause;
-use super::ending::{GONE, LeadershipEnd, SILENCE, SOON, after};
+use super::ending::{GONE, LeadershipEndEvidence, SILENCE, SOON, after};
 use jiff::SignedDuration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ const BORNE: SignedDuration = SignedDuration::from_secs(60);
 /// … or this long after.
 const MEASURED: SignedDuration = SignedDuration::from_secs(15);
 
-impl LeadershipEnd<'_> {
+impl LeadershipEndEvidence<'_> {
     /// Words take longer than elections bear: between several members, for one that is busy is no slow network. Nor is a link that is cut.
     pub(super) fn too_far_apart(&self) -> Option<Cause> {
         let around = || self.journals.between(self.begun - BORNE, self.begun + MEASURED);

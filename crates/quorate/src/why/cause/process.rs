@@ -2,10 +2,10 @@
 
 use super::super::{shown, span, span_of};
 use super::Cause;
-use super::ending::{GONE, LeadershipEnd, REFUSED, SILENCE, SOON, after};
+use super::ending::{GONE, LeadershipEndEvidence, REFUSED, SILENCE, SOON, after};
 use jiff::{SignedDuration, Timestamp};
 
-impl LeadershipEnd<'_> {
+impl LeadershipEndEvidence<'_> {
     pub(super) fn was_removed(&self) -> Option<Cause> {
         let is_without = |voters: &str| {
             let voters =

@@ -1,14 +1,14 @@
 //! Compares source nodes with target nodes, many at a time, and updates the target to match.
 
-use super::{CompareMode, Copier};
+use super::{Copier, CopyMode};
 use crate::zk::access;
 use crate::zk::calls::STRANGE;
-use crate::zk::tree::{Refusal, ServerReply, TreeClient};
+use crate::zk::tree::{ServerReply, TreeClient, TreeRequestError};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;
-use znodes::{Acl, Answer, CreateMode, EphemeralOwner, ErrorCode, Op, ReadOp, Stat};
-use zookeeper::client::{Call, Reply};
+use znodes::{Acl, CreateMode, EphemeralOwner, ErrorCode, Op, OpResponse, QueryOp, Stat};
+use zookeeper::client::{Reply, RequestWithHeader};
 use zookeeper::opcode;
 
 /// So much data is read at once, if it is not that of a single node.
@@ -33,7 +33,7 @@ pub(super) struct PendingParent {
 
 /// The result of a comparison.
 #[derive(Default)]
-pub(super) struct Comparison {
+pub(super) struct ComparisonResult {
     pub(super) parents: Vec<PendingParent>,
     /// Nodes of the target that the source does not have any more.
     pub(super) gone: Vec<String>,
@@ -62,14 +62,14 @@ pub(super) fn is_ephemeral(stat: &Stat) -> bool {
 }
 
 impl Copier {
-    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<Comparison, String> {
-        let exists = |path| Call::read(0, ReadOp::Exists { path }, false);
-        let mut here: Vec<Call> = visits.iter().map(|visit| exists(self.source.at(&visit.path))).collect();
+    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<ComparisonResult, String> {
+        let exists = |path| RequestWithHeader::read(0, QueryOp::Exists { path }, false);
+        let mut here: Vec<RequestWithHeader> = visits.iter().map(|visit| exists(self.source.at(&visit.path))).collect();
         let old = visits.iter().filter(|visit| !visit.fresh);
-        let mut there: Vec<Call> = old.map(|visit| exists(self.target.at(&visit.path))).collect();
+        let mut there: Vec<RequestWithHeader> = old.map(|visit| exists(self.target.at(&visit.path))).collect();
         let (here, there) = try_join!(self.source.ask(&mut here), self.target.ask(&mut there))?;
         let mut there = there.into_iter();
-        let mut compared = Comparison::default();
+        let mut compared = ComparisonResult::default();
         let mut pairs = VecDeque::new();
         for (NodeToCompare { path, fresh }, here) in visits.into_iter().zip(here) {
             let there = if fresh { None } else { there.next() };
@@ -101,9 +101,9 @@ impl Copier {
     }
 
     async fn compare_contents(&mut self, pairs: Vec<NodePair>) -> Result<Vec<PendingParent>, String> {
-        let mut here: Vec<Call> = pairs.iter().flat_map(|pair| read(&self.source, &pair.path)).collect();
+        let mut here: Vec<RequestWithHeader> = pairs.iter().flat_map(|pair| read(&self.source, &pair.path)).collect();
         let old = pairs.iter().filter(|pair| pair.target.is_some());
-        let mut there: Vec<Call> = old.flat_map(|pair| read(&self.target, &pair.path)).collect();
+        let mut there: Vec<RequestWithHeader> = old.flat_map(|pair| read(&self.target, &pair.path)).collect();
         let (here, there) = try_join!(self.source.ask(&mut here), self.target.ask(&mut there))?;
         let (mut here, mut there) = (here.into_iter(), there.into_iter());
         let mut parents = Vec::new();
@@ -129,7 +129,7 @@ impl Copier {
             match &found {
                 None => writes.push(self.creation(&path, &source, wanted)),
                 Some((stat, Ok(found))) => {
-                    if self.purpose != CompareMode::Check {
+                    if self.purpose != CopyMode::Check {
                         self.tally.kind(&path, source.ephemeral_owner == stat.ephemeral_owner);
                         behind.extend(self.behind(&path, &source, stat));
                     }
@@ -143,7 +143,7 @@ impl Copier {
             let fresh = found.is_none();
             let children = found.map_or(0, |(stat, _)| stat.num_children);
             // What the target does not have at all does not differ.
-            if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == CompareMode::Check) {
+            if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == CopyMode::Check) {
                 parents.push(PendingParent { path, children: source.num_children, fresh });
             }
         }
@@ -165,7 +165,7 @@ impl Copier {
 
     fn changes(&self, path: &str, target: &Stat, wanted: Contents, found: &Contents) -> Vec<Write> {
         // The root is always there. As long as nobody has written it, it may be written as if it were not.
-        if self.purpose == CompareMode::Check && target.mzxid == 0 && target.aversion == 0 {
+        if self.purpose == CopyMode::Check && target.mzxid == 0 && target.aversion == 0 {
             return Vec::new();
         }
         let mut writes = Vec::new();
@@ -184,22 +184,23 @@ impl Copier {
     async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>, String> {
         let mut missing = Vec::new();
         match self.purpose {
-            CompareMode::Check => {
+            CopyMode::Check => {
                 writes.iter().filter(|write| !is_creation(write)).for_each(|write| self.tally.differ(&write.path));
                 return Ok(missing);
             }
-            CompareMode::Rehearse => {
+            CopyMode::Rehearse => {
                 for write in &writes {
                     self.tally.rehearse(&write.op)?;
                 }
                 return Ok(missing);
             }
-            CompareMode::Copy => {}
+            CopyMode::Copy => {}
         }
         // ZooKeeper delivers a watch event before a read can return the change.
         self.listen();
         while !writes.is_empty() {
-            let mut calls: Vec<Call> = writes.iter().map(|write| Call::write(0, write.op.clone())).collect();
+            let mut calls: Vec<RequestWithHeader> =
+                writes.iter().map(|write| RequestWithHeader::write(0, write.op.clone())).collect();
             let said = self.target.ask(&mut calls).await?;
             let mut plain = Vec::new();
             for (mut write, said) in writes.into_iter().zip(said) {
@@ -246,14 +247,14 @@ impl Copier {
 /// `None`: there is no such node.
 fn stat(said: ServerReply, side: &str) -> Result<Option<Stat>, String> {
     match said {
-        Ok(Reply::Answer(Answer::Stat(stat))) => Ok(Some(stat)),
+        Ok(Reply::Answer(OpResponse::Stat(stat))) => Ok(Some(stat)),
         Ok(_) => Err(format!("the {side} says something else than was asked")),
         Err(refusal) if refusal.is(ErrorCode::NoNode) => Ok(None),
         Err(refusal) => Err(unreadable(side, &refusal)),
     }
 }
 
-fn unreadable(side: &str, refusal: &Refusal) -> String {
+fn unreadable(side: &str, refusal: &TreeRequestError) -> String {
     format!("cannot be read at the {side}: {}", refusal.sentence())
 }
 
@@ -261,15 +262,15 @@ fn size(pair: &NodePair) -> i64 {
     i64::from(pair.source.data_length) + pair.target.map_or(0, |target| i64::from(target.data_length))
 }
 
-fn read(tree: &TreeClient, path: &str) -> [Call; 2] {
+fn read(tree: &TreeClient, path: &str) -> [RequestWithHeader; 2] {
     let path = tree.at(path);
-    [ReadOp::GetData { path: path.clone() }, ReadOp::GetAcl { path }].map(|op| Call::read(0, op, false))
+    [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path }].map(|op| RequestWithHeader::read(0, op, false))
 }
 
-fn contents(data: Option<ServerReply>, acl: Option<ServerReply>) -> Result<Contents, Refusal> {
-    let strange = || Refusal::Lost(STRANGE.to_owned());
+fn contents(data: Option<ServerReply>, acl: Option<ServerReply>) -> Result<Contents, TreeRequestError> {
+    let strange = || TreeRequestError::Lost(STRANGE.to_owned());
     match (data.ok_or_else(strange)??, acl.ok_or_else(strange)??) {
-        (Reply::Answer(Answer::Data { data, .. }), Reply::Answer(Answer::Acl { acl, .. })) => Ok(Contents { data, acl }),
+        (Reply::Answer(OpResponse::Data { data, .. }), Reply::Answer(OpResponse::Acl { acl, .. })) => Ok(Contents { data, acl }),
         _ => Err(strange()),
     }
 }
@@ -289,9 +290,9 @@ fn make_plain(op: &mut Op) {
     }
 }
 
-fn why(op: &Op, refusal: &Refusal) -> String {
+fn why(op: &Op, refusal: &TreeRequestError) -> String {
     match (op, refusal) {
-        (Op::Create { data: Some(data), .. } | Op::SetData { data: Some(data), .. }, Refusal::Lost(why)) => {
+        (Op::Create { data: Some(data), .. } | Op::SetData { data: Some(data), .. }, TreeRequestError::Lost(why)) => {
             format!("the target does not take its {} bytes of data ({why}); a larger jute.maxbuffer there may help", data.len())
         }
         (_, refusal) if refusal.is(ErrorCode::InvalidAcl) => {

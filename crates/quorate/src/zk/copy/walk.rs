@@ -1,12 +1,12 @@
 //! Walks the source tree: parents before their children, many nodes at a time, and never all of them in memory.
 
 use super::compare::{NodeToCompare, PendingParent, is_ephemeral};
-use super::{CompareMode, Copier};
+use super::{Copier, CopyMode};
 use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
-use znodes::{Answer, ErrorCode, Op, ReadOp};
-use zookeeper::client::{Call, Reply};
+use znodes::{ErrorCode, Op, OpResponse, QueryOp};
+use zookeeper::client::{Reply, RequestWithHeader};
 
 /// Nodes that are compared at once.
 const NODES: usize = 1000;
@@ -45,10 +45,10 @@ impl Copier {
 
     /// The children of these nodes. What only the target has is dealt with at once.
     async fn list(&mut self, parents: Vec<PendingParent>) -> Result<Vec<WalkStep>, String> {
-        let ask = |path| Call::read(0, ReadOp::GetChildren { path }, false);
-        let mut here: Vec<Call> = parents.iter().map(|parent| ask(self.source.at(&parent.path))).collect();
+        let ask = |path| RequestWithHeader::read(0, QueryOp::GetChildren { path }, false);
+        let mut here: Vec<RequestWithHeader> = parents.iter().map(|parent| ask(self.source.at(&parent.path))).collect();
         let old = parents.iter().filter(|parent| !parent.fresh);
-        let mut there: Vec<Call> = old.map(|parent| ask(self.target.at(&parent.path))).collect();
+        let mut there: Vec<RequestWithHeader> = old.map(|parent| ask(self.target.at(&parent.path))).collect();
         let (here, there) = try_join!(self.source.ask(&mut here), self.target.ask(&mut there))?;
         self.listen();
         let mut there = there.into_iter();
@@ -57,14 +57,14 @@ impl Copier {
         for (PendingParent { path, fresh, .. }, here) in parents.into_iter().zip(here) {
             let found = if fresh { None } else { there.next() };
             let names = match here {
-                Ok(Reply::Answer(Answer::Children { children, .. })) => children,
+                Ok(Reply::Answer(OpResponse::Children { children, .. })) => children,
                 Err(refusal) if !refusal.is(ErrorCode::NoNode) => {
                     self.tally.fail(&path, &format!("its children cannot be listed at the source: {}", refusal.sentence()));
                     continue;
                 }
                 _ => continue,
             };
-            if let Some(Ok(Reply::Answer(Answer::Children { children, .. }))) = found {
+            if let Some(Ok(Reply::Answer(OpResponse::Children { children, .. }))) = found {
                 let names: HashSet<&String> = names.iter().collect();
                 let others = children.iter().filter(|name| !names.contains(name)).map(|name| format!("{path}/{name}"));
                 only_there.extend(others.filter(|path| !self.is_apart(path) && !self.changed.contains(path)));
@@ -83,15 +83,15 @@ impl Copier {
 
     /// Deletes or names nodes that only the target has. Ephemeral ones are its clients' own.
     async fn attend(&mut self, only_there: Vec<String>) -> Result<(), String> {
-        if self.purpose == CompareMode::Check || only_there.is_empty() {
+        if self.purpose == CopyMode::Check || only_there.is_empty() {
             return Ok(());
         }
-        let exists = |path| Call::read(0, ReadOp::Exists { path }, false);
-        let mut calls: Vec<Call> = only_there.iter().map(|path| exists(self.target.at(path))).collect();
+        let exists = |path| RequestWithHeader::read(0, QueryOp::Exists { path }, false);
+        let mut calls: Vec<RequestWithHeader> = only_there.iter().map(|path| exists(self.target.at(path))).collect();
         let said = self.target.ask(&mut calls).await?;
         for (path, said) in only_there.into_iter().zip(said) {
             match said {
-                Ok(Reply::Answer(Answer::Stat(stat))) if !is_ephemeral(&stat) => {}
+                Ok(Reply::Answer(OpResponse::Stat(stat))) if !is_ephemeral(&stat) => {}
                 _ => continue,
             }
             if !self.deletes {
@@ -110,11 +110,11 @@ impl Copier {
     async fn delete(&mut self, paths: Vec<String>, is_old: bool) -> Result<(), String> {
         for paths in paths.rchunks(NODES) {
             let ops: Vec<Op> = paths.iter().rev().map(|path| Op::Delete { path: path.clone(), version: -1 }).collect();
-            if self.purpose == CompareMode::Rehearse {
+            if self.purpose == CopyMode::Rehearse {
                 ops.iter().try_for_each(|op| self.tally.rehearse(op))?;
                 continue;
             }
-            let mut calls: Vec<Call> = ops.iter().map(|op| Call::write(0, op.clone())).collect();
+            let mut calls: Vec<RequestWithHeader> = ops.iter().map(|op| RequestWithHeader::write(0, op.clone())).collect();
             let said = self.target.ask(&mut calls).await?;
             for (op, said) in ops.iter().zip(said) {
                 match said {

@@ -9,7 +9,7 @@ use crate::zk::options::{ConnectionArgs, Identity};
 use crate::zk::{SESSION, connect, connect_after};
 use std::future::pending;
 use std::time::Duration;
-use zookeeper::client::ClientRequest;
+use zookeeper::client::RequestBody;
 use zookeeper::opcode;
 
 /// How long to look for a server that serves.
@@ -89,7 +89,7 @@ impl Client {
             }
         };
         if let Some(renewal) = self.watches.renewal(self.seen) {
-            let renewed = connection.request(opcode::SET_WATCHES2, ClientRequest::SetWatches(renewal)).await;
+            let renewed = connection.request(opcode::SET_WATCHES2, RequestBody::SetWatches(renewal)).await;
             renewed.map_err(|_| "the watches cannot be set again".to_owned())?;
         }
         Ok(connection)

@@ -11,8 +11,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use std::path::Path;
-use znodes::{Acl, AddMode, Answer, CreateMode, ErrorCode, Op, ReadOp, Stat, WatcherType};
-use zookeeper::client::{ClientRequest, Reply};
+use znodes::{Acl, AddMode, CreateMode, ErrorCode, Op, OpResponse, QueryOp, Stat, WatcherType};
+use zookeeper::client::{Reply, RequestBody};
 use zookeeper::opcode;
 
 /// The output of a command. Java prints some of it on standard error, though nothing went wrong.
@@ -125,18 +125,18 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             Ok(String::new())
         }
         "getAllChildrenNumber" => {
-            connection.read(ReadOp::GetAllChildrenNumber { path: path.clone() }, false).await.map(|reply| match reply {
-                Reply::Answer(Answer::Count(count)) => format!("{count}\n"),
+            connection.read(QueryOp::GetAllChildrenNumber { path: path.clone() }, false).await.map(|reply| match reply {
+                Reply::Answer(OpResponse::Count(count)) => format!("{count}\n"),
                 _ => String::new(),
             })
         }
         "getEphemerals" => {
-            connection.read(ReadOp::GetEphemerals { prefix: path.clone() }, false).await.map(|reply| match reply {
-                Reply::Answer(Answer::Paths(paths)) => show::names(&paths),
+            connection.read(QueryOp::GetEphemerals { prefix: path.clone() }, false).await.map(|reply| match reply {
+                Reply::Answer(OpResponse::Paths(paths)) => show::names(&paths),
                 _ => String::new(),
             })
         }
-        "sync" => connection.read(ReadOp::Sync { path: Some(path.clone()) }, false).await.map(|_| "Sync is OK\n".to_owned()),
+        "sync" => connection.read(QueryOp::Sync { path: Some(path.clone()) }, false).await.map(|_| "Sync is OK\n".to_owned()),
         "whoami" => connection.who_am_i().await.map(|who| {
             let lines: String = who.iter().map(|info| format!("{}: {}\n", info.scheme, info.user)).collect();
             format!("Auth scheme: User\n{lines}")
@@ -158,7 +158,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         }
         "addWatch" => {
             let mode = mode(command)?;
-            let added = connection.request(opcode::ADD_WATCH, ClientRequest::AddWatch { path: path.clone(), mode }).await;
+            let added = connection.request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.clone(), mode }).await;
             added.map_err(|trouble| client.failure(trouble, shown))?;
             client.watches.add(&path, mode);
             Ok(String::new())
@@ -166,7 +166,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "removewatches" => {
             let which = which(command);
             let removed =
-                connection.request(opcode::REMOVE_WATCHES, ClientRequest::RemoveWatches { path: path.clone(), which }).await;
+                connection.request(opcode::REMOVE_WATCHES, RequestBody::RemoveWatches { path: path.clone(), which }).await;
             removed.map_err(|trouble| client.failure(trouble, shown))?;
             let told = client.watches.remove(&path, which).into_iter().map(|kind| show::happened(kind, shown, -1));
             Ok(if client.prints_events { told.collect() } else { String::new() })

@@ -265,7 +265,7 @@ fn value(bytes: &[u8]) -> Option<u64> {
     bytes.try_into().ok().map(u64::from_be_bytes)
 }
 
-impl etcd_member::Machine for CheckedKeyspace {
+impl etcd_member::HasKeyspace for CheckedKeyspace {
     type Values = DataValues;
 
     fn keyspace(&self) -> &storage::Machine {

@@ -43,7 +43,7 @@ pub(crate) struct Etcd;
 type EtcdWorld = World<Raft<Etcd>>;
 
 /// The clients of this stack, and the members' housekeeping.
-pub(crate) struct EtcdClients {
+pub(crate) struct EtcdClientsAndServers {
     pub(super) keyspace_checker: SharedKeyspaceChecker,
     chance: Chance,
     /// The last number of a request, event, lease or stream.
@@ -59,9 +59,9 @@ pub(crate) struct EtcdClients {
     core: Option<Vec<usize>>,
 }
 
-impl Default for EtcdClients {
-    fn default() -> EtcdClients {
-        EtcdClients {
+impl Default for EtcdClientsAndServers {
+    fn default() -> EtcdClientsAndServers {
+        EtcdClientsAndServers {
             keyspace_checker: SharedKeyspaceChecker::default(),
             chance: Chance::new(0),
             count: 0,
@@ -114,7 +114,7 @@ impl Stack for Etcd {
     type Machine = CheckedKeyspace;
     type Codec = EtcdCodec;
     type MachineStorage = DataFileStorage;
-    type Clients = EtcdClients;
+    type Clients = EtcdClientsAndServers;
 
     const HAS_DATA_FILE: bool = true;
     const LISTS_FOUNDERS: bool = true;

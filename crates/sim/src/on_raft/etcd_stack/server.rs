@@ -10,7 +10,7 @@ use crate::on_raft::Raft;
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
 use etcd_member::{DataFileId, Driver, HashJob, Housekeeping, HousekeepingTask, Options, Publisher};
-use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchOptions, WatchPayload, WatchResponse, Watches};
+use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchPayload, WatchResponse, WatchServerSettings, Watches};
 use replica::Token;
 use std::time::Duration;
 use storage::{DataFile, DurablePosition};
@@ -91,14 +91,14 @@ pub(super) struct SimEtcdServer {
 }
 
 /// Small buffers, so that many watchers fall behind.
-fn watch_options() -> WatchOptions {
-    WatchOptions {
+fn watch_options() -> WatchServerSettings {
+    WatchServerSettings {
         progress_interval: Duration::from_secs(5),
         room_max: 2_000,
         room_min: 1_000,
         room_total: 6_000,
         page_bytes: 1_000,
-        ..WatchOptions::default()
+        ..WatchServerSettings::default()
     }
 }
 

@@ -12,7 +12,7 @@ use crate::invariant::Invariant;
 use bytes::Bytes;
 use consensus::{Chance, Instant};
 use etcd_member::WatchStreamRequest;
-use keyspace::{Change, Revision, StreamId, WatchEvent, WatchPayload, WatchRequest, WatchResponse};
+use keyspace::{Change, CreateWatchRequest, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(super) struct WatchClient {
 /// A watch. It survives the loss of a stream.
 #[derive(Clone, Debug)]
 struct Watch {
-    request: WatchRequest,
+    request: CreateWatchRequest,
     /// The watch is confirmed on the current stream.
     created: bool,
     /// All events before this revision were received.
@@ -64,7 +64,7 @@ impl WatchClient {
 }
 
 /// Draws a watch request.
-fn request(chance: &mut Chance, id: i64, head: i64) -> WatchRequest {
+fn request(chance: &mut Chance, id: i64, head: i64) -> CreateWatchRequest {
     let (key, range_end) = match chance.below(6) {
         0 => (super::kv_clients::key(chance), Bytes::new()),
         1 => (Bytes::from_static(b"t/2"), Bytes::from_static(b"t/5")),
@@ -79,7 +79,7 @@ fn request(chance: &mut Chance, id: i64, head: i64) -> WatchRequest {
         3 => (head - chance.below(50) as i64).max(1),
         _ => head + chance.below(30) as i64,
     };
-    WatchRequest {
+    CreateWatchRequest {
         key,
         range_end,
         start_revision,
@@ -94,7 +94,7 @@ fn request(chance: &mut Chance, id: i64, head: i64) -> WatchRequest {
 
 impl Watch {
     fn wants(&self, change: &Change) -> bool {
-        let WatchRequest { key, range_end, no_put, no_delete, .. } = &self.request;
+        let CreateWatchRequest { key, range_end, no_put, no_delete, .. } = &self.request;
         let first = if key.is_empty() { Bytes::from_static(b"\0") } else { key.clone() };
         let filtered = match change {
             Change::Put(_) => *no_put,
@@ -192,7 +192,7 @@ impl EtcdWorld {
         let Some((stream, member, _)) = self.clients.watch_clients[client].stream else { return };
         let Watch { request, next, .. } = &self.clients.watch_clients[client].watches[which];
         let start_revision = next.unwrap_or(request.start_revision);
-        let request = WatchRequest { start_revision, ..request.clone() };
+        let request = CreateWatchRequest { start_revision, ..request.clone() };
         self.trace.note(self.now, stream.0 << 8 | 19, || {
             format!("m{} is asked by viewer {client} to watch {:?} from {start_revision} on", member + 1, request.key)
         });

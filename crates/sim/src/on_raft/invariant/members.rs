@@ -5,7 +5,7 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::member_change::share_quorums;
-use crate::on_raft::input_record::{InputRecord, MessageRecord};
+use crate::on_raft::input_record::{InputSummary, MessageRecord};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Configuration, Instant, NodeId, Output};
 use raft::{Body, Decision, Message};
@@ -52,7 +52,7 @@ impl<S: Stack> Checker<Raft<S>> {
     }
 
     /// A learner does not stand. But it answers candidates, who may know better whether it is a voter by now.
-    pub(crate) fn check_learner(&mut self, member: usize, input_record: InputRecord, outputs: &[Output<Message, Decision>]) {
+    pub(crate) fn check_learner(&mut self, member: usize, input_record: InputSummary, outputs: &[Output<Message, Decision>]) {
         let votes = |configuration: &Configuration| configuration.voters.contains(&self.members[member].id);
         if votes(self.configuration_of(member)) || votes(self.configuration_before(member)) {
             return;
@@ -69,7 +69,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 Output::Explain(Decision::Voted { .. } | Decision::RefusedVote { .. } | Decision::KeptWaiting { .. })
             )
         };
-        let asked = matches!(input_record, InputRecord::Received { term, message: MessageRecord::VoteRequest { .. }, .. }
+        let asked = matches!(input_record, InputSummary::Received { term, message: MessageRecord::VoteRequest { .. }, .. }
             if term > self.members[member].term);
         if outputs.iter().any(stands) {
             self.violate(Invariant::LearnersAnswer, format!("member {} is no voter, and stands for election", member + 1));

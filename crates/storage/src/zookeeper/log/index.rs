@@ -27,7 +27,7 @@ struct IndexedFile<F> {
 
 /// Records to read: all between two places of a file.
 #[derive(Debug)]
-pub(super) struct RecordSpan<F = File> {
+pub(super) struct LogFileRange<F = File> {
     pub(super) number: u64,
     pub(super) file: Arc<F>,
     pub(super) offset: u64,
@@ -106,11 +106,11 @@ impl<F> Index<F> {
 
     /// The spans to read for the transactions from the last one at or before `first` on. Empty if the log begins later, because the caller assumes
     /// that the result has no gap.
-    pub(super) fn plan(&self, first: Position) -> Vec<RecordSpan<F>> {
+    pub(super) fn plan(&self, first: Position) -> Vec<LogFileRange<F>> {
         let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
         let stretch = |(&number, held): (&u64, &IndexedFile<F>)| {
             let offset = if number == start.file { start.offset } else { HEAD };
-            RecordSpan { number, file: Arc::clone(&held.file), offset, end: held.end }
+            LogFileRange { number, file: Arc::clone(&held.file), offset, end: held.end }
         };
         self.files.range(start.file..).map(stretch).collect()
     }

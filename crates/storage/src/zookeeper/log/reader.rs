@@ -1,6 +1,6 @@
 //! Reads transactions from the log.
 
-use super::index::{Index, POINT_BYTES, RecordSpan};
+use super::index::{Index, LogFileRange, POINT_BYTES};
 use super::record;
 use crate::disk::Disk;
 use crate::fault::{DiskOperation, Fault};
@@ -51,7 +51,7 @@ impl LogReader {
         let (first, last) = (Position::from_zxid(first), Position::from_zxid(last));
         let plan = self.index.lock().expect("the index is sound").plan(first);
         let mut found =
-            ReadEntries { first, last, entries: Vec::new(), newest: None, progress: false, left: budget, full: false };
+            EntryCollector { first, last, entries: Vec::new(), newest: None, progress: false, left: budget, full: false };
         // No bytes that the plan leads to are ever written over, so this is what the log said when it was made.
         for stretch in &plan {
             found.read(stretch).map_err(|source| {
@@ -67,7 +67,7 @@ impl LogReader {
 }
 
 /// The entries read so far.
-struct ReadEntries {
+struct EntryCollector {
     first: Position,
     last: Position,
     /// Until one after `first` is met: only the last one before that.
@@ -79,8 +79,8 @@ struct ReadEntries {
     full: bool,
 }
 
-impl ReadEntries {
-    fn read(&mut self, stretch: &RecordSpan) -> io::Result<()> {
+impl EntryCollector {
+    fn read(&mut self, stretch: &LogFileRange) -> io::Result<()> {
         let mut window = ReadBuffer::of(&stretch.file, WINDOW);
         let mut offset = stretch.offset;
         while offset < stretch.end && !self.full {

@@ -3,7 +3,7 @@
 use super::catalog::{CatalogEntry, SealedSnapshot};
 use super::outline::BodyScanner;
 use super::seal::{DIGEST, HEAD, RunningChecksum};
-use super::{Progress, SnapshotError};
+use super::{ReceiveProgress, SnapshotError};
 use crate::disk::{File, fault};
 use crate::fault::{DiskOperation, Fault};
 
@@ -138,7 +138,7 @@ impl SnapshotReceiver {
     /// # Errors
     ///
     /// The disk failed, or these are not the bytes of a snapshot.
-    pub fn write(&mut self, bytes: &[u8]) -> Result<Progress, SnapshotError> {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<ReceiveProgress, SnapshotError> {
         let sink = &mut self.sink;
         let taken = sink.outline.take(bytes).map_err(|wrong| SnapshotError::Damaged {
             file: sink.named.disk.describe(&sink.named.path),
@@ -146,7 +146,7 @@ impl SnapshotReceiver {
             expected: wrong.expected,
         })?;
         sink.add(&bytes[..taken])?;
-        Ok(Progress { taken, whole: sink.outline.whole() })
+        Ok(ReceiveProgress { taken, whole: sink.outline.whole() })
     }
 
     /// It is whole: seals and syncs the file.
