@@ -122,7 +122,7 @@ pub enum Answer {
         /// What is said.
         answer: AuthAnswer,
     },
-    /// To `Query::StoredPasswordHash`.
+    /// To `Query::Credentials`.
     Credentials(StoredPasswordHash),
     /// To `Query::Status`.
     Status(Status),

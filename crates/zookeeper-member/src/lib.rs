@@ -10,7 +10,7 @@
 //!                  ▼
 //!               request ──▶ read                        from the tree, at once
 //!                  │   └──▶ watching                    one-shot and lasting watches
-//!                  └──────▶ QueuedReplicaRequests ──▶ replica writes and sync; what comes of them: `turn`, `answer`
+//!                  └──────▶ QueuedReplicaRequests       writes and sync, for the replica; what comes of them: `turn`, `answer`
 //!   Sockets ◀── send ◀── output, in the order of the requests
 //! ```
 //!

@@ -7,7 +7,7 @@
 //! ```text
 //!   clients:  ask, hand_over           ──▶ SharedServerState (queues) ──▶ turn: replica, effects in order
 //!             tree, status, learners … ◀── SharedServerState (reads)       │
-//!             what came of it          ◀─────────────────────────────┘   (zookeeper_member::turn)
+//!             what came of it          ◀───────────────────────────────────┘   (zookeeper_member::turn)
 //! ```
 //!
 //! What was left during one go of the runtime makes one turn: its writes are proposed together, its questions confirmed together.

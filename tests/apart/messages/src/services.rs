@@ -37,14 +37,14 @@ fn client(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     writeln!(text, "/// Calls the service.\n{FEATURE}\npub mod {module}_client {{")?;
     writeln!(
         text,
-        "    use crate::grpc::client::{{Client, Connection}};
+        "    use crate::grpc::client::{{Client, GrpcTransport}};
     use crate::grpc::Streaming;
     use tonic::codec::CompressionEncoding;
     use tonic::codegen::http::Uri;
     use tonic::{{IntoRequest, IntoStreamingRequest, Response, Status}};
     #[derive(Debug, Clone)]
     pub struct {name}Client<T>(Client<T>);
-    impl<T: Connection> {name}Client<T> {{
+    impl<T: GrpcTransport> {name}Client<T> {{
         pub fn new(connection: T) -> Self {{ Self(Client::new(connection)) }}
         pub fn with_origin(connection: T, origin: Uri) -> Self {{ Self(Client::with_origin(connection, origin)) }}
         #[must_use]
