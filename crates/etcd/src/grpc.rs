@@ -1,12 +1,12 @@
 //! One implementation of gRPC calls for all methods. It treats messages as bytes; only a message's type knows how to encode and decode it.
 //!
 //! ```text
-//!   HTTP/2 ◀──▶ tonic ◀── bytes ──▶ server::Method ◀── message ──▶ a service of `pb`
+//!   HTTP/2 ◀──▶ tonic ◀── bytes ──▶ server::CallHandler ◀── message ──▶ a service of `pb`
 //!                       ◀── bytes ──▶ client::Client  ◀── message ──▶ who calls
 //! ```
 //!
 //! tonic's own generated code would be compiled anew for each method and each type of connection. A server may call a
-//! [`server::Method::Unary`] without tonic.
+//! [`server::CallHandler::Unary`] without tonic.
 
 pub mod client;
 pub mod server;

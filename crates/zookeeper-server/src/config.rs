@@ -3,7 +3,7 @@
 use super::clients::ClientKerberos;
 use super::encryption::{ClientTls, PeerTls};
 use super::peer_login::PeerLogins;
-use super::reconfig::ReconfigSettings;
+use super::reconfig::ReconfigAtStart;
 use consensus::{Configuration, NodeId};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -25,7 +25,7 @@ pub struct Config {
     /// `server.N`, `group.G` and `weight.N`: everybody, this server among them. Without servers: it stands alone.
     pub ensemble: Ensemble,
     /// `reconfigEnabled`: clients may change that list. `None`: it stays until this server is started with another one.
-    pub reconfig: Option<ReconfigSettings>,
+    pub reconfig: Option<ReconfigAtStart>,
     /// `quorumListenOnAllIPs`: listen for other servers on every address of this machine and not only on the one in `server.N`.
     pub quorum_listen_on_all_ips: bool,
     /// `observerMasterPort`: where followers serve observers, and where observers look for them. `None`: observers go to the leader.

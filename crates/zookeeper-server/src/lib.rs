@@ -41,7 +41,7 @@ pub use config::Config;
 pub use encryption::{ClientTls, PeerTls, PeerTlsUse};
 pub use error::{FatalError, StartError, StartOrFatalError};
 pub use peer_login::{IncomingLogins, OutgoingLogin, PeerAcceptor, PeerInitiator, PeerLogins};
-pub use reconfig::ReconfigSettings;
+pub use reconfig::ReconfigAtStart;
 pub use zookeeper_member::LoginSettings;
 
 use std::future::Future;

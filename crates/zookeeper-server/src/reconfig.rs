@@ -19,7 +19,7 @@ use zookeeper::config::{Ensemble, membership, read_membership};
 
 /// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ReconfigSettings {
+pub struct ReconfigAtStart {
     /// zoo.cfg, which this server rewrites when the list changes.
     pub file: PathBuf,
     /// What `zoo.cfg.dynamic.next` says: a list that may not be committed.
@@ -47,7 +47,7 @@ pub(crate) struct DynamicConfigFiles {
 
 impl DynamicConfigFiles {
     pub(crate) fn new(config: &Config) -> Option<DynamicConfigFiles> {
-        let ReconfigSettings { file, pending, .. } = config.reconfig.clone()?;
+        let ReconfigAtStart { file, pending, .. } = config.reconfig.clone()?;
         Some(DynamicConfigFiles { zoo_cfg: file, me: config.me(), version: config.ensemble.version, pending })
     }
 

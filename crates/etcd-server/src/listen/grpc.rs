@@ -13,7 +13,7 @@ use super::messages::MessageCounter;
 use super::metered::weigh;
 use super::rpcs::{CallMetricsGuard, MethodMetrics, RpcTable};
 use super::watch::WatchService;
-use etcd::grpc::server::Method;
+use etcd::grpc::server::CallHandler;
 use etcd::pb::NOT_BUILT;
 use etcd::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server};
 use etcd::pb::health::health_server;
@@ -117,7 +117,7 @@ impl Services {
     }
 
     /// A method, for one call.
-    pub(super) fn method(&self, service: &str, name: &str) -> Result<Method, Status> {
+    pub(super) fn method(&self, service: &str, name: &str) -> Result<CallHandler, Status> {
         let method = match service {
             "etcdserverpb.KV" => kv_server::method(&self.kv, name),
             "etcdserverpb.Cluster" => cluster_server::method(&self.cluster, name),

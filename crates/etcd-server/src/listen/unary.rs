@@ -13,7 +13,7 @@ use super::rpcs::MethodMetrics;
 use crate::budget::BudgetShare;
 use crate::workers::make;
 use bytes::{Bytes, BytesMut};
-use etcd::grpc::server::{Method, UnaryCall, typed};
+use etcd::grpc::server::{CallHandler, UnaryCall, typed};
 use etcd::grpc::{PREFIX_BYTES, outgoing};
 use http_body_util::BodyExt;
 use http2::{Head, HeaderBlock, RequestBody, Responder};
@@ -146,8 +146,8 @@ impl FastPathCall<'_> {
 
     fn method(&self) -> Result<UnaryCall, Status> {
         match self.services.method(self.rpc.name.grpc_service, self.rpc.name.grpc_method)? {
-            Method::Unary(call) => Ok(call),
-            Method::Streams(_) => unreachable!("{} is listed as unary", self.rpc.name.grpc_method),
+            CallHandler::Unary(call) => Ok(call),
+            CallHandler::Streams(_) => unreachable!("{} is listed as unary", self.rpc.name.grpc_method),
         }
     }
 

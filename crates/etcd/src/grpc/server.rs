@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status};
 pub type Answer<T> = Result<Response<T>, Status>;
 
 /// A method of a service, for one call.
-pub enum Method {
+pub enum CallHandler {
     /// One request, one answer. It can be called without tonic.
     Unary(UnaryCall),
     /// Any other.
@@ -33,47 +33,47 @@ pub struct StreamingHandler(Call);
 
 type Call = Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
 
-impl Method {
+impl CallHandler {
     /// One request, one answer.
-    pub fn unary<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> Method
+    pub fn unary<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = Answer<O>> + Send + 'static,
     {
-        Method::Unary(Box::new(|request| match typed(request) {
+        CallHandler::Unary(Box::new(|request| match typed(request) {
             Ok(request) => Box::pin(method(request).map(|answer| answer.map(|answer| answer.map(outgoing)))),
             Err(unreadable) => Box::pin(ready(Err(unreadable))),
         }))
     }
 
     /// One request, many answers.
-    pub fn many_answers<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> Method
+    pub fn many_answers<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = Answer<BoxStream<O>>> + Send,
     {
-        Method::of(Box::new(|requests| {
+        CallHandler::of(Box::new(|requests| {
             Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(ErasedResponses::many)) })
         }))
     }
 
     /// Requests and answers come as streams.
-    pub fn streams<I: Message, O: Message, F>(method: impl FnOnce(Request<Streaming<I>>) -> F + Send + 'static) -> Method
+    pub fn streams<I: Message, O: Message, F>(method: impl FnOnce(Request<Streaming<I>>) -> F + Send + 'static) -> CallHandler
     where
         F: Future<Output = Answer<BoxStream<O>>> + Send,
     {
-        Method::of(Box::new(|requests| {
+        CallHandler::of(Box::new(|requests| {
             Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(ErasedResponses::many)) })
         }))
     }
 
-    fn of(call: Call) -> Method {
-        Method::Streams(StreamingHandler(call))
+    fn of(call: Call) -> CallHandler {
+        CallHandler::Streams(StreamingHandler(call))
     }
 
     /// Answers a call. A request longer than `bytes_max` is refused; one that is compressed with gzip is read, too.
     pub fn answer(self, request: http::Request<Body>, bytes_max: usize) -> ResponseFuture {
         let call: Call = match self {
-            Method::Streams(StreamingHandler(call)) => call,
-            Method::Unary(call) => Box::new(|requests| {
+            CallHandler::Streams(StreamingHandler(call)) => call,
+            CallHandler::Unary(call) => Box::new(|requests| {
                 Box::pin(async { Ok(call(first(requests).await?).await?.map(|message| ErasedResponses::One(Some(message)))) })
             }),
         };

@@ -7,7 +7,7 @@ use super::sources::{KeyValues, load};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zookeeper::config::Ensemble;
-use zookeeper_server::ReconfigSettings;
+use zookeeper_server::ReconfigAtStart;
 
 /// Everybody. Without servers: the server stands alone.
 pub(super) fn ensemble(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
@@ -69,7 +69,7 @@ fn dynamic_file(given: &KeyValues) -> Result<Option<PathBuf>, Fault> {
 }
 
 /// What a server must know to have its list changed while it runs.
-pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<ReconfigSettings>, Fault> {
+pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<ReconfigAtStart>, Fault> {
     let next = given.file().map(|file| PathBuf::from(format!("{}.dynamic.next", file.display())));
     let pending = next.as_ref().filter(|next| next.exists()).map(|next| pending(next)).transpose()?;
     let pending = pending.filter(|pending| pending.version > present.version);
@@ -78,7 +78,7 @@ pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<R
             return Err(given.wrong("reconfigEnabled", "needs a zoo.cfg, in which the list of servers is changed"));
         };
         let voters_min = if given.is("standaloneEnabled") { 2 } else { 1 };
-        return Ok(Some(ReconfigSettings { file: file.to_owned(), pending, voters_min }));
+        return Ok(Some(ReconfigAtStart { file: file.to_owned(), pending, voters_min }));
     }
     // Only a server with reconfig enabled can find out which of the two lists is in force.
     match (next, pending) {

@@ -16,7 +16,7 @@ use settings::Settings;
 use std::error::Error;
 use words::ContextNames;
 
-/// Raft.
+/// Selects Raft as the protocol of a script.
 pub struct Raft;
 
 /// Both configurations, while there are two. The leader ends that by itself.

@@ -13,7 +13,7 @@ use settings::Settings;
 use std::error::Error;
 use zab::{Membership, Message, Packet, ReconfigInfo, Recovered};
 
-/// ZooKeeper's Fast Leader Election and Zab.
+/// Selects ZooKeeper's Fast Leader Election and Zab as the protocol of a script.
 pub struct Zab;
 
 impl Protocol for Zab {

@@ -77,7 +77,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     writeln!(
         text,
         "    use crate::grpc::Streaming;
-    use crate::grpc::server::{{Answer, Method, not_built}};
+    use crate::grpc::server::{{Answer, CallHandler, not_built}};
     use std::future::Future;
     use std::sync::Arc;
     use tonic::Request;
@@ -103,14 +103,14 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
         text,
         "    }}
     /// The method of this name, for one call.
-    pub fn method<S: {name}>(service: &Arc<S>, name: &str) -> Option<Method> {{
+    pub fn method<S: {name}>(service: &Arc<S>, name: &str) -> Option<CallHandler> {{
         let service = service.clone();
         Some(match name {{"
     )?;
     for method in &service.methods {
         writeln!(
             text,
-            "            \"{}\" => Method::{}(move |request| async move {{ service.{}(request).await }}),",
+            "            \"{}\" => CallHandler::{}(move |request| async move {{ service.{}(request).await }}),",
             method.proto_name,
             kind(method),
             method.name

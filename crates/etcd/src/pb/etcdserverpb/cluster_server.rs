@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -35,14 +35,14 @@ pub trait Cluster: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Cluster>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Cluster>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "MemberAdd" => Method::unary(move |request| async move { service.member_add(request).await }),
-        "MemberRemove" => Method::unary(move |request| async move { service.member_remove(request).await }),
-        "MemberUpdate" => Method::unary(move |request| async move { service.member_update(request).await }),
-        "MemberList" => Method::unary(move |request| async move { service.member_list(request).await }),
-        "MemberPromote" => Method::unary(move |request| async move { service.member_promote(request).await }),
+        "MemberAdd" => CallHandler::unary(move |request| async move { service.member_add(request).await }),
+        "MemberRemove" => CallHandler::unary(move |request| async move { service.member_remove(request).await }),
+        "MemberUpdate" => CallHandler::unary(move |request| async move { service.member_update(request).await }),
+        "MemberList" => CallHandler::unary(move |request| async move { service.member_list(request).await }),
+        "MemberPromote" => CallHandler::unary(move |request| async move { service.member_promote(request).await }),
         _ => return None,
     })
 }

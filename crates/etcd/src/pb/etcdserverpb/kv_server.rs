@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -32,15 +32,15 @@ pub trait Kv: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Kv>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Kv>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Range" => Method::unary(move |request| async move { service.range(request).await }),
-        "RangeStream" => Method::many_answers(move |request| async move { service.range_stream(request).await }),
-        "Put" => Method::unary(move |request| async move { service.put(request).await }),
-        "DeleteRange" => Method::unary(move |request| async move { service.delete_range(request).await }),
-        "Txn" => Method::unary(move |request| async move { service.txn(request).await }),
-        "Compact" => Method::unary(move |request| async move { service.compact(request).await }),
+        "Range" => CallHandler::unary(move |request| async move { service.range(request).await }),
+        "RangeStream" => CallHandler::many_answers(move |request| async move { service.range_stream(request).await }),
+        "Put" => CallHandler::unary(move |request| async move { service.put(request).await }),
+        "DeleteRange" => CallHandler::unary(move |request| async move { service.delete_range(request).await }),
+        "Txn" => CallHandler::unary(move |request| async move { service.txn(request).await }),
+        "Compact" => CallHandler::unary(move |request| async move { service.compact(request).await }),
         _ => return None,
     })
 }

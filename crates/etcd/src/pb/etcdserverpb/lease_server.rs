@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -38,14 +38,14 @@ pub trait Lease: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Lease>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Lease>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "LeaseGrant" => Method::unary(move |request| async move { service.lease_grant(request).await }),
-        "LeaseRevoke" => Method::unary(move |request| async move { service.lease_revoke(request).await }),
-        "LeaseKeepAlive" => Method::streams(move |request| async move { service.lease_keep_alive(request).await }),
-        "LeaseTimeToLive" => Method::unary(move |request| async move { service.lease_time_to_live(request).await }),
-        "LeaseLeases" => Method::unary(move |request| async move { service.lease_leases(request).await }),
+        "LeaseGrant" => CallHandler::unary(move |request| async move { service.lease_grant(request).await }),
+        "LeaseRevoke" => CallHandler::unary(move |request| async move { service.lease_revoke(request).await }),
+        "LeaseKeepAlive" => CallHandler::streams(move |request| async move { service.lease_keep_alive(request).await }),
+        "LeaseTimeToLive" => CallHandler::unary(move |request| async move { service.lease_time_to_live(request).await }),
+        "LeaseLeases" => CallHandler::unary(move |request| async move { service.lease_leases(request).await }),
         _ => return None,
     })
 }

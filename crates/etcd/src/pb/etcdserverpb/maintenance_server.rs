@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -38,17 +38,17 @@ pub trait Maintenance: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Maintenance>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Maintenance>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Alarm" => Method::unary(move |request| async move { service.alarm(request).await }),
-        "Status" => Method::unary(move |request| async move { service.status(request).await }),
-        "Defragment" => Method::unary(move |request| async move { service.defragment(request).await }),
-        "Hash" => Method::unary(move |request| async move { service.hash(request).await }),
-        "HashKV" => Method::unary(move |request| async move { service.hash_kv(request).await }),
-        "Snapshot" => Method::many_answers(move |request| async move { service.snapshot(request).await }),
-        "MoveLeader" => Method::unary(move |request| async move { service.move_leader(request).await }),
-        "Downgrade" => Method::unary(move |request| async move { service.downgrade(request).await }),
+        "Alarm" => CallHandler::unary(move |request| async move { service.alarm(request).await }),
+        "Status" => CallHandler::unary(move |request| async move { service.status(request).await }),
+        "Defragment" => CallHandler::unary(move |request| async move { service.defragment(request).await }),
+        "Hash" => CallHandler::unary(move |request| async move { service.hash(request).await }),
+        "HashKV" => CallHandler::unary(move |request| async move { service.hash_kv(request).await }),
+        "Snapshot" => CallHandler::many_answers(move |request| async move { service.snapshot(request).await }),
+        "MoveLeader" => CallHandler::unary(move |request| async move { service.move_leader(request).await }),
+        "Downgrade" => CallHandler::unary(move |request| async move { service.downgrade(request).await }),
         _ => return None,
     })
 }

@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -14,10 +14,10 @@ pub trait Watch: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Watch>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Watch>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Watch" => Method::streams(move |request| async move { service.watch(request).await }),
+        "Watch" => CallHandler::streams(move |request| async move { service.watch(request).await }),
         _ => return None,
     })
 }

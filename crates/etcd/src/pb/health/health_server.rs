@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -17,11 +17,11 @@ pub trait Health: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Health>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Health>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Check" => Method::unary(move |request| async move { service.check(request).await }),
-        "Watch" => Method::many_answers(move |request| async move { service.watch(request).await }),
+        "Check" => CallHandler::unary(move |request| async move { service.check(request).await }),
+        "Watch" => CallHandler::many_answers(move |request| async move { service.watch(request).await }),
         _ => return None,
     })
 }

@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -23,14 +23,14 @@ pub trait Election: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Election>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Election>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Campaign" => Method::unary(move |request| async move { service.campaign(request).await }),
-        "Proclaim" => Method::unary(move |request| async move { service.proclaim(request).await }),
-        "Leader" => Method::unary(move |request| async move { service.leader(request).await }),
-        "Observe" => Method::many_answers(move |request| async move { service.observe(request).await }),
-        "Resign" => Method::unary(move |request| async move { service.resign(request).await }),
+        "Campaign" => CallHandler::unary(move |request| async move { service.campaign(request).await }),
+        "Proclaim" => CallHandler::unary(move |request| async move { service.proclaim(request).await }),
+        "Leader" => CallHandler::unary(move |request| async move { service.leader(request).await }),
+        "Observe" => CallHandler::many_answers(move |request| async move { service.observe(request).await }),
+        "Resign" => CallHandler::unary(move |request| async move { service.resign(request).await }),
         _ => return None,
     })
 }

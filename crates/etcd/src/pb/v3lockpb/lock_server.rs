@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, Method, not_built};
+use crate::grpc::server::{Answer, CallHandler, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -14,11 +14,11 @@ pub trait Lock: Send + Sync + 'static {
     }
 }
 /// The method of this name, for one call.
-pub fn method<S: Lock>(service: &Arc<S>, name: &str) -> Option<Method> {
+pub fn method<S: Lock>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Lock" => Method::unary(move |request| async move { service.lock(request).await }),
-        "Unlock" => Method::unary(move |request| async move { service.unlock(request).await }),
+        "Lock" => CallHandler::unary(move |request| async move { service.lock(request).await }),
+        "Unlock" => CallHandler::unary(move |request| async move { service.unlock(request).await }),
         _ => return None,
     })
 }
