@@ -211,7 +211,8 @@ impl Progress {
         match self.pace {
             // The answer to a probe: the logs agree up to `matched`, so entries may flow. An old answer, or one that says nothing but
             // its sender's term, is none: believed, it would send the search back to where it began, or to another snapshot.
-            ReplicationMode::Probe { .. } if news || upto + 1 == self.next => self.replicate(),
+            // Nor is news from before our log's beginning: a snapshot that was delivered since has overtaken it.
+            ReplicationMode::Probe { .. } if (news && upto >= base) || upto + 1 == self.next => self.replicate(),
             ReplicationMode::Snapshot { .. } if news && self.matched >= base => self.replicate(),
             ReplicationMode::Replicate => self.free(upto),
             ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => {}
@@ -322,6 +323,19 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_answer_that_a_snapshot_has_overtaken_asks_for_no_second_one() {
+        let (base, snapshot) = (8, 10);
+        let mut progress = Progress::new(12);
+        progress.snapshot(snapshot);
+        progress.on_snapshot_sent(true);
+        assert!(progress.on_appended(3, base));
+        assert_eq!((progress.matched(), progress.next()), (3, snapshot + 1));
+        assert_eq!(progress.pace(), ReplicationMode::Probe { waiting: true });
+        progress.on_appended(snapshot, base);
+        assert_eq!((progress.pace(), progress.next()), (ReplicationMode::Replicate, snapshot + 1));
+    }
 
     #[test]
     fn a_follower_that_restarted_was_heard_all_the_same() {
