@@ -8,13 +8,13 @@
 //! flushes holds the machine of some position, and the log says what came after it. The next flush waits until the last one is
 //! durable.
 
-use crate::{Change, Keyspace, Revision, UnwrittenChanges, Values};
+use crate::{ChangeList, Keyspace, Revision, UnwrittenChanges, Values};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
 /// The changes since the last flush.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct Flush {
     /// The last entry whose effect it holds.
     pub applied: Position,
@@ -22,8 +22,8 @@ pub struct Flush {
     pub head: Bytes,
     /// Leases that were made or changed, as rows, or ended.
     pub leases: Vec<(i64, Option<Bytes>)>,
-    /// Changes that were made and not swept up since, in order.
-    pub changes: Vec<(Revision, Change)>,
+    /// Changes that were made and not swept up since.
+    pub changes: ChangeList,
     /// Changes of earlier flushes that were swept up, in order.
     pub removed: Vec<Revision>,
 }

@@ -88,7 +88,7 @@ pub use restore::SnapshotHead;
 pub use revision::Revision;
 pub use shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
-pub use values::{Change, MemoryValues, ReadValues, SharedValues, UnwrittenChanges, Values};
+pub use values::{Change, ChangeList, MemoryValues, ReadValues, SharedValues, UnwrittenChanges, Values};
 pub use watch::{
     CreateWatchRequest, Page, PageRequest, StreamId, WatchEvent, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings,
     Watches,

@@ -115,12 +115,31 @@ pub trait SharedValues: Values {
 }
 
 /// Changes that are not written to disk yet.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct UnwrittenChanges {
-    /// What was put and is still there, in order.
-    pub changes: Vec<(Revision, Change)>,
+    /// What was put and is still there.
+    pub changes: ChangeList,
     /// What was written before and is to go, in order.
     pub removed: Vec<Revision>,
+}
+
+/// Changes in the order of their revisions. The list shares them with a map, so a million are handed over as quickly as one.
+#[derive(Clone, Debug, Default)]
+pub struct ChangeList {
+    map: SharedMap<Revision, Change>,
+    from: Revision,
+}
+
+impl ChangeList {
+    /// The changes that `map` has now, from `from` on.
+    pub fn shared_with(map: &SharedMap<Revision, Change>, from: Revision) -> ChangeList {
+        ChangeList { map: map.clone(), from }
+    }
+
+    /// The changes, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &(Revision, Change)> {
+        self.map.from(&self.from)
+    }
 }
 
 /// Changes in memory.

@@ -66,6 +66,8 @@ fn write(
                 let begun = Instant::now();
                 let durable = data.write(&flush)?;
                 metrics.backend_committed(begun.elapsed());
+                // Dropped first: the replica's thread would copy changes that are still shared before it frees them.
+                drop(flush.changes);
                 // A replica that is gone needs no answer.
                 let _ = events.send(DiskEvent::Flushed(file, durable));
                 if !flush.removed.is_empty() && data.has_space_to_release() {

@@ -23,7 +23,7 @@ use crate::fault::DiskOperation;
 use crate::identity::Identity;
 use bytes::Bytes;
 use consensus::Position;
-use keyspace::{Flush, Revision, SnapshotHead, UnwrittenChanges, row};
+use keyspace::{ChangeList, Flush, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
     Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction,
 };
@@ -169,7 +169,7 @@ impl DataFile {
         self.change(true, |tables, sums| {
             tables.write(&flush.changes, &[], sums)?;
             let before = sums.bytes;
-            tables.write(&[], &flush.removed, sums)?;
+            tables.write(&ChangeList::default(), &flush.removed, sums)?;
             self.0.removed_bytes.fetch_add(before - sums.bytes, Ordering::Relaxed);
             for (id, terms) in &flush.leases {
                 let before = match terms {
@@ -306,15 +306,10 @@ impl<'t> Tables<'t> {
         })
     }
 
-    fn write(
-        &mut self,
-        changes: &[(Revision, keyspace::Change)],
-        removed: &[Revision],
-        sums: &mut DataTotals,
-    ) -> Result<(), redb::Error> {
+    fn write(&mut self, changes: &ChangeList, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
         let mut row = Vec::new();
         let mut marks = marks::RowBuilder::default();
-        for (at, change) in changes {
+        for (at, change) in changes.iter() {
             row.clear();
             row::encode_change(change, &mut row);
             self.changes.insert(number(*at), &row[..])?;

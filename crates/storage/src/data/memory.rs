@@ -1,6 +1,6 @@
 //! The newest changes, in memory: all that are not durable yet, and those before them as far as there is room.
 
-use keyspace::{Change, Revision, SharedMap};
+use keyspace::{Change, ChangeList, Revision, SharedMap};
 
 /// At most so many durable changes stay. Small ones are cheap to read from the file: many share a cached page.
 const CHANGES_KEPT: usize = 10_000;
@@ -57,6 +57,11 @@ impl RecentChanges {
         self.changes.from(&from)
     }
 
+    /// The same for another thread, without a copy.
+    pub(super) fn share(&self, from: Revision) -> ChangeList {
+        ChangeList::shared_with(&self.changes, from)
+    }
+
     /// Lets the oldest go, up to `durable`, until no more than `keep` bytes and [`CHANGES_KEPT`] changes are left.
     pub(super) fn shrink(&mut self, durable: Revision, keep: usize) {
         let is_too_much = |count, bytes| count > CHANGES_KEPT || bytes > keep;
@@ -86,6 +91,21 @@ fn size(change: &Change) -> usize {
 mod tests {
     use super::*;
     use bytes::Bytes;
+
+    #[test]
+    fn a_flush_shares_the_changes_and_keeps_them_as_they_were() {
+        let at = |main| Revision::new(main, 0);
+        let mut memory = RecentChanges::default();
+        for main in 1..=100 {
+            memory.push(at(main), Change::Delete { key: "key".into() });
+        }
+        let shared = memory.share(at(41));
+        assert!(shared.iter().zip(memory.range(at(41))).all(|(flushed, kept)| std::ptr::eq(flushed, kept)));
+        memory.push(at(101), Change::Delete { key: "key".into() });
+        memory.remove(at(50));
+        memory.shrink(at(60), 0);
+        assert!(shared.iter().map(|(at, _)| at.main).eq(41..=100));
+    }
 
     #[test]
     fn of_many_small_changes_only_the_newest_stay() {

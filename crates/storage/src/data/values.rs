@@ -161,7 +161,7 @@ impl Values for DataValues {
     }
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
-        let changes = self.now.memory.range(after(self.taken)).cloned().collect();
+        let changes = self.now.memory.share(after(self.taken));
         assert!(self.leaving.is_empty() && self.leaving_bytes == 0, "one flush is on its way at a time");
         self.taken = self.now.memory.last();
         self.leaving = std::mem::take(&mut self.removed);

@@ -120,12 +120,15 @@ impl EtcdWorld {
     fn corrupt_flush(&mut self, member: usize, flush: Flush) -> Flush {
         #[cfg(feature = "mutants")]
         if self.plan.mutant == Some(crate::options::Mutant::AppliedAheadOfData) {
-            let mut flush = flush;
             let late_changes = &mut self.clients.servers[member].late_changes;
             let mut changes = std::mem::take(late_changes);
-            changes.append(&mut flush.changes);
+            changes.extend(flush.changes.iter().cloned());
             *late_changes = changes.split_off(changes.len() - changes.len().min(1));
-            return Flush { changes, ..flush };
+            let mut map = keyspace::SharedMap::default();
+            for (at, change) in changes {
+                map.insert(&at, change);
+            }
+            return Flush { changes: keyspace::ChangeList::shared_with(&map, keyspace::Revision::default()), ..flush };
         }
         let _ = member;
         flush
