@@ -211,7 +211,8 @@ impl Progress {
         match self.pace {
             // The answer to a probe: the logs agree up to `matched`, so entries may flow. An old answer, or one that says nothing but
             // its sender's term, is none: believed, it would send the search back to where it began, or to another snapshot.
-            // Nor is news from before our log's beginning: a snapshot that was delivered since has overtaken it.
+            // An answer below `base` does not end the probe: `next` would go back to entries that only a snapshot has (Raft §7),
+            // and one may just have been delivered.
             ReplicationMode::Probe { .. } if (news && upto >= base) || upto + 1 == self.next => self.replicate(),
             ReplicationMode::Snapshot { .. } if news && self.matched >= base => self.replicate(),
             ReplicationMode::Replicate => self.free(upto),
