@@ -1,7 +1,7 @@
 //! ZooKeeper servers whose clients have threads of their own. A node that was read once is read there the next time.
 
 use crate::support::certificates::secure_client_port;
-use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
+use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, peers};
 use crate::support::{free_ports, signal, wait};
 use bytes::{Bytes, BytesMut};
 use rustix::process::Signal;
@@ -164,6 +164,30 @@ fn answers_keep_their_order_and_show_the_sessions_own_writes_on_every_server() {
     let threads = fs::read_dir(format!("/proc/{}/task", ensemble.servers[0].pid())).expect("a process").flatten();
     let names: Vec<String> = threads.flat_map(|thread| fs::read_to_string(thread.path().join("comm"))).collect();
     assert!(names.iter().any(|name| name.starts_with("zk-clients-")), "{names:?}");
+    assert!(names.iter().any(|name| name.trim() == "zk-protocol"), "{names:?}");
+}
+
+/// A follower's writes go through the leader's tree, and its syncs do not. A Java follower needs their answers in the order of its requests.
+#[test]
+fn a_sync_keeps_its_place_among_the_writes_of_a_follower() {
+    if !peers() {
+        return;
+    }
+    let kinds = [Kind::Java393, Kind::Quorate, Kind::Quorate];
+    let ensemble = Ensemble::start_with(&kinds, &Setup { settings: &["threads=3"], ..Setup::default() });
+    assert_ne!(ensemble.leader(), 0, "the servers are as fresh as each other, so a larger id leads");
+    let sync = |xid| RequestWithHeader::read(xid, QueryOp::Sync { path: Some("/".to_owned()) }, false);
+    for (number, server) in ensemble.servers.iter().enumerate() {
+        let (mut client, path) = (Client::new(server), format!("/of{number}"));
+        client.write(create(&path, 10, PERSISTENT));
+        let calls: Vec<_> =
+            (1..=200).map(|xid| if xid % 2 == 0 { sync(xid) } else { RequestWithHeader::write(xid, set(&path)) }).collect();
+        client.send(&calls);
+        for call in &calls {
+            client.answer(call).expect("an answer").expect("no error");
+        }
+        assert_eq!(client.version(&path), Some(100));
+    }
 }
 
 #[test]

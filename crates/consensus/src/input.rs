@@ -162,7 +162,7 @@ pub enum SideMessage {
 /// A message between ZooKeeper's members about client sessions. Only the leader expires sessions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionNote {
-    /// To the leader: these sessions were heard from, and may be silent for so many milliseconds from now on. Travels with the answer to a
+    /// To the leader: these sessions were heard from, and may be silent for so many milliseconds from now on. Travels with an answer to a
     /// ping.
     Touched(Vec<(i64, i32)>),
     /// To the leader: a client has come to me with this session (and its time-out in milliseconds). Does it live?

@@ -109,6 +109,9 @@ pub trait StateMachine: Sized {
     /// This member began to lead and has applied everything of earlier epochs: timers that only a leader runs start anew.
     fn lead(&mut self, now: Instant);
 
+    /// This leader has stood still for so long, and has heard no client. Its timers may give that time back.
+    fn stalled(&mut self, _time: Duration) {}
+
     /// A member (perhaps this one) has news of its clients' sessions, or asks about one: the answer goes back to it. Leader only;
     /// etcd has no such thing.
     fn hear(&mut self, _now: Instant, _from: NodeId, _note: SessionNote) -> Option<SessionNote> {

@@ -39,7 +39,7 @@ pub use sweeper::{ChecksumScope, HashJob};
 pub use watchers::WatchStreamRequest;
 
 use alloc::vec::Vec;
-use consensus::{Consensus, Instant, Position, Snapshot, StateMachine};
+use consensus::{Instant, Position, Snapshot, StateMachine};
 use flusher::Flusher;
 use keyspace::{Flush, HashKv, Keyspace, Page, PageRequest, Response, StreamId, Values, WatchResponse, Watches};
 use replica::{Answer, Codec, Replica, Token};
@@ -135,11 +135,11 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Does the housekeeping after a turn of the replica, once its effects were carried out. `busy`: a client or peer was served in it.
-    pub fn turn<C: Consensus, M: HasKeyspace, K: Codec<Machine = M>>(
+    pub fn turn<M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
         busy: bool,
-        replica: &mut Replica<C, M, K>,
+        replica: &mut Replica<M, K>,
         driver: &mut impl Driver<M::Values>,
     ) -> Result<(), UnreadableDataFile> {
         if self.options.is_bent(mutant::Mutant::SweepBeforeWatches) {
@@ -165,10 +165,10 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Hands over what the machine changed, when it is time, and answers who waited for that.
-    fn flush<C: Consensus, M: HasKeyspace, K: Codec<Machine = M>>(
+    fn flush<M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
-        replica: &mut Replica<C, M, K>,
+        replica: &mut Replica<M, K>,
         driver: &mut impl Driver<M::Values>,
     ) {
         let hurry = !self.settling.is_empty() || self.sweeper.is_hurried();
@@ -285,19 +285,19 @@ fn done(applied: Position) -> Answer<Response> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{IdleProtocol, LimitedDriver, Machine, NoLog, put};
+    use crate::testing::{LimitedDriver, Machine, NoLog, put};
     use alloc::vec;
     use consensus::{Configuration, NodeId};
     use keyspace::CreateWatchRequest;
 
-    type Member = Replica<IdleProtocol, Machine, NoLog>;
+    type Member = Replica<Machine, NoLog>;
 
     fn member() -> (Member, Housekeeping<u32>) {
         let options = Options { patience: core::time::Duration::ZERO, ..Options::default() };
         let watches = Watches::new(1, keyspace::WatchServerSettings::default(), 1);
         let replica = Replica::new(
             NodeId(1),
-            IdleProtocol,
+            replica::ProtocolState { accepts_from: None, epoch: 0, committed: Position::ZERO, serving: true, is_sure: true },
             Machine::new(),
             NoLog,
             Configuration::of([NodeId(1)]),

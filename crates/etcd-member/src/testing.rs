@@ -3,7 +3,7 @@
 use crate::{Driver, HousekeepingTask};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Consensus, Entry, EntryKind, Input, Instant, Output, Position, StateMachine};
+use consensus::{Entry, EntryKind, Position, StateMachine};
 use keyspace::{
     Change, Command, CompactRequest, Keyspace, MemoryValues, PutRequest, ReadValues, Revision, SharedValues, UnwrittenChanges,
     Values,
@@ -118,32 +118,6 @@ impl<V: Values> Driver<V> for LimitedDriver {
 
     fn is_waited_for(&self, _: Token) -> bool {
         !self.gone
-    }
-}
-
-/// A consensus protocol that does nothing.
-pub(crate) struct IdleProtocol;
-
-impl Consensus for IdleProtocol {
-    type Message = ();
-    type Decision = &'static str;
-
-    fn step(&mut self, _: Instant, _: Input<()>, _: &mut Vec<Output<(), &'static str>>) {}
-
-    fn deadline(&self) -> Instant {
-        Instant::NEVER
-    }
-
-    fn next(&self) -> Option<Position> {
-        None
-    }
-
-    fn epoch(&self) -> u64 {
-        0
-    }
-
-    fn committed(&self) -> Position {
-        Position::ZERO
     }
 }
 

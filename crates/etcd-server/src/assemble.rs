@@ -1,8 +1,8 @@
-//! Builds a replica from the state that was recovered from disk.
+//! Builds a member's protocol and replica from the state that was recovered from disk.
 
 use super::codec::EtcdCodec;
 use super::config::Config;
-use super::engine::{Machine, Protocol, Replica};
+use super::engine::{Machine, Protocol, ProtocolRunner, Replica};
 use super::error::FatalError;
 use consensus::{Configuration, EntryKind, NodeId, SmallMap, StateMachine};
 use etcd::conf_change::ConfChange;
@@ -101,8 +101,8 @@ fn min_lease_ttl(heartbeat: Duration, election: Duration) -> i64 {
     i64::try_from(least.div_ceil(1000)).unwrap_or(i64::MAX)
 }
 
-/// The replica that goes on from there.
-pub(crate) fn replica(
+/// The two halves of the member that goes on from there.
+pub(crate) fn member(
     config: &Config,
     log: &Recovered,
     mut machine: Machine,
@@ -110,7 +110,7 @@ pub(crate) fn replica(
     codec: EtcdCodec,
     seed: u64,
     clock: Clock,
-) -> Replica {
+) -> (ProtocolRunner, Replica) {
     let me = log.identity.member();
     let configuration = cluster.configuration();
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
@@ -133,14 +133,16 @@ pub(crate) fn replica(
     let options = Options {
         request_timeout: config.request_timeout(),
         lost_link_timeout: config.election_timeout,
+        stall_timeout: config.election_timeout,
         // The machine's data file is all the snapshot there is.
         snapshot_entries: u64::MAX,
         snapshot_bytes: u64::MAX,
         entries_kept: config.snapshot_catchup_entries,
         ..Options::default()
     };
-    let protocol = Protocol::new(settings, recovered, seed, clock.now());
-    Replica::new(me, protocol, machine, codec, configuration, options)
+    let protocol = ProtocolRunner::new(me, Protocol::new(settings, recovered, seed, clock.now()), options.clone());
+    let replica = Replica::new(me, protocol.state(), machine, codec, configuration, options);
+    (protocol, replica)
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ pub struct Config {
     pub watch_progress_notify_interval: Duration,
     /// With so many bytes of answers that clients have not taken yet, no more large ones are made; with twice as many, none.
     pub unsent_bytes_max: usize,
-    /// `--threads`: how many threads serve clients and run the replica.
+    /// `--threads`: how many threads serve clients. With more than one, the state machine has its own as well.
     pub threads: NonZeroUsize,
     /// How clients' ports speak TLS, and with whom.
     pub client_tls: Settings,

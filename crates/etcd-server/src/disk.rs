@@ -1,9 +1,10 @@
 //! The threads that touch the disk.
 //!
 //! ```text
-//!   replica ── Persist, Cut, Install ──▶ log thread  ── Persisted, Installed ──▶ replica
-//!           ── Flush, note ────────────▶ data thread ── Flushed ───────────────▶
-//!           ── Fetch, page ────────────▶ read thread ── Fetched, Page ─────────▶
+//!   protocol ── Persist, Cut, Install ──▶ log thread  ── Persisted, Installed ──▶ protocol, which passes
+//!            ── Fetch ──────────────────▶ read thread ── Fetched, Page ─────────▶ each `DataEvent` on
+//!   replica  ── page ───────────────────▶                                         to the replica
+//!            ── Flush, note ────────────▶ data thread ── Flushed ───────────────▶
 //! ```
 //!
 //! The log thread does nothing but what must be synced soon; what is written and may take long is the data thread's, and who reads waits
@@ -32,12 +33,20 @@ use keyspace::{HashKv, Page};
 use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;
 
-/// An event from the disk threads to the replica.
+/// An event from the disk threads to the protocol's loop.
 pub(crate) enum DiskEvent {
     /// Everything up to this ticket is synced.
     Persisted(Ticket),
     /// Old entries.
     Fetched { reader: Reader, entries: Vec<Entry> },
+    /// For the replica.
+    Data(DataEvent),
+    /// The disk failed, or holds what cannot be understood: the member stops.
+    Failed(FatalError),
+}
+
+/// An event about the data file.
+pub(crate) enum DataEvent {
     /// What was flushed is durable.
     Flushed(DataFileId, DurablePosition),
     /// A page of the history was read.
@@ -46,11 +55,9 @@ pub(crate) enum DiskEvent {
     Hashed(DataFileId, Box<HashJob>, HashKv),
     /// The snapshot that arrived is in force, and this is the machine that it holds.
     Installed { snapshot: Snapshot, machine: Box<Machine> },
-    /// The disk failed, or holds what cannot be understood: the member stops.
-    Failed(FatalError),
 }
 
-/// Tells the loop why a thread of the disk ended before its time.
+/// Tells the protocol's loop why a thread of the disk ended before its time.
 fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
         let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));

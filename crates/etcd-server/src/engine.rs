@@ -8,9 +8,13 @@ pub(crate) type Protocol = raft::Raft;
 pub(crate) type Machine = storage::Machine;
 /// Converts between the state machine's commands and the log's bytes.
 pub(crate) type Codec = super::codec::EtcdCodec;
-/// One member.
-pub(crate) type Replica = replica::Replica<Protocol, Machine, Codec>;
+/// The protocol's half of a member.
+pub(crate) type ProtocolRunner = replica::ProtocolRunner<Protocol>;
+/// An action that the protocol requests.
+pub(crate) type ProtocolEffect = replica::ProtocolEffect<raft::Message, raft::Decision>;
+/// The state machine's half of a member.
+pub(crate) type Replica = replica::Replica<Machine, Codec>;
 /// An input to the replica.
-pub(crate) type Event = replica::Event<raft::Message, Machine, keyspace::Command, keyspace::Query>;
+pub(crate) type Event = replica::Event<Machine, keyspace::Command, keyspace::Query>;
 /// An action that the replica requests.
-pub(crate) type Effect = replica::Effect<raft::Message, raft::Decision, keyspace::Response, Infallible>;
+pub(crate) type Effect = replica::Effect<keyspace::Response, Infallible>;

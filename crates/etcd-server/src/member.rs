@@ -1,7 +1,7 @@
-//! A running member: one thread with a runtime of its own, beside those of the disk and of clients.
+//! A running member: one thread with a runtime of its own, beside those of the replica, the disk and clients.
 //!
 //! ```text
-//!   listen, open the folder, found or recover ──▶ replica task, peers, clients ──▶ announce ──▶ ready
+//!   listen, open the folder, found or recover ──▶ the two loops, peers, clients ──▶ announce ──▶ ready
 //!   stop: hand leadership over, stop accepting, let answers leave, end the disk's threads
 //! ```
 
@@ -15,7 +15,7 @@ use super::config::{ClusterState, Config};
 use super::corruption::{self, CheckSchedule};
 use super::decision_log::DecisionLog;
 use super::disk::{self, SnapshotTransfers};
-use super::engine::Replica;
+use super::engine::{ProtocolRunner, Replica};
 use super::error::{FatalError, StartError};
 use super::go_guard;
 use super::handle::{NoAnswer, ReplicaHandle};
@@ -30,9 +30,10 @@ use super::peer::http::HttpClient;
 use super::peer::identity::Identity;
 use super::peer::known_members::KnownMembers;
 use super::peer::{PeerPort, Transport, TransportState};
+use super::protocol_loop::{ProtocolInputs, ProtocolLoop, ProtocolOutputs};
 use super::quota::{self, Quota};
 use super::rejected_peers::RejectedPeers;
-use super::replica_task::{Inputs, Outputs, ReplicaTask};
+use super::replica_loop::{ReplicaInputs, ReplicaLoop, ReplicaOutputs};
 use super::status::StatusBoard;
 use super::unread::UnreadAnswers;
 use super::views::PublishedView;
@@ -47,6 +48,7 @@ use replica::Refusal;
 use server::busy::busy;
 use server::clock::{Clock, moment, unforeseen, wall};
 use server::panic_watch::PanicWatch;
+use server::second_loop::{SecondLoop, loops_have_own_threads};
 use server::task::spawn;
 use std::io;
 use std::sync::Arc;
@@ -232,7 +234,10 @@ fn note_refusal(config: &Config, why: &StartError) {
 struct RunningMember {
     me: NodeId,
     cluster: u64,
-    task: ReplicaTask,
+    protocol: (ProtocolLoop, ProtocolInputs),
+    replica: SecondLoop,
+    /// Tells why the replica has stopped.
+    replica_stopped: oneshot::Receiver<FatalError>,
     transport: Arc<Transport>,
     board: StatusBoard,
     handle: ReplicaHandle,
@@ -241,7 +246,7 @@ struct RunningMember {
     listeners: Listeners,
     threads: DiskThreads,
     quota: Arc<Quota>,
-    diary: DecisionLog,
+    journal: DecisionLog,
 }
 
 /// Everything up to the moment from which the member takes part.
@@ -321,16 +326,17 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
     let codec = EtcdCodec::new(me, wall().0);
     let disk =
         RecoveredStorage { log, snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()), journal, lock };
-    let replica = assemble::replica(config, &recovered, machine, &configuration, codec, unforeseen(), clock);
+    let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, unforeseen(), clock);
     let board = StatusBoard::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
-    connect(config, MemberParts { disk, cluster_id, replica, cluster, clock, board, shared }, listeners)
+    connect(config, MemberParts { disk, cluster_id, protocol, replica, cluster, clock, board, shared }, listeners)
 }
 
 /// The parts of a member, before they are connected to each other.
 struct MemberParts {
     disk: RecoveredStorage,
     cluster_id: u64,
+    protocol: ProtocolRunner,
     replica: Replica,
     cluster: StoredCluster,
     clock: Clock,
@@ -348,7 +354,7 @@ struct RecoveredStorage {
 
 /// Lets the parts know each other, and the world know them.
 fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Result<RunningMember, StartError> {
-    let MemberParts { disk: on_disk, cluster_id, replica, cluster, clock, board, shared } = parts;
+    let MemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, board, shared } = parts;
     let metrics = shared.metrics.clone();
     let me = shared.identity.me;
     let (peer_events, peers) = mpsc::unbounded_channel();
@@ -407,21 +413,34 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
             WatchServerSettings { progress_interval: config.watch_progress_notify_interval, ..WatchServerSettings::default() };
         Watches::new(replica.machine().revision(), options, unforeseen())
     };
-    let diary = DecisionLog::new(me, board.clone(), transport.clone(), data.commands.clone());
-    diary.begin(cluster_id, config.election_timeout);
+    let journal = DecisionLog::new(me, board.clone(), transport.clone(), data.commands.clone());
+    journal.begin(cluster_id, config.election_timeout);
     let options = etcd_member::Options { cut_entries: config.snapshot_count, ..etcd_member::Options::default() };
     let publisher = Publisher::new(&options);
     let housekeeping = Housekeeping::new(all_watches, replica.machine().applied(), options);
     let streams = Streams::new(watch_asks, metrics.clone());
-    let outputs = Outputs {
+    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+    let outputs = ProtocolOutputs {
         me,
+        replica: to_replica,
         transport: transport.clone(),
         log: log.commands,
+        reads: reads.commands.clone(),
+        snapshotting: snapshotting.clone(),
+        peers: peer_events,
+        board: board.clone(),
+        metrics: metrics.clone(),
+        journal: journal.clone(),
+    };
+    let protocol = (ProtocolLoop::new(protocol, clock, outputs), ProtocolInputs { peers, disk, replica: from_replica });
+    let outputs = ReplicaOutputs {
+        me,
+        protocol: to_protocol,
         data: data.commands,
         reads: reads.commands,
         snapshotting,
-        peers: peer_events,
         disk: disk_events,
+        panic_watch: transport.shared.panic_watch.clone(),
         workers,
         views,
         board: board.clone(),
@@ -429,14 +448,23 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
         quota: quota.clone(),
         unsent,
         logins,
-        diary: diary.clone(),
+        journal: journal.clone(),
     };
-    let task = ReplicaTask::new(replica, housekeeping, publisher, clock, streams, Inputs { peers, disk, asks }, outputs);
+    let task = ReplicaLoop::new(replica, housekeeping, publisher, clock, streams, outputs);
+    let (tell, replica_stopped) = oneshot::channel();
+    let task = async move { drop(tell.send(task.run(ReplicaInputs { protocol: from_protocol, asks }).await)) };
+    let replica = if loops_have_own_threads(config.threads) {
+        SecondLoop::on_thread(format!("{}-replica", config.name), Box::new(|| Box::pin(task))).map_err(StartError::Thread)?
+    } else {
+        SecondLoop::of_task(&spawn(task))
+    };
     let threads = vec![log.handle, data.handle, reads.handle];
     Ok(RunningMember {
         me,
         cluster: cluster_id,
-        task,
+        protocol,
+        replica,
+        replica_stopped,
         transport,
         board,
         handle,
@@ -445,7 +473,7 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
         listeners,
         threads,
         quota,
-        diary,
+        journal,
     })
 }
 
@@ -456,13 +484,27 @@ impl RunningMember {
         ready: watch::Sender<bool>,
         mut orders: mpsc::UnboundedReceiver<MemberCommand>,
     ) -> (Result<(), FatalError>, DiskThreads) {
-        let RunningMember { me, cluster, task, transport, board, handle, membership, watches, listeners, threads, quota, diary } =
-            self;
+        let RunningMember {
+            me,
+            cluster,
+            protocol: (protocol, inputs),
+            replica,
+            mut replica_stopped,
+            transport,
+            board,
+            handle,
+            membership,
+            watches,
+            listeners,
+            threads,
+            quota,
+            journal,
+        } = self;
         info!(member = %me, cluster = format_args!("{cluster:x}"), name = config.name, "started");
         go_guard::put(&config.data_dir);
         let shared = transport.shared.clone();
         let panic_watch = &shared.panic_watch;
-        let mut replica = tokio::spawn(task.run());
+        let mut protocol = tokio::spawn(protocol.run(inputs));
         spawn(panic_watch.task(keep_cluster_version(handle.clone(), board.clone(), shared.clone())));
         spawn(panic_watch.task(quota::keep_alarm(handle.clone(), quota, me, config.alarm_patience)));
         spawn(panic_watch.task(keep_promoting(membership)));
@@ -477,15 +519,17 @@ impl RunningMember {
         spawn(panic_watch.task(corruption::watch(handle.clone(), board.clone(), shared.clone(), pace)));
         let announcing = spawn(panic_watch.task(announce(handle.clone(), me, config.clone(), ready)));
         let stopped = tokio::select! {
-            stopped = &mut replica => Err(stopped.unwrap_or(FatalError::Panicked)),
+            stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
+            stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             order = orders.recv() => match order {
                 Some(MemberCommand::Stop) => {
-                    diary.tell("was told to stop".to_owned());
+                    journal.tell("was told to stop".to_owned());
                     announcing.abort();
                     tokio::select! {
-                        stopped = &mut replica => Err(stopped.unwrap_or(FatalError::Panicked)),
+                        stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
+                        stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
                         () = farewell(&handle, &watches, &board, &listeners) => Ok(()),
                         _ = killed(&mut orders) => Ok(()),
                     }
@@ -493,9 +537,10 @@ impl RunningMember {
                 Some(MemberCommand::Kill) | None => Ok(()),
             },
         };
-        replica.abort();
+        protocol.abort();
+        drop(replica);
         if let Err(why) = &stopped {
-            diary.tell(format!("stopped by itself: {why}"));
+            journal.tell(format!("stopped by itself: {why}"));
         }
         (stopped, threads)
     }

@@ -5,9 +5,9 @@
 //! own (`snapshot`). What a connection's beginning and end say about the other member's process is judged in `link`.
 //!
 //! ```text
-//!   replica ──▶ Transport::send ──▶ outbox ──▶ stream ──▶ socket that the peer opened
+//!   protocol ─▶ Transport::send ──▶ outbox ──▶ stream ──▶ socket that the peer opened
 //!                          └──────▶ post   ──▶ socket that we open, while there is no stream
-//!   replica ◀── inbox ◀── dial ◀── socket that we opened
+//!   protocol ◀─ inbox ◀── dial ◀── socket that we opened
 //!                 └────── listen ◀── POST
 //! ```
 

@@ -1,4 +1,4 @@
-//! The budget for background work in one turn of the loop.
+//! The budget for background work in one turn of the replica's loop.
 
 use std::time::{Duration, Instant};
 

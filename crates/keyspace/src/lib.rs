@@ -470,6 +470,10 @@ impl<V: Values> StateMachine for Keyspace<V> {
         self.expiry.lead(now, &self.leases);
     }
 
+    fn stalled(&mut self, time: core::time::Duration) {
+        self.expiry.hold(time);
+    }
+
     fn deadline(&self) -> Instant {
         // Signs of life wait for the command that is half done.
         if self.is_unfinished() { Instant::NEVER } else { self.expiry.deadline() }

@@ -1,15 +1,15 @@
 //! Applies committed entries to the state machine.
 //!
-//! A command that takes long is applied in parts, one a turn ([`StateMachine::begin_apply`]): heartbeats, votes and reads go on in between.
+//! A command that takes long is applied in parts, one a turn ([`StateMachine::begin_apply`]): reads go on in between, and so does the protocol if it shares the thread.
 
-use crate::{Codec, DecodedEntry, Effect, Effects, Replica, RequestId};
+use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId};
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::vec::Vec;
-use consensus::{Consensus, Entry, EntryKind, Input, Position, Role, StateMachine};
+use consensus::{Entry, EntryKind, Position, Role, StateMachine};
 
-/// After this many bytes of entries, and of answers to them, in one event the replica lets the driver look at its other work first.
-const APPLY_BYTES_PER_EVENT: usize = 4 << 20;
+/// After this many bytes of entries, and of answers to them, the replica lets the driver look at its other work first.
+const APPLY_BYTES_PER_PAUSE: usize = 4 << 20;
 
 /// The queue of entries to apply.
 pub(crate) struct ApplyQueue<Event> {
@@ -44,15 +44,15 @@ impl<Event> ApplyQueue<Event> {
     }
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
-    pub(crate) fn on_apply(&mut self, entries: Vec<Entry>, effects: &mut Effects<C, M>) {
-        self.applied_this_event += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn on_apply(&mut self, entries: Vec<Entry>, effects: &mut Effects<M>) {
+        self.applied_bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.applying.entries.extend(entries);
         self.apply_entries(effects);
     }
 
     /// Does the next part of a command that was begun in an earlier turn, and what waits behind it.
-    pub(crate) fn continue_applying(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn continue_applying(&mut self, effects: &mut Effects<M>) {
         if self.applying.had_part {
             return;
         }
@@ -64,7 +64,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Applies what there is, up to a command that takes longer than this turn has room for.
-    fn apply_entries(&mut self, effects: &mut Effects<C, M>) {
+    fn apply_entries(&mut self, effects: &mut Effects<M>) {
         while !self.applying.is_unfinished()
             && let Some(entry) = self.applying.entries.pop_front()
         {
@@ -73,10 +73,10 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             }
         }
         let position = self.machine.applied();
-        if self.applied_this_event > APPLY_BYTES_PER_EVENT {
-            self.owed = Some(position);
+        if self.applied_bytes > APPLY_BYTES_PER_PAUSE {
+            (self.unreported_applied, self.applied_bytes) = (Some(position), 0);
         } else {
-            self.step(Input::Applied { position });
+            effects.push(Effect::Command(ProtocolCommand::Applied(position)));
         }
         if !self.applying.is_unfinished() {
             self.consider_snapshot(effects);
@@ -84,7 +84,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// False if the entry cannot be understood, and the member has to stop: to skip it would make it differ from the others.
-    fn apply(&mut self, entry: &Entry, effects: &mut Effects<C, M>) -> bool {
+    fn apply(&mut self, entry: &Entry, effects: &mut Effects<M>) -> bool {
         let before = self.machine.applied();
         let position = entry.position;
         assert!(position.index == before.index + 1 || position.epoch > before.epoch, "applied {position} after {before}");
@@ -118,19 +118,14 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Tells of a command that was applied. False if there is more to do for it: it waits for the next turn.
-    fn finish(
-        &mut self,
-        applied: UnfinishedCommand<M::Event>,
-        response: Option<M::Response>,
-        effects: &mut Effects<C, M>,
-    ) -> bool {
+    fn finish(&mut self, applied: UnfinishedCommand<M::Event>, response: Option<M::Response>, effects: &mut Effects<M>) -> bool {
         let Some(response) = response else {
             self.applying.had_part = true;
             self.applying.unfinished = Some(applied);
             return false;
         };
         let UnfinishedCommand { id, position, events } = applied;
-        self.applied_this_event += M::response_weight(&response);
+        self.applied_bytes += M::response_weight(&response);
         if !events.is_empty() {
             effects.push(Effect::Happened { position, events });
         }
@@ -146,7 +141,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         if self.leading || self.role != Role::Leader {
             return;
         }
-        let Some(next) = self.consensus.next() else { return };
+        let Some(next) = self.next() else { return };
         if self.machine.applied().epoch == next.epoch || next.index == 1 {
             self.leading = true;
             self.machine.lead(self.now);

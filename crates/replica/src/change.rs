@@ -1,74 +1,90 @@
 //! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
 
 use crate::request::{UnsentRequests, WriteRequest};
-use crate::{Answer, Codec, Effect, Effects, Refusal, Replica};
-use consensus::{Consensus, DropReason, Dropped, Input, Output, Position, StateMachine};
+use crate::respond::refuse;
+use crate::{Codec, Effect, Effects, ProtocolCommand, Refusal, Replica};
+use consensus::{DropReason, Position, StateMachine};
 
 /// A leader's membership changes that the protocol has not accepted yet.
 pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
+    offered: Option<OfferedChange<R>>,
     /// The protocol refused the first of them when the machine stood here: an earlier change was not applied yet.
     refused_at: Option<Position>,
 }
 
+/// A membership change that the protocol is judging.
+struct OfferedChange<R> {
+    request: WriteRequest<R>,
+    epoch: u64,
+    /// What was applied when it was offered.
+    applied: Position,
+}
+
 impl<R> Default for PendingMemberChanges<R> {
     fn default() -> Self {
-        PendingMemberChanges { waiting: UnsentRequests::default(), refused_at: None }
+        PendingMemberChanges { waiting: UnsentRequests::default(), offered: None, refused_at: None }
     }
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
+impl<R> PendingMemberChanges<R> {
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len() + usize::from(self.offered.is_some())
+    }
+}
+
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Hands the protocol the next change, if it may take one by now.
-    pub(crate) fn hand_over_change(&mut self, effects: &mut Effects<C, M>) {
-        let Some(next) = self.consensus.next() else {
+    pub(crate) fn hand_over_change(&mut self, effects: &mut Effects<M>) {
+        let Some(next) = self.next() else {
             // The next leader may accept them.
             self.changes.refused_at = None;
             self.unsent.append(&mut self.changes.waiting);
             return;
         };
+        let applied = self.machine.applied();
         // The protocol learns the applied position at the next event.
-        if self.owed.is_some() || self.changes.refused_at.is_some_and(|at| self.machine.applied() <= at) {
+        if self.unreported_applied.is_some()
+            || self.changes.offered.is_some()
+            || self.changes.refused_at.is_some_and(|at| applied <= at)
+        {
             return;
         }
         let Some(request) = self.changes.waiting.pop() else { return };
+        let change = request.encoded.clone();
+        effects.push(Effect::Command(ProtocolCommand::Reconfigure { leadership: self.leadership, change }));
         self.changes.refused_at = None;
-        self.step(Input::Reconfigure { change: request.encoded.clone() });
-        match self.take_refusal() {
-            None => {
-                let WriteRequest { id, token, deadline, encoded, .. } = request;
-                self.waiting.insert(id, token, next.epoch, None, deadline, encoded);
-            }
-            // A new leader must first apply the entries that it found in its log. But after another change this one may be wrong, so then the client
-            // must check again.
-            Some(DropReason::Busy) if self.machine.applied().epoch < next.epoch => {
-                self.changes.refused_at = Some(self.machine.applied());
-                self.changes.waiting.push_front(request);
-            }
-            Some(_) => {
-                if let Some(token) = request.token {
-                    effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
-                }
-            }
-        }
+        self.changes.offered = Some(OfferedChange { request, epoch: next.epoch, applied });
     }
 
-    /// Why the protocol has not taken the change that it was just handed.
-    fn take_refusal(&mut self) -> Option<DropReason> {
-        let is_refusal = |output: &_| matches!(output, Output::Drop { what: Dropped::Reconfiguration, .. });
-        let at = self.outputs.iter().position(is_refusal)?;
-        match self.outputs.remove(at) {
-            Some(Output::Drop { reason, .. }) => Some(reason),
-            _ => None,
+    pub(crate) fn on_change_judged(&mut self, judged: Result<(), DropReason>, effects: &mut Effects<M>) {
+        let OfferedChange { request, epoch, applied } = self.changes.offered.take().expect("only what was offered is judged");
+        match judged {
+            Ok(()) => {
+                let WriteRequest { id, token, deadline, encoded, .. } = request;
+                self.waiting.insert(id, token, epoch, None, deadline, encoded);
+                if let Some(next) = self.next() {
+                    self.proposed_until = Position::new(next.epoch, next.index + 1);
+                }
+            }
+            // It came too late for that leadership.
+            Err(DropReason::NotLeader) => self.unsent.push(request),
+            // A new leader must first apply the entries that it found in its log. But after another change this one may be wrong, so then the client
+            // must check again.
+            Err(DropReason::Busy) if applied.epoch < epoch => {
+                self.changes.refused_at = Some(applied);
+                self.changes.waiting.push_front(request);
+            }
+            Err(_) => refuse(request.token, Refusal::TooManyRequests, effects),
         }
     }
 
     /// An entry was applied that may have changed the members.
-    pub(crate) fn note_members(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn note_members(&mut self, effects: &mut Effects<M>) {
         let Some(configuration) = self.machine.configuration() else { return };
         if configuration != self.configuration {
             self.configuration = configuration.clone();
-            self.consensus.reconfigure(self.now, configuration.clone(), &mut self.scratch);
-            self.outputs.extend(self.scratch.drain(..));
+            effects.push(Effect::Command(ProtocolCommand::MembersChanged(configuration.clone())));
         }
         // A member's address may have changed, too.
         effects.push(Effect::Reconfigured(configuration));

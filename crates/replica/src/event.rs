@@ -1,47 +1,22 @@
 //! The events that a replica receives and the effects that it requests.
 
+use crate::{ProtocolCommand, ProtocolReport};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
-use bytes::Bytes;
-use consensus::{
-    Configuration, Entry, Fetch, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SessionNote, Snapshot, Ticket,
-};
+use consensus::{Configuration, NodeId, Position, SessionNote, Snapshot};
 
 /// The id that matches a client's pending request or query with its answer. Chosen by the driver, never used twice in a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Token(pub u64);
 
-/// An input to a replica. See [`consensus::Input`] for those of the same name.
+/// An input to a replica.
 #[derive(Debug)]
-pub enum Event<M, Machine, Request, Query> {
+pub enum Event<Machine, Request, Query> {
     /// The deadline has passed. A driver says so after all else that it has gathered: what was said in time counts.
     Timeout,
-    /// A member sent this.
-    Receive {
-        /// Who.
-        from: NodeId,
-        /// What.
-        message: M,
-    },
-    /// A link to a peer stands.
-    Connected {
-        /// Whose.
-        peer: NodeId,
-        /// Which.
-        link: Link,
-        /// See [`consensus::Input::Connected`].
-        incarnation: u64,
-    },
-    /// A link to a peer is gone.
-    Disconnected {
-        /// Whose.
-        peer: NodeId,
-        /// Which.
-        link: Link,
-        /// Why.
-        how: LinkLoss,
-    },
+    /// A message from the protocol's half.
+    Report(ProtocolReport),
     /// Clients want these written. What arrives together is proposed together.
     Requests(Vec<(Token, Request)>),
     /// Clients want these answered from the state of at least this moment (linearizable). What arrives together is confirmed
@@ -49,38 +24,15 @@ pub enum Event<M, Machine, Request, Query> {
     Queries(Vec<(Token, Query)>),
     /// A client wants this answered from whatever is applied here (serializable).
     LocalQuery(Token, Query),
-    /// Everything to be persisted up to this ticket is synced.
-    Persisted(Ticket),
-    /// Old entries were read from the log.
-    Fetched {
-        /// The reader that the entries were fetched for.
-        reader: Reader,
-        /// What was there.
-        entries: Vec<Entry>,
-    },
     /// The driver requests a snapshot of the applied state. Nothing happens while one [is taken](crate::Replica::takes_snapshot) already.
     TakeSnapshot,
-    /// The last piece of the snapshot that this replica takes was written; ready for the next.
+    /// A piece of the snapshot that this replica takes was written; ready for the next.
     SnapshotChunkWritten,
     /// The snapshot that this replica took is durable and can be found after a restart.
     SnapshotSaved(Snapshot),
     /// The machine keeps its own data on disk, and everything up to here is durable there: as good as a snapshot of it. `snapshot`
     /// is what [`crate::Replica::standing`] said when that data was handed over.
     Durable(Snapshot),
-    /// The transfer of a snapshot to a peer has ended.
-    SnapshotSent {
-        /// To whom.
-        to: NodeId,
-        /// Whether it has it whole.
-        delivered: bool,
-    },
-    /// A peer's snapshot is here whole, but not yet in force.
-    SnapshotArrived {
-        /// From whom.
-        from: NodeId,
-        /// The message that came with it.
-        message: M,
-    },
     /// A snapshot that arrived is in force on the disk, and this is the machine that it holds.
     Installed {
         /// What it stands for.
@@ -101,68 +53,15 @@ pub enum Event<M, Machine, Request, Query> {
 
 /// An action that a replica requests from its driver. The driver may run it at once.
 #[derive(Debug)]
-pub enum Effect<M, D, Response, Event> {
-    /// Write and sync, then say `Persisted`.
-    Persist(Persist),
-    /// Send to a peer.
-    Send {
-        /// To whom.
-        to: NodeId,
-        /// What.
-        message: M,
-    },
-    /// Read from the log, then say `Fetched`.
-    Fetch(Fetch),
-    /// Open a link.
-    Connect {
-        /// To whom.
-        peer: NodeId,
-        /// Which.
-        link: Link,
-    },
-    /// Close a link.
-    Disconnect {
-        /// To whom.
-        peer: NodeId,
-        /// Which.
-        link: Link,
-    },
+pub enum Effect<Response, Event> {
+    /// Pass this to the protocol's half.
+    Command(ProtocolCommand),
     /// Answer a client.
     Answer {
         /// Whom.
         token: Token,
         /// What.
         answer: Answer<Response>,
-    },
-    /// Write this piece of a new snapshot, then say `SnapshotChunkWritten`.
-    WriteSnapshot {
-        /// What the snapshot stands for; the same for all its pieces.
-        snapshot: Snapshot,
-        /// The piece.
-        chunk: Bytes,
-    },
-    /// All pieces were written: sync and publish the snapshot, then say `SnapshotSaved`.
-    FinishSnapshot(Snapshot),
-    /// The log up to and including this index is covered by a durable snapshot and not needed for followers: cut it when
-    /// convenient.
-    CutLog {
-        /// The last index that may go.
-        upto: u64,
-    },
-    /// Send the newest durable snapshot, then say `SnapshotSent`.
-    SendSnapshot {
-        /// To whom.
-        to: NodeId,
-        /// With which message.
-        message: M,
-    },
-    /// Put the snapshot that arrived into force, durably, with these entries after it, as one; then say `Installed`. See
-    /// [`consensus::Output::InstallSnapshot`].
-    InstallSnapshot {
-        /// What it stands for.
-        snapshot: Snapshot,
-        /// What follows it.
-        entries: Vec<Entry>,
     },
     /// A command was applied, and these are its events for watchers. Comes before the answer to the client that sent the command.
     Happened {
@@ -173,19 +72,10 @@ pub enum Effect<M, D, Response, Event> {
     },
     /// The leader has told this about a client's session.
     HeardOfSession(SessionNote),
-    /// The snapshot that arrived is not wanted: delete it.
-    DiscardSnapshot,
     /// The cluster's members are these from now on.
     Reconfigured(Configuration),
-    /// This member's role, epoch or leader changed.
-    ChangeRole {
-        /// The epoch.
-        epoch: u64,
-        /// The role.
-        role: Role,
-    },
-    /// Why the protocol did what it did: for the journal.
-    Explain(D),
+    /// Clients may be served from now on, or not any more.
+    Serving(bool),
     /// The replica cannot go on (an entry of the log that this version does not understand). Stop the process and say this.
     Stop(String),
 }

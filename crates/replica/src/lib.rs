@@ -1,19 +1,18 @@
-//! One member of a cluster: events in, effects out.
+//! One member of a cluster, in two halves: a [`ProtocolRunner`] with a consensus protocol, and a [`Replica`] with a [`StateMachine`].
 //!
-//! A [`Replica`] joins a [`Consensus`] protocol with a [`StateMachine`] and keeps the account of who waits for what. It has no
-//! clock, no socket, no file and no thread: a driver (the server, the simulator) feeds it [`Event`]s and carries out its
-//! [`Effect`]s, in order, each as soon as it likes.
+//! The halves share nothing but two queues of messages, so each can have a thread: a command that takes seconds to apply delays no
+//! heartbeat and no vote. They have no clock, no socket, no file and no thread themselves. A driver (the server, the simulator) feeds
+//! them events and carries out their effects, in order, each as soon as it likes.
 //!
 //! ```text
-//!   request ──▶ request.rs ──▶ Consensus ──▶ Persist, Send ──▶ driver
-//!                (prepare)         │
-//!                                  ▼ Apply
-//!   answer ◀── respond.rs ◀── apply.rs ──▶ StateMachine
+//!               Replica                                   ProtocolRunner
+//!   request ──▶ request.rs ──── ProtocolCommand::Propose ──▶ protocol.rs ──▶ Persist, Send
+//!   answer  ◀── respond.rs ◀── apply.rs ◀── ProtocolReport::Apply ──┘
 //! ```
 //!
-//! What each file does for a write: `request` hands it to the leader or puts it into the log, `apply` turns the committed entry
-//! into a response, `respond` knows whose it is, and refuses what will never be answered. `read` does the same for reads.
-//! `due` keeps what clocks have brought about for the leader of this very term. `snapshot` takes snapshots piece by piece between other work.
+//! `messages` has what the halves say to each other, and `protocol` runs the protocol. For a write, `request` asks it to propose or forward,
+//! `apply` turns the committed entry into a response, and `respond` knows whose it is. `read` does the same for reads. `due` holds commands
+//! from timers, such as expiries. `snapshot` takes snapshots in pieces. `stall` notices a replica that stands still.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -25,23 +24,27 @@ mod change;
 mod codec;
 mod due;
 mod event;
+mod messages;
+mod protocol;
+mod protocol_effect;
 mod read;
 mod request;
 mod respond;
 mod snapshot;
+mod stall;
 mod transfer;
 
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Answer, Effect, Event, Refusal, Token};
+pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
+pub use protocol::ProtocolRunner;
+pub use protocol_effect::{ProtocolEffect, ProtocolEffects};
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use apply::ApplyQueue;
 use change::PendingMemberChanges;
-use consensus::{
-    Configuration, Consensus, Dropped, Input, Instant, Link, NodeId, Output, Position, Role, SmallSet, Snapshot, StateMachine,
-    WallTime,
-};
+use consensus::{Configuration, Instant, NodeId, Position, Role, SmallSet, Snapshot, StateMachine, WallTime};
 use core::time::Duration;
 use due::TimerCommands;
 use read::PendingReads;
@@ -50,7 +53,7 @@ use respond::PendingWrites;
 use snapshot::SnapshotInProgress;
 use transfer::LeaderTransfer;
 
-/// Settings of a replica.
+/// Settings of both halves.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// A request or query without an answer for this long is refused. etcd: 5 s plus two election timeouts.
@@ -59,6 +62,11 @@ pub struct Options {
     pub lost_link_timeout: Duration,
     /// Bytes of requests that may wait for an answer; above, they are refused.
     pub waiting_bytes_max: usize,
+    /// Bytes of entries and forwarded requests that may wait for the replica; above, peers' messages are not read.
+    pub backlog_bytes_max: usize,
+    /// A leader probes its replica twice in this time. After a probe that is half this late, nothing expires for this long. After 20 times
+    /// this without an answer, the leader hands over.
+    pub stall_timeout: Duration,
     /// Bytes of commands that go into one proposal or one forwarded message.
     pub batch_bytes_max: usize,
     /// A snapshot is taken after this many entries …
@@ -80,6 +88,8 @@ impl Default for Options {
             request_timeout: Duration::from_secs(7),
             lost_link_timeout: Duration::from_secs(1),
             waiting_bytes_max: 64 << 20,
+            backlog_bytes_max: 256 << 20,
+            stall_timeout: Duration::from_secs(1),
             batch_bytes_max: 1 << 20,
             snapshot_entries: 100_000,
             snapshot_bytes: 256 << 20,
@@ -99,6 +109,8 @@ pub enum Mutant {
     ForwardTwice,
     /// Commands from timers wait for the next leader, like client requests.
     ForwardDue,
+    /// What the replica meant for an earlier leadership is proposed or sent.
+    IgnoresLeadership,
 }
 
 /// The status of a replica, for status pages and metrics.
@@ -118,15 +130,13 @@ pub struct Status {
     pub pending: usize,
 }
 
-/// The effects of a replica over protocol `C` and machine `M`.
-pub type Effects<C, M> =
-    Vec<Effect<<C as Consensus>::Message, <C as Consensus>::Decision, <M as StateMachine>::Response, <M as StateMachine>::Event>>;
+/// The effects of a replica over machine `M`.
+pub type Effects<M> = Vec<Effect<<M as StateMachine>::Response, <M as StateMachine>::Event>>;
 
-/// One member of a cluster: a consensus protocol with a state machine.
-pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
+/// The state machine's half of a member: the machine, and the clients' requests that wait for it.
+pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     me: NodeId,
     options: Options,
-    consensus: C,
     machine: M,
     codec: K,
 
@@ -134,10 +144,14 @@ pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     wall: WallTime,
     epoch: u64,
     role: Role,
+    /// See [`ProtocolReport::Role`].
+    leadership: u64,
+    /// As it was reported last.
+    protocol: ProtocolState,
+    /// The position after the last proposal of this leadership.
+    proposed_until: Position,
     /// Whether the machine was told that this member leads.
     leading: bool,
-    /// Whether clients could be served when last looked.
-    served: bool,
     /// Members to whom a link stands that carries requests.
     linked: SmallSet<NodeId>,
     configuration: Configuration,
@@ -147,7 +161,13 @@ pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     given_back_in: Option<u64>,
     /// What this member gave back in this epoch. Go's members send it again as long as they take this one for the leader.
     given_back: BTreeSet<RequestId>,
+    /// Bytes of forwarded requests that were taken, and that the protocol's half has not been told of.
+    taken_bytes: usize,
     due: TimerCommands<M::Request>,
+    /// When the machine's timers ran out, while the protocol checks its own.
+    check_asked_at: Option<Instant>,
+    /// After a stall the machine's timers do not run out before this time.
+    timers_rest_until: Instant,
     changes: PendingMemberChanges<M::Request>,
     waiting: PendingWrites,
     reads: PendingReads<M::Query>,
@@ -156,62 +176,62 @@ pub struct Replica<C: Consensus, M: StateMachine, K: Codec<Machine = M>> {
     /// What was applied since the last snapshot.
     since_snapshot: snapshot::SinceSnapshot,
 
-    /// What the protocol said and was not yet carried out. A queue, so that what a nested step says comes after what was said
-    /// before: messages to one peer leave in order.
-    outputs: VecDeque<Output<C::Message, C::Decision>>,
-    scratch: Vec<Output<C::Message, C::Decision>>,
     applying: ApplyQueue<M::Event>,
-    /// The machine holds this, but the protocol has not been told yet: catching up goes on with the next event.
-    owed: Option<Position>,
-    applied_this_event: usize,
+    /// Applied, but reported only with the next event, so that other work runs while the machine catches up.
+    unreported_applied: Option<Position>,
+    /// Bytes that were applied since a report was last put off.
+    applied_bytes: usize,
     stopped: bool,
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
-    /// A member that starts with what it found on its disk: `machine` holds the newest snapshot (or nothing), and `consensus` knows
-    /// the log. `configuration` is the one in force at `machine.applied()`.
-    pub fn new(me: NodeId, consensus: C, machine: M, codec: K, configuration: Configuration, options: Options) -> Self {
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    /// A member that starts with what it found on its disk: `machine` holds the newest snapshot (or nothing). `protocol` is the state of
+    /// a new [`ProtocolRunner`]. `configuration` is the one in force at `machine.applied()`.
+    pub fn new(
+        me: NodeId,
+        protocol: ProtocolState,
+        machine: M,
+        codec: K,
+        configuration: Configuration,
+        options: Options,
+    ) -> Self {
         Replica {
             me,
             options,
-            epoch: consensus.epoch(),
-            consensus,
+            epoch: protocol.epoch,
+            leadership: 0,
+            protocol,
+            proposed_until: Position::ZERO,
             machine,
             codec,
             now: Instant::ZERO,
             wall: WallTime::default(),
             role: Role::Follower { leader: None },
             leading: false,
-            served: false,
             linked: SmallSet::new(),
             configuration,
             unsent: UnsentRequests::default(),
             given_back_in: None,
             given_back: BTreeSet::new(),
             changes: PendingMemberChanges::default(),
+            taken_bytes: 0,
             due: TimerCommands::new(),
+            check_asked_at: None,
+            timers_rest_until: Instant::ZERO,
             waiting: PendingWrites::default(),
             reads: PendingReads::default(),
             transfer: None,
             taking: None,
             since_snapshot: snapshot::SinceSnapshot::default(),
-            outputs: VecDeque::new(),
-            scratch: Vec::new(),
             applying: ApplyQueue::default(),
-            owed: None,
-            applied_this_event: 0,
+            unreported_applied: None,
+            applied_bytes: 0,
             stopped: false,
         }
     }
 
     /// Takes one event and appends what follows from it to `effects`.
-    pub fn handle(
-        &mut self,
-        now: Instant,
-        wall: WallTime,
-        event: Event<C::Message, M, M::Request, M::Query>,
-        effects: &mut Effects<C, M>,
-    ) {
+    pub fn handle(&mut self, now: Instant, wall: WallTime, event: Event<M, M::Request, M::Query>, effects: &mut Effects<M>) {
         if self.stopped {
             return;
         }
@@ -222,55 +242,32 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
         (self.now, self.wall) = (now, wall);
         self.machine.tell_time(now, wall);
-        self.applied_this_event = 0;
         let is_time = matches!(event, Event::Timeout);
         self.answer_ready(effects);
+        if let Some(position) = self.unreported_applied.take() {
+            effects.push(Effect::Command(ProtocolCommand::Applied(position)));
+        }
         match event {
-            Event::Timeout => self.step(Input::Timeout),
-            Event::Receive { from, message } => self.step(Input::Receive { from, message }),
-            Event::Connected { peer, link, incarnation } => {
-                if carries_requests(link) {
-                    self.linked.insert(peer);
-                }
-                self.step(Input::Connected { peer, link, incarnation });
-            }
-            Event::Disconnected { peer, link, how } => {
-                if carries_requests(link) {
-                    self.linked.remove(&peer);
-                }
-                if carries_requests(link) && self.leader() == Some(peer) {
-                    self.waiting.hurry_forwarded(now + self.options.lost_link_timeout);
-                }
-                self.step(Input::Disconnected { peer, link, how });
-            }
+            Event::Timeout => {}
+            Event::Report(report) => self.on_report(report, effects),
             Event::Requests(requests) => self.on_requests(requests, effects),
             Event::Queries(queries) => self.on_queries(queries, effects),
             Event::LocalQuery(token, query) => self.on_local_query(token, query, effects),
-            Event::Persisted(ticket) => self.step(Input::Persisted { ticket }),
-            Event::Fetched { reader, entries } => self.step(Input::Fetched { reader, entries }),
             Event::TakeSnapshot => self.begin_snapshot(effects),
             Event::SnapshotChunkWritten => self.continue_snapshot(effects),
             Event::SnapshotSaved(snapshot) => self.on_snapshot_saved(snapshot, effects),
-            Event::Durable(snapshot) => self.cut_log(snapshot, effects),
-            Event::SnapshotSent { to, delivered } => self.step(Input::SnapshotSent { to, delivered }),
-            Event::SnapshotArrived { from, message } => self.step(Input::SnapshotArrived { from, message }),
+            Event::Durable(snapshot) => effects.push(Effect::Command(ProtocolCommand::Durable(snapshot))),
             Event::Installed { snapshot, machine } => self.on_installed(snapshot, *machine, effects),
             Event::TellOfSessions(note) => self.tell_of_sessions(note, effects),
             Event::TransferLeadership { token, to } => self.on_transfer(token, to, effects),
         }
-        if let Some(position) = self.owed.take() {
-            self.step(Input::Applied { position });
-        }
         if is_time {
-            self.collect_due();
+            self.check_timers(effects);
         }
         self.continue_applying(effects);
-        self.settle(effects);
-        let serving = self.consensus.serving();
-        if self.served && !serving {
-            self.refuse_all(effects);
+        if !self.stopped {
+            self.hand_over(effects);
         }
-        self.served = serving;
         self.refuse_overdue(effects);
     }
 
@@ -279,7 +276,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         if self.stopped {
             return Instant::NEVER;
         }
-        if self.owed.is_some() || self.applying.is_unfinished() {
+        if self.unreported_applied.is_some() || self.applying.is_unfinished() {
             return Instant::ZERO;
         }
         let transfer = self.transfer.as_ref().map_or(Instant::NEVER, |transfer| transfer.deadline);
@@ -290,7 +287,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             .min(self.changes.waiting.deadline())
             .min(self.reads.deadline())
             .min(transfer);
-        self.consensus.deadline().min(self.due_deadline()).min(clients)
+        self.due_deadline().min(clients)
     }
 
     /// Whether queries that take turns ([`StateMachine::takes_turns`]) are to be refused for now, when it is theirs: the driver holds
@@ -305,25 +302,21 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             epoch: self.epoch,
             role: self.role,
             leader: self.leader(),
-            committed: self.consensus.committed(),
+            // Entries are reported just before the state that they belong to.
+            committed: self.protocol.committed.max(self.machine.applied()),
             applied: self.machine.applied(),
-            pending: self.waiting.len() + self.unsent.len() + self.changes.waiting.len(),
+            pending: self.waiting.len() + self.unsent.len() + self.changes.len(),
         }
     }
 
-    /// Whether clients may be served: see [`Consensus::serving`].
+    /// Whether clients may be served: see [`consensus::Consensus::serving`].
     pub fn serving(&self) -> bool {
-        self.served
+        self.protocol.serving
     }
 
-    /// The protocol, to look at.
-    pub fn consensus(&self) -> &C {
-        &self.consensus
-    }
-
-    /// The protocol, for what it is to know and what changes nothing by itself.
-    pub fn consensus_mut(&mut self) -> &mut C {
-        &mut self.consensus
+    /// The cluster's members, as far as they are applied.
+    pub fn configuration(&self) -> &Configuration {
+        &self.configuration
     }
 
     /// The state machine, to look at.
@@ -338,10 +331,11 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Stops this member, so that another replica can replace it. All waiting requests are refused, and later events are ignored.
-    pub fn end(&mut self, effects: &mut Effects<C, M>) {
+    pub fn end(&mut self, effects: &mut Effects<M>) {
         self.refuse_all(effects);
         self.end_transfer(Answer::Refused(Refusal::LeaderChanged), effects);
-        (self.served, self.stopped) = (false, true);
+        (self.protocol.serving, self.stopped) = (false, true);
+        effects.push(Effect::Serving(false));
     }
 
     /// Whether a snapshot is being taken.
@@ -358,70 +352,63 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.role.leader(self.me)
     }
 
-    fn step(&mut self, input: Input<C::Message>) {
-        self.consensus.step(self.now, input, &mut self.scratch);
-        self.outputs.extend(self.scratch.drain(..));
+    /// The position of the next proposal, if proposals are accepted.
+    fn next(&self) -> Option<Position> {
+        self.protocol.accepts_from.map(|open| open.max(self.proposed_until))
     }
 
-    /// Carries out what the protocol said, hands over what can be handed over, until there is nothing left to do.
-    fn settle(&mut self, effects: &mut Effects<C, M>) {
-        loop {
-            while let Some(output) = self.outputs.pop_front() {
-                self.carry_out(output, effects);
+    fn on_report(&mut self, report: ProtocolReport, effects: &mut Effects<M>) {
+        match report {
+            ProtocolReport::State(state) => self.on_state(state, effects),
+            ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
+            ProtocolReport::Link { peer, is_up: true } => {
+                self.linked.insert(peer);
             }
-            self.hand_over(effects);
-            if self.outputs.is_empty() || self.stopped {
-                return;
+            ProtocolReport::Link { peer, is_up: false } => {
+                self.linked.remove(&peer);
+                if self.leader() == Some(peer) {
+                    self.waiting.hurry_forwarded(self.now + self.options.lost_link_timeout);
+                }
             }
+            ProtocolReport::Apply(entries) => self.on_apply(entries, effects),
+            ProtocolReport::ReadReady(id) => self.on_read_ready(id, effects),
+            ProtocolReport::ReadDropped(id, reason) => self.on_read_dropped(id, reason, effects),
+            ProtocolReport::TransferDropped(reason) => self.end_transfer(transfer::refusal(reason), effects),
+            ProtocolReport::NotSent(requests) => self.on_not_sent(requests, effects),
+            ProtocolReport::ForwardRefused(ids, reason) => self.refuse_forwarded(ids, reason, effects),
+            ProtocolReport::ChangeJudged(judged) => self.on_change_judged(judged, effects),
+            ProtocolReport::Told(from, note) => self.on_told(from, note, effects),
+            ProtocolReport::Installing => self.on_install(),
+            ProtocolReport::TimersChecked => self.on_timers_checked(),
+            ProtocolReport::Probe(sent) => self.on_probe(sent, effects),
+            // Requests are handed over after each event, so those before it are.
+            ProtocolReport::Barrier => effects.push(Effect::Command(ProtocolCommand::BarrierPassed)),
+            ProtocolReport::Pinged => {}
         }
     }
 
-    fn carry_out(&mut self, output: Output<C::Message, C::Decision>, effects: &mut Effects<C, M>) {
-        match output {
-            Output::Persist(persist) => effects.push(Effect::Persist(persist)),
-            Output::Send { to, message } => effects.push(Effect::Send { to, message }),
-            Output::Apply { entries } => self.on_apply(entries, effects),
-            Output::ReadReady { id } => self.on_read_ready(id, effects),
-            Output::Drop { what, reason } => match what {
-                Dropped::Read(id) => self.on_read_dropped(id, reason, effects),
-                Dropped::Transfer => self.end_transfer(transfer::refusal(reason), effects),
-                Dropped::Note => self.refuse_last_forwarded(reason, effects),
-                Dropped::Snapshot => effects.push(Effect::DiscardSnapshot),
-                // `hand_over` proposes only where `next()` is `Some`, which promises acceptance.
-                Dropped::Proposal => unreachable!("a proposal was dropped although next() was Some: {reason:?}"),
-                // `hand_over_change` checks for this refusal itself.
-                Dropped::Reconfiguration => {}
-            },
-            Output::Fetch(fetch) => effects.push(Effect::Fetch(fetch)),
-            Output::Connect { peer, link } => effects.push(Effect::Connect { peer, link }),
-            Output::Disconnect { peer, link, .. } => effects.push(Effect::Disconnect { peer, link }),
-            Output::SendSnapshot { to, message } => effects.push(Effect::SendSnapshot { to, message }),
-            Output::InstallSnapshot { snapshot, entries } => self.on_install(snapshot, entries, effects),
-            Output::Told { from, note } => self.on_told(from, note, effects),
-            Output::ChangeRole { epoch, role } => self.on_role(epoch, role, effects),
-            Output::Explain(decision) => effects.push(Effect::Explain(decision)),
+    fn on_state(&mut self, state: ProtocolState, effects: &mut Effects<M>) {
+        let served = core::mem::replace(&mut self.protocol, state).serving;
+        if served && !state.serving {
+            self.refuse_all(effects);
+        }
+        if served != state.serving {
+            effects.push(Effect::Serving(state.serving));
         }
     }
 
-    fn on_role(&mut self, epoch: u64, role: Role, effects: &mut Effects<C, M>) {
-        let term_ended = role != Role::Leader || epoch != self.epoch;
+    fn on_role(&mut self, leadership: u64, epoch: u64, role: Role, effects: &mut Effects<M>) {
         if epoch != self.epoch {
             self.given_back.clear();
         }
         (self.epoch, self.role) = (epoch, role);
-        if term_ended {
+        if core::mem::replace(&mut self.leadership, leadership) != leadership {
+            (self.protocol.accepts_from, self.proposed_until) = (None, Position::ZERO);
             self.due.clear();
-        }
-        if self.leading && term_ended {
-            self.leading = false;
-            self.machine.abandon();
+            if core::mem::take(&mut self.leading) {
+                self.machine.abandon();
+            }
         }
         self.note_leader_for_transfer(effects);
-        effects.push(Effect::ChangeRole { epoch, role });
     }
-}
-
-/// Whether clients' writes are forwarded over it: ZooKeeper's servers speak of nothing but elections over the other.
-fn carries_requests(link: Link) -> bool {
-    link != Link::Election
 }

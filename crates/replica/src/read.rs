@@ -8,10 +8,10 @@
 //! What is confirmed may be answered later: the machine only gets newer. An answer that takes long is made in parts, one a turn, and short ones
 //! pass it ([`StateMachine::begin_attend`]).
 
-use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, Token};
+use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, Token};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
-use consensus::{Consensus, DropReason, Input, Instant, LongQuery, Position, ReadId, StateMachine};
+use consensus::{DropReason, Instant, LongQuery, Position, ReadId, StateMachine};
 
 /// The most reads that may wait; above, they are refused.
 const READS_MAX: usize = 65_536;
@@ -114,8 +114,8 @@ impl<Q> PendingReads<Q> {
     }
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
-    pub(crate) fn on_queries(&mut self, queries: Vec<(Token, M::Query)>, effects: &mut Effects<C, M>) {
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn on_queries(&mut self, queries: Vec<(Token, M::Query)>, effects: &mut Effects<M>) {
         let reads: Vec<PendingRead<M::Query>> =
             queries.into_iter().filter_map(|(token, query)| self.admit_read(token, query, effects)).collect();
         if reads.is_empty() {
@@ -124,18 +124,18 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.reads.next += 1;
         let id = ReadId(self.reads.next);
         self.reads.batches.insert(id, ReadBatch { deadline: self.now + self.options.request_timeout, reads });
-        self.step(Input::Read { id });
+        effects.push(Effect::Command(ProtocolCommand::Read(id)));
     }
 
     /// Nobody has to confirm it.
-    pub(crate) fn on_local_query(&mut self, token: Token, query: M::Query, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_local_query(&mut self, token: Token, query: M::Query, effects: &mut Effects<M>) {
         if let Some(read) = self.admit_read(token, query, effects) {
             self.make_ready(read, effects);
             self.answer_ready(effects);
         }
     }
 
-    fn admit_read(&mut self, token: Token, query: M::Query, effects: &mut Effects<C, M>) -> Option<PendingRead<M::Query>> {
+    fn admit_read(&mut self, token: Token, query: M::Query, effects: &mut Effects<M>) -> Option<PendingRead<M::Query>> {
         if self.reads.waiting >= READS_MAX || self.reads.bytes > self.options.waiting_bytes_max {
             effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
             return None;
@@ -146,7 +146,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         Some(read)
     }
 
-    pub(crate) fn on_read_ready(&mut self, id: ReadId, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_read_ready(&mut self, id: ReadId, effects: &mut Effects<M>) {
         for read in self.reads.remove(id) {
             self.make_ready(read, effects);
         }
@@ -154,12 +154,12 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// What has a short answer passes those that may have to wait: a sign of life must not come late because others read much.
-    fn make_ready(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<C, M>) {
+    fn make_ready(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<M>) {
         if M::takes_turns(&read.query) { self.reads.ready.push_back(read) } else { self.answer_read(read, effects) }
     }
 
     /// Answers as many as this turn allows; the rest goes on with the next.
-    pub(crate) fn answer_ready(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn answer_ready(&mut self, effects: &mut Effects<M>) {
         self.continue_long(effects);
         while self.reads.answered < ANSWER_BYTES_PER_TURN && self.reads.long.len() < LONG_MAX {
             let Some(read) = self.reads.ready.pop_front() else { return };
@@ -173,7 +173,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn answer_read(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<C, M>) {
+    fn answer_read(&mut self, read: PendingRead<M::Query>, effects: &mut Effects<M>) {
         self.reads.note_departure(&read);
         let (token, applied) = (read.token, self.machine.applied());
         match self.machine.begin_attend(read.query) {
@@ -182,7 +182,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn continue_long(&mut self, effects: &mut Effects<C, M>) {
+    fn continue_long(&mut self, effects: &mut Effects<M>) {
         if self.reads.had_part {
             return;
         }
@@ -194,25 +194,25 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn give(&mut self, token: Token, applied: Position, response: M::Response, effects: &mut Effects<C, M>) {
+    fn give(&mut self, token: Token, applied: Position, response: M::Response, effects: &mut Effects<M>) {
         self.reads.answered += M::response_weight(&response) + ACCOUNT;
         effects.push(Effect::Answer { token, answer: Answer::Read(applied, response) });
     }
 
     /// The machine is about to be replaced, or to take back what it holds.
-    pub(crate) fn refuse_long(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn refuse_long(&mut self, effects: &mut Effects<M>) {
         for LongRead { token, query, .. } in core::mem::take(&mut self.reads.long) {
             self.machine.end_attend(query);
             effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::LeaderChanged) });
         }
     }
 
-    fn refuse_read(&mut self, read: PendingRead<M::Query>, refusal: Refusal, effects: &mut Effects<C, M>) {
+    fn refuse_read(&mut self, read: PendingRead<M::Query>, refusal: Refusal, effects: &mut Effects<M>) {
         self.reads.note_departure(&read);
         effects.push(Effect::Answer { token: read.token, answer: Answer::Refused(refusal) });
     }
 
-    pub(crate) fn on_read_dropped(&mut self, id: ReadId, reason: DropReason, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_read_dropped(&mut self, id: ReadId, reason: DropReason, effects: &mut Effects<M>) {
         let refusal = match reason {
             DropReason::Busy => Refusal::TooManyRequests,
             DropReason::TimedOut => Refusal::TimedOut,
@@ -221,7 +221,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.refuse_batch(id, refusal, effects);
     }
 
-    pub(crate) fn refuse_overdue_reads(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn refuse_overdue_reads(&mut self, effects: &mut Effects<M>) {
         while let Some((&id, batch)) = self.reads.batches.first_key_value() {
             if batch.deadline > self.now {
                 return;
@@ -231,7 +231,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Also what was confirmed: a member that serves nobody may be about to take back what it holds.
-    pub(crate) fn refuse_all_reads(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn refuse_all_reads(&mut self, effects: &mut Effects<M>) {
         self.refuse_long(effects);
         while let Some(read) = self.reads.ready.pop_front() {
             self.refuse_read(read, Refusal::LeaderChanged, effects);
@@ -241,7 +241,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
     }
 
-    fn refuse_batch(&mut self, id: ReadId, refusal: Refusal, effects: &mut Effects<C, M>) {
+    fn refuse_batch(&mut self, id: ReadId, refusal: Refusal, effects: &mut Effects<M>) {
         for read in self.reads.remove(id) {
             self.refuse_read(read, refusal, effects);
         }

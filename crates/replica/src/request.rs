@@ -1,13 +1,17 @@
 //! The path of a write into the log. The leader prepares and proposes it; other members forward it.
 
-use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, Token};
+use crate::respond::refuse;
+use crate::{Answer, Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Refusal, Replica, RequestId, Token};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Consensus, EntryKind, Input, Instant, NodeId, Position, Role, SessionNote, SideMessage, StateMachine};
+use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionNote, SideMessage, StateMachine};
 
 /// How many requests a member gives back in an epoch. Members hear of another leader long before.
 const GIVEN_BACK_MAX: usize = 100_000;
+
+/// The protocol's half is told after so many bytes of forwarded requests that they were taken.
+const TAKEN_BYTES_TOLD: usize = 1 << 20;
 
 /// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
 /// may wait for the next leader.
@@ -94,8 +98,8 @@ impl<R> UnsentRequests<R> {
     }
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
-    pub(crate) fn on_requests(&mut self, requests: Vec<(Token, M::Request)>, effects: &mut Effects<C, M>) {
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn on_requests(&mut self, requests: Vec<(Token, M::Request)>, effects: &mut Effects<M>) {
         for (token, request) in requests {
             if self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max {
                 effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
@@ -107,11 +111,15 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// A member forwarded its clients' writes to us, its leader; or gives back ours, which it has not proposed and never will.
-    pub(crate) fn on_told(&mut self, from: NodeId, note: SideMessage, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_told(&mut self, from: NodeId, note: SideMessage, effects: &mut Effects<M>) {
         let proposals = match note {
             SideMessage::Request(proposals) => proposals,
             SideMessage::Sessions(note) => return self.hear_of_sessions(from, note, effects),
         };
+        self.taken_bytes += proposals.iter().map(|(_, data)| weight(data)).sum::<usize>();
+        if self.taken_bytes >= TAKEN_BYTES_TOLD {
+            effects.push(Effect::Command(ProtocolCommand::TookForwarded(core::mem::take(&mut self.taken_bytes))));
+        }
         for (kind, data) in proposals {
             // What cannot be understood is refused by silence: its sender's own deadline answers the client.
             let Ok((id, request)) = self.codec.decode_request(kind, &data) else { continue };
@@ -136,8 +144,26 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });
     }
 
+    /// The protocol's half has neither proposed nor sent these.
+    pub(crate) fn on_not_sent(&mut self, requests: Vec<EncodedRequest>, effects: &mut Effects<M>) {
+        for EncodedRequest { id, from, kind, encoded } in requests {
+            // One of this member's for which nobody waits is dropped. So are those from timers.
+            let waited = if from == self.me {
+                self.waiting.take_unsent(id)
+            } else {
+                Some((None, self.now + self.options.request_timeout))
+            };
+            let Some((token, deadline)) = waited else { continue };
+            // ZooKeeper's requests never go to another leader: later ones of their session could overtake them.
+            match self.codec.is_own(id).and_then(|_| self.codec.decode_request(kind, &encoded).ok()) {
+                Some((_, request)) => self.unsent.push(WriteRequest { id, token, from, deadline, encoded, kind, request }),
+                None => refuse(token, Refusal::LeaderChanged, effects),
+            }
+        }
+    }
+
     /// Gives back what others forwarded to us as their leader and we have not proposed: they may forward it to the next one.
-    fn give_back_foreign(&mut self) {
+    fn give_back_foreign(&mut self, effects: &mut Effects<M>) {
         let mut by_member: BTreeMap<NodeId, Vec<(EntryKind, Bytes)>> = BTreeMap::new();
         for WriteRequest { id, from, encoded, kind, .. } in self.unsent.take_foreign() {
             let is_known = self.codec.is_own(id).is_some() && self.linked.contains(&from);
@@ -145,21 +171,21 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 by_member.entry(from).or_default().push((kind, encoded));
             }
         }
-        for (to, proposals) in by_member {
-            self.step(Input::Tell { to, note: SideMessage::Request(proposals) });
+        for (to, requests) in by_member {
+            effects.push(Effect::Command(ProtocolCommand::ReturnToForwarder { to, requests }));
         }
     }
 
     /// Clients of this member were heard from, or one came with a session: the leader is to know.
-    pub(crate) fn tell_of_sessions(&mut self, note: SessionNote, effects: &mut Effects<C, M>) {
+    pub(crate) fn tell_of_sessions(&mut self, note: SessionNote, effects: &mut Effects<M>) {
         match self.leader() {
             Some(leader) if leader == self.me => self.hear_of_sessions(self.me, note, effects),
-            Some(leader) => self.step(Input::Tell { to: leader, note: SideMessage::Sessions(note) }),
+            Some(leader) => self.send_session_note(leader, note, effects),
             None => {}
         }
     }
 
-    fn hear_of_sessions(&mut self, from: NodeId, note: SessionNote, effects: &mut Effects<C, M>) {
+    fn hear_of_sessions(&mut self, from: NodeId, note: SessionNote, effects: &mut Effects<M>) {
         if !self.leading {
             if matches!(note, SessionNote::Revalidated { .. }) && self.leader() == Some(from) {
                 effects.push(Effect::HeardOfSession(note));
@@ -168,40 +194,30 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         }
         match self.machine.hear(self.now, from, note) {
             Some(answer) if from == self.me => effects.push(Effect::HeardOfSession(answer)),
-            Some(answer) => self.step(Input::Tell { to: from, note: SideMessage::Sessions(answer) }),
+            Some(answer) => self.send_session_note(from, answer, effects),
             None => {}
         }
     }
 
-    /// Proposes or forwards the unsent requests, as far as the protocol accepts them.
-    pub(crate) fn hand_over(&mut self, effects: &mut Effects<C, M>) {
-        self.begin_to_lead();
-        self.hand_over_requests();
-        self.hand_over_change(effects);
+    fn send_session_note(&self, to: NodeId, note: SessionNote, effects: &mut Effects<M>) {
+        effects.push(Effect::Command(ProtocolCommand::TellOfSessions { leadership: self.leadership, to, note }));
     }
 
-    fn hand_over_requests(&mut self) {
+    /// Proposes or forwards the unsent requests, if there is a leader that takes them.
+    pub(crate) fn hand_over(&mut self, effects: &mut Effects<M>) {
+        self.begin_to_lead();
         if self.role != Role::Leader && !self.forwards_due() {
-            self.give_back_foreign();
+            self.give_back_foreign(effects);
         }
-        if self.has_something_to_hand_over() && self.consensus.deadline() <= self.now {
-            // A leader that was paused may have to step down first: with its timers looked at, `next()` tells the truth.
-            self.step(Input::Timeout);
-            if !self.outputs.is_empty() {
-                return;
-            }
-        }
-        while self.has_something_to_hand_over() {
-            let moved = match (self.consensus.next(), self.leader()) {
-                (Some(next), _) => self.propose(next),
+        while !self.due.is_empty() || self.unsent.len() > 0 {
+            match (self.next(), self.leader()) {
+                (Some(next), _) => self.propose(next, effects),
                 // Only over a link that stands: what was not sent can still be sent to the next leader.
-                (None, Some(leader)) if self.takes_forwarded(leader) => self.forward(leader),
-                _ => false,
-            };
-            if !moved {
-                return;
+                (None, Some(leader)) if self.takes_forwarded(leader) => self.forward(leader, effects),
+                _ => break,
             }
         }
+        self.hand_over_change(effects);
     }
 
     /// Whether what is forwarded to this leader now may reach it while it leads.
@@ -230,12 +246,8 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.due.pop_front().or_else(|| self.unsent.pop())
     }
 
-    fn has_something_to_hand_over(&self) -> bool {
-        !self.due.is_empty() || self.unsent.len() > 0
-    }
-
-    fn propose(&mut self, next: Position) -> bool {
-        let mut commands = Vec::new();
+    fn propose(&mut self, next: Position, effects: &mut Effects<M>) {
+        let (mut commands, mut requests) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         while bytes < self.options.batch_bytes_max {
             let Some(request) = self.next_for_log() else { break };
@@ -243,31 +255,33 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
                 self.changes.waiting.push(request);
                 continue;
             }
-            let WriteRequest { id, token, from, deadline, encoded, request, .. } = request;
+            let WriteRequest { id, token, from, deadline, encoded, kind, request } = request;
             let position = Position::new(next.epoch, next.index + commands.len() as u64);
             let command = self.machine.prepare(position, self.wall, from, request);
             let command = self.codec.encode(id, &command, encoded.clone());
             bytes += command.len();
             commands.push(command);
-            self.waiting.insert(id, token, next.epoch, None, deadline, encoded);
+            if token.is_some() {
+                self.waiting.insert(id, token, next.epoch, None, deadline, encoded.clone());
+            }
+            requests.push(EncodedRequest { id, from, kind, encoded });
         }
-        self.step(Input::Propose { commands });
-        true
+        if !commands.is_empty() {
+            self.proposed_until = Position::new(next.epoch, next.index + commands.len() as u64);
+            effects.push(Effect::Command(ProtocolCommand::Propose { leadership: self.leadership, commands, requests }));
+        }
     }
 
-    fn forward(&mut self, leader: consensus::NodeId) -> bool {
-        let mut proposals = Vec::new();
+    fn forward(&mut self, leader: NodeId, effects: &mut Effects<M>) {
+        let mut requests = Vec::new();
         let mut bytes = 0;
-        self.waiting.begin_forwarding();
         while bytes < self.options.batch_bytes_max {
-            let Some(WriteRequest { id, token, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
+            let Some(WriteRequest { id, token, from, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
             bytes += encoded.len();
-            proposals.push((kind, encoded.clone()));
+            requests.push(EncodedRequest { id, from, kind, encoded: encoded.clone() });
             self.waiting.insert(id, token, self.epoch, Some(leader), deadline, encoded);
         }
-        self.step(Input::Tell { to: leader, note: SideMessage::Request(proposals) });
-        // Carry out what the protocol says before telling it more: a refusal concerns this message only.
-        false
+        effects.push(Effect::Command(ProtocolCommand::Forward { leadership: self.leadership, requests }));
     }
 
     /// Forwards once more what was already forwarded to a leader that died: it may be applied twice.

@@ -5,7 +5,7 @@ use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, Token};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Consensus, DropReason, Instant, NodeId, SmallSet, StateMachine};
+use consensus::{DropReason, Instant, NodeId, SmallSet, StateMachine};
 
 /// Which part of the time after which a link counts as lost a leader has to give something back.
 const RETURN_PART: u32 = 4;
@@ -17,8 +17,6 @@ pub(crate) struct PendingWrites {
     /// Deadlines, so that the next one is found without looking at all.
     deadlines: BTreeSet<(Instant, RequestId)>,
     bytes: usize,
-    /// The ids in the last forwarded message.
-    last_forwarded: Vec<RequestId>,
 }
 
 struct PendingWrite {
@@ -57,10 +55,6 @@ impl PendingWrites {
         self.deadlines.first().map_or(Instant::NEVER, |&(deadline, _)| deadline)
     }
 
-    pub(crate) fn begin_forwarding(&mut self) {
-        self.last_forwarded.clear();
-    }
-
     pub(crate) fn insert(
         &mut self,
         id: RequestId,
@@ -73,9 +67,6 @@ impl PendingWrites {
         // Other members' clients are answered there.
         if token.is_none() {
             return;
-        }
-        if forwarded.is_some() {
-            self.last_forwarded.push(id);
         }
         self.bytes += weight(&encoded);
         self.deadlines.insert((deadline, id));
@@ -105,6 +96,11 @@ impl PendingWrites {
         self.remove(id).map(|pending| (pending.token, pending.until, (!pending.is_late).then_some(pending.epoch)))
     }
 
+    /// It has not left this member after all: who waits for it, and until when.
+    pub(crate) fn take_unsent(&mut self, id: RequestId) -> Option<(Option<Token>, Instant)> {
+        self.remove(id).map(|pending| (pending.token, pending.until))
+    }
+
     /// Waits until `deadline` for the leader of an epoch that is over to give this back, if it is one of `linked`.
     fn wait_for_return(&mut self, id: RequestId, epoch: u64, linked: &SmallSet<NodeId>, deadline: Instant) -> bool {
         let Some(pending) = self.pending.get_mut(&id) else { return false };
@@ -121,9 +117,9 @@ impl PendingWrites {
     }
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// The entry of request `id` was applied.
-    pub(crate) fn respond(&mut self, id: RequestId, response: M::Response, effects: &mut Effects<C, M>) {
+    pub(crate) fn respond(&mut self, id: RequestId, response: M::Response, effects: &mut Effects<M>) {
         if let Some(PendingWrite { token: Some(token), .. }) = self.waiting.remove(id) {
             effects.push(Effect::Answer { token, answer: Answer::Applied(self.machine.applied(), response) });
         }
@@ -134,7 +130,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     /// gives back what it has not proposed ([`Self::on_told`]); for that they wait a moment.
     ///
     /// Nothing else is handed over a second time: a copy may still be on its way to a leader, and both would be applied.
-    pub(crate) fn settle_before(&mut self, epoch: u64, effects: &mut Effects<C, M>) {
+    pub(crate) fn settle_before(&mut self, epoch: u64, effects: &mut Effects<M>) {
         let patience = self.now + self.options.lost_link_timeout / RETURN_PART;
         for id in self.waiting.of_epochs_before(epoch) {
             if self.codec.is_own(id).is_none() || !self.waiting.wait_for_return(id, epoch, &self.linked, patience) {
@@ -144,13 +140,13 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// The same, but nobody waits for what might be given back.
-    pub(crate) fn refuse_before(&mut self, epoch: u64, effects: &mut Effects<C, M>) {
+    pub(crate) fn refuse_before(&mut self, epoch: u64, effects: &mut Effects<M>) {
         for id in self.waiting.of_epochs_before(epoch) {
             self.refuse_one(id, effects);
         }
     }
 
-    fn refuse_one(&mut self, id: RequestId, effects: &mut Effects<C, M>) {
+    fn refuse_one(&mut self, id: RequestId, effects: &mut Effects<M>) {
         let pending = self.waiting.remove(id).expect("listed a moment ago");
         #[cfg(feature = "mutants")]
         if self.options.mutant == Some(crate::Mutant::ForwardTwice) && pending.forwarded.is_some() {
@@ -161,7 +157,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// This member serves nobody any more: what waits here is refused, whether it was done or not.
-    pub(crate) fn refuse_all(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn refuse_all(&mut self, effects: &mut Effects<M>) {
         let ids: Vec<RequestId> = self.waiting.pending.keys().copied().collect();
         for id in ids {
             let pending = self.waiting.remove(id).expect("listed a moment ago");
@@ -174,11 +170,11 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.refuse_all_reads(effects);
     }
 
-    /// The protocol took none of the last forwarded message.
-    pub(crate) fn refuse_last_forwarded(&mut self, reason: DropReason, effects: &mut Effects<C, M>) {
+    /// The protocol took none of these.
+    pub(crate) fn refuse_forwarded(&mut self, ids: Vec<RequestId>, reason: DropReason, effects: &mut Effects<M>) {
         // The leader was just named, and does not lead yet.
         let refusal = if reason == DropReason::NoLeader { Refusal::LeaderChanged } else { Refusal::TooManyRequests };
-        for id in core::mem::take(&mut self.waiting.last_forwarded) {
+        for id in ids {
             if let Some(pending) = self.waiting.remove(id) {
                 refuse(pending.token, refusal, effects);
             }
@@ -186,7 +182,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Nobody waits for ever.
-    pub(crate) fn refuse_overdue(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn refuse_overdue(&mut self, effects: &mut Effects<M>) {
         while let Some(&(deadline, id)) = self.waiting.deadlines.first() {
             if deadline > self.now {
                 break;
@@ -213,7 +209,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 }
 
-fn refuse<Message, D, R, E>(token: Option<Token>, refusal: Refusal, effects: &mut Vec<Effect<Message, D, R, E>>) {
+pub(crate) fn refuse<R, E>(token: Option<Token>, refusal: Refusal, effects: &mut Vec<Effect<R, E>>) {
     if let Some(token) = token {
         effects.push(Effect::Answer { token, answer: Answer::Refused(refusal) });
     }

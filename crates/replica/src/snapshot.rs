@@ -1,9 +1,8 @@
 //! Takes snapshots in pieces between other work, and installs received snapshots as a whole.
 
 use crate::apply::ApplyQueue;
-use crate::{Codec, Effect, Effects, Replica};
-use alloc::vec::Vec;
-use consensus::{Consensus, Entry, Input, Snapshot, StateMachine};
+use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
+use consensus::{Entry, Snapshot, StateMachine};
 
 /// The entries and bytes applied since the last snapshot began.
 #[derive(Default)]
@@ -26,9 +25,9 @@ pub(crate) struct SnapshotInProgress<Cursor> {
     cursor: Option<Cursor>,
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Begins a snapshot if enough has happened since the last one.
-    pub(crate) fn consider_snapshot(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn consider_snapshot(&mut self, effects: &mut Effects<M>) {
         let SinceSnapshot { entries, bytes } = self.since_snapshot;
         let due = entries >= self.options.snapshot_entries || bytes >= self.options.snapshot_bytes;
         if due {
@@ -37,7 +36,7 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Begins a snapshot unless one is being taken.
-    pub(crate) fn begin_snapshot(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn begin_snapshot(&mut self, effects: &mut Effects<M>) {
         if self.taking.is_some() {
             return;
         }
@@ -49,47 +48,39 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
     }
 
     /// Makes the next piece. One piece is on its way to the disk at a time, so a slow disk slows the snapshot and nothing else.
-    pub(crate) fn continue_snapshot(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn continue_snapshot(&mut self, effects: &mut Effects<M>) {
         let Some(taking) = &mut self.taking else { return };
         let Some(mut cursor) = taking.cursor.take() else { return };
         let snapshot = taking.snapshot.clone();
         match self.machine.snapshot_chunk(&mut cursor, self.options.snapshot_chunk_bytes) {
             Some(chunk) => {
                 taking.cursor = Some(cursor);
-                effects.push(Effect::WriteSnapshot { snapshot, chunk });
+                effects.push(Effect::Command(ProtocolCommand::WriteSnapshot(snapshot, chunk)));
             }
             None => {
                 self.machine.end_snapshot(cursor);
-                effects.push(Effect::FinishSnapshot(snapshot));
+                effects.push(Effect::Command(ProtocolCommand::FinishSnapshot(snapshot)));
             }
         }
     }
 
     /// The log before the snapshot may go, but for what followers that lag a little still need.
-    pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<M>) {
         if self.taking.as_ref().is_none_or(|taking| taking.snapshot != snapshot) {
             return;
         }
         self.taking = None;
-        self.cut_log(snapshot, effects);
-    }
-
-    /// The machine is durable up to `snapshot`. What the protocol holds back goes with a later cut.
-    pub(crate) fn cut_log(&mut self, snapshot: Snapshot, effects: &mut Effects<C, M>) {
-        let cut = snapshot.position.index.saturating_sub(self.options.entries_kept).min(self.consensus.log_held_after());
-        self.step(Input::SnapshotTaken { snapshot, cut });
-        effects.push(Effect::CutLog { upto: cut });
+        effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)));
     }
 
     /// The leader's snapshot takes the place of everything here, also of a snapshot in progress.
-    pub(crate) fn on_install(&mut self, snapshot: Snapshot, entries: Vec<Entry>, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_install(&mut self) {
         if let Some(cursor) = self.taking.take().and_then(|taking| taking.cursor) {
             self.machine.end_snapshot(cursor);
         }
-        effects.push(Effect::InstallSnapshot { snapshot, entries });
     }
 
-    pub(crate) fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<C, M>) {
+    pub(crate) fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<M>) {
         assert_eq!(machine.applied(), snapshot.position, "a snapshot holds something else than it says");
         self.refuse_long(effects);
         self.machine = machine;
@@ -99,6 +90,6 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
         self.since_snapshot = SinceSnapshot::default();
         // What earlier leaders were given is in it or will never be; which of the two, nobody here will see.
         self.refuse_before(snapshot.position.epoch, effects);
-        self.step(Input::Installed { snapshot });
+        effects.push(Effect::Command(ProtocolCommand::Installed(snapshot)));
     }
 }

@@ -1,7 +1,7 @@
 //! Transfers leadership, and reports the outcome to the caller.
 
-use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, Token};
-use consensus::{Consensus, DropReason, Input, Instant, NodeId, Role, StateMachine};
+use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, Token};
+use consensus::{DropReason, Instant, NodeId, Role, StateMachine};
 
 /// A leadership transfer whose outcome a caller waits for.
 pub(crate) struct LeaderTransfer {
@@ -11,8 +11,8 @@ pub(crate) struct LeaderTransfer {
     pub(crate) deadline: Instant,
 }
 
-impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
-    pub(crate) fn on_transfer(&mut self, token: Token, to: Option<NodeId>, effects: &mut Effects<C, M>) {
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn on_transfer(&mut self, token: Token, to: Option<NodeId>, effects: &mut Effects<M>) {
         let answer = if self.role != Role::Leader {
             Answer::Refused(Refusal::NotLeader)
         } else if to == Some(self.me) {
@@ -21,21 +21,21 @@ impl<C: Consensus, M: StateMachine, K: Codec<Machine = M>> Replica<C, M, K> {
             // A later wish replaces an earlier one, as in the protocol.
             self.end_transfer(Answer::Refused(Refusal::TimedOut), effects);
             self.transfer = Some(LeaderTransfer { token, to, deadline: self.now + self.options.request_timeout });
-            self.step(Input::TransferLeadership { to });
+            effects.push(Effect::Command(ProtocolCommand::TransferLeadership(to)));
             return;
         };
         effects.push(Effect::Answer { token, answer });
     }
 
     /// The role changed: the transfer has ended once a leader is known, be it this member again.
-    pub(crate) fn note_leader_for_transfer(&mut self, effects: &mut Effects<C, M>) {
+    pub(crate) fn note_leader_for_transfer(&mut self, effects: &mut Effects<M>) {
         let (Some(transfer), Some(leader)) = (&self.transfer, self.leader()) else { return };
         let wanted = transfer.to.map_or(leader != self.me, |to| to == leader);
         let answer = if wanted { Answer::Transferred } else { Answer::Refused(Refusal::TimedOut) };
         self.end_transfer(answer, effects);
     }
 
-    pub(crate) fn end_transfer(&mut self, answer: Answer<M::Response>, effects: &mut Effects<C, M>) {
+    pub(crate) fn end_transfer(&mut self, answer: Answer<M::Response>, effects: &mut Effects<M>) {
         if let Some(LeaderTransfer { token, .. }) = self.transfer.take() {
             effects.push(Effect::Answer { token, answer });
         }

@@ -2,11 +2,14 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Entry, EntryKind, Instant, Link, LinkLoss, LongQuery, NodeId, Persist, Position, Restore,
+    Append, Configuration, Entry, EntryKind, Input, Instant, Link, LinkLoss, LongQuery, NodeId, Persist, Position, Restore,
     RestoreError, Role, StateMachine, WallTime,
 };
 use raft::{Config, Message, Raft, Recovered};
-use replica::{Answer, Codec, DecodedEntry, Effect, Event, Options, Replica, RequestId, Token, Undecodable};
+use replica::{
+    Answer, Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
+    Token, Undecodable,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -21,6 +24,7 @@ pub(crate) struct List {
     pub(crate) items: Vec<Bytes>,
     pub(crate) applied: Position,
     pub(crate) rings: Instant,
+    pub(crate) stalled: Duration,
 }
 
 /// See [`List`].
@@ -41,7 +45,14 @@ pub(crate) enum Look {
 
 impl Default for List {
     fn default() -> List {
-        List { long: None, slow: Vec::new(), items: Vec::new(), applied: Position::ZERO, rings: Instant::NEVER }
+        List {
+            long: None,
+            slow: Vec::new(),
+            items: Vec::new(),
+            applied: Position::ZERO,
+            rings: Instant::NEVER,
+            stalled: Duration::ZERO,
+        }
     }
 }
 
@@ -111,6 +122,9 @@ impl StateMachine for List {
         items.iter().map(Bytes::len).sum()
     }
     fn lead(&mut self, _: Instant) {}
+    fn stalled(&mut self, time: Duration) {
+        self.stalled += time;
+    }
     fn deadline(&self) -> Instant {
         self.rings
     }
@@ -174,7 +188,13 @@ impl Codec for Plain {
 }
 
 pub(crate) struct Member {
-    pub(crate) replica: Replica<Raft, List, Plain>,
+    pub(crate) protocol: ProtocolRunner<Raft>,
+    pub(crate) replica: Replica<List, Plain>,
+    pub(crate) commands: VecDeque<ProtocolCommand>,
+    /// What waits for the replica.
+    pub(crate) events: VecDeque<Event<List, Bytes, Look>>,
+    /// The replica's thread is busy, and takes nothing.
+    pub(crate) is_busy: bool,
     pub(crate) log: Vec<Entry>,
     pub(crate) answers: BTreeMap<Token, Answer<Vec<Bytes>>>,
     pub(crate) chunks: Vec<Bytes>,
@@ -182,6 +202,29 @@ pub(crate) struct Member {
     /// The snapshots that it was to send.
     pub(crate) leaving: Vec<(NodeId, Message)>,
     pub(crate) stopped: Option<String>,
+}
+
+impl Member {
+    /// Lets the replica handle an event. Its commands wait.
+    pub(crate) fn run_replica(&mut self, now: Instant, event: Event<List, Bytes, Look>) {
+        let mut effects = Vec::new();
+        self.replica.handle(now, WallTime::default(), event, &mut effects);
+        for effect in effects {
+            match effect {
+                Effect::Command(command) => self.commands.push_back(command),
+                Effect::Answer { token, answer } => assert!(self.answers.insert(token, answer).is_none(), "answered twice"),
+                Effect::Stop(why) => self.stopped = Some(why),
+                Effect::Serving(_) => {}
+                other => panic!("not expected here: {other:?}"),
+            }
+        }
+    }
+
+    /// When the first timer fires, and whether it is the replica's.
+    fn deadline(&self) -> (Instant, bool) {
+        let replicas = if self.is_busy { Instant::NEVER } else { self.replica.deadline() };
+        if self.stopped.is_some() { (Instant::NEVER, true) } else { (self.protocol.deadline(), false).min((replicas, true)) }
+    }
 }
 
 pub(crate) struct Cluster {
@@ -205,9 +248,26 @@ impl Cluster {
             let recovered = Recovered { configuration: configuration.clone(), ..Recovered::default() };
             let raft = Raft::new(Config::new(id), recovered, id.0, Instant::ZERO);
             let codec = Plain { next: u128::from(id.0) << 64 };
-            let replica = Replica::new(id, raft, List::default(), codec, configuration.clone(), options.clone());
+            let protocol = ProtocolRunner::new(id, raft, options.clone());
+            let replica = Replica::new(id, protocol.state(), List::default(), codec, configuration.clone(), options.clone());
             let (log, chunks, leaving, answers) = (Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
-            (id, Member { replica, log, answers, chunks, cut: 0, leaving, stopped: None })
+            let (commands, events) = (VecDeque::new(), VecDeque::new());
+            (
+                id,
+                Member {
+                    protocol,
+                    replica,
+                    commands,
+                    events,
+                    is_busy: false,
+                    log,
+                    answers,
+                    chunks,
+                    cut: 0,
+                    leaving,
+                    stopped: None,
+                },
+            )
         });
         let mut cluster = Cluster {
             now: Instant::ZERO,
@@ -219,42 +279,65 @@ impl Cluster {
         };
         for id in ids() {
             for peer in ids().into_iter().filter(|&peer| peer != id) {
-                cluster.tell(id, Event::Connected { peer, link: Link::Peer, incarnation: 1 });
+                cluster.step(id, Input::Connected { peer, link: Link::Peer, incarnation: 1 });
             }
         }
         cluster
     }
 
-    /// Lets one member handle an event and everything that its own disk answers.
-    pub(crate) fn tell(&mut self, id: NodeId, event: Event<Message, List, Bytes, Look>) {
-        let mut events = VecDeque::from([event]);
-        while let Some(event) = events.pop_front() {
-            let member = self.members.get_mut(&id).expect("a member");
+    pub(crate) fn member(&mut self, id: NodeId) -> &mut Member {
+        self.members.get_mut(&id).expect("a member")
+    }
+
+    /// Lets one member's replica handle an event, and the member all that follows from it.
+    pub(crate) fn tell(&mut self, id: NodeId, event: Event<List, Bytes, Look>) {
+        self.member(id).events.push_back(event);
+        self.run(id, VecDeque::new());
+    }
+
+    /// The same for an input to its protocol.
+    pub(crate) fn step(&mut self, id: NodeId, input: Input<Message>) {
+        self.run(id, VecDeque::from([input]));
+    }
+
+    /// Runs both halves of a member until they have nothing more to say to each other. Its disk answers at once.
+    pub(crate) fn run(&mut self, id: NodeId, mut inputs: VecDeque<Input<Message>>) {
+        let member = self.members.get_mut(&id).expect("a member");
+        while member.stopped.is_none() {
             let mut effects = Vec::new();
-            member.replica.handle(self.now, WallTime::default(), event, &mut effects);
+            if let Some(command) = member.commands.pop_front() {
+                member.protocol.on_command(self.now, command, &mut effects);
+            } else if let Some(input) = inputs.pop_front() {
+                member.protocol.handle(self.now, input, &mut effects);
+            } else if !member.is_busy
+                && let Some(event) = member.events.pop_front()
+            {
+                member.run_replica(self.now, event);
+            } else {
+                return;
+            }
             for effect in effects {
                 match effect {
-                    Effect::Persist(Persist { ticket, append, .. }) => {
+                    ProtocolEffect::Report(report) => member.events.push_back(Event::Report(report)),
+                    ProtocolEffect::Persist(Persist { ticket, append, .. }) => {
                         if let Some(Append { after, entries }) = append {
                             member.log.truncate(after.index as usize);
                             member.log.extend(entries);
                         }
-                        events.push_back(Event::Persisted(ticket));
+                        inputs.push_back(Input::Persisted { ticket });
                     }
-                    Effect::Send { to, message } => self.mail.push_back((id, to, message)),
-                    Effect::Answer { token, answer } => {
-                        assert!(member.answers.insert(token, answer).is_none(), "answered twice");
-                    }
-                    Effect::WriteSnapshot { chunk, .. } => {
+                    ProtocolEffect::Send { to, message } => self.mail.push_back((id, to, message)),
+                    ProtocolEffect::WriteSnapshot { chunk, .. } => {
                         member.chunks.push(chunk);
-                        events.push_back(Event::SnapshotChunkWritten);
+                        member.events.push_back(Event::SnapshotChunkWritten);
                     }
-                    Effect::FinishSnapshot(snapshot) => events.push_back(Event::SnapshotSaved(snapshot)),
-                    Effect::CutLog { upto } => member.cut = upto,
-                    Effect::SendSnapshot { to, message } => member.leaving.push((to, message)),
-                    Effect::Stop(why) => member.stopped = Some(why),
-                    Effect::ChangeRole { .. } | Effect::Explain(_) | Effect::InstallSnapshot { .. } => {}
-                    Effect::Happened { .. } | Effect::HeardOfSession(_) => unreachable!("a list tells nobody"),
+                    ProtocolEffect::FinishSnapshot(snapshot) => member.events.push_back(Event::SnapshotSaved(snapshot)),
+                    ProtocolEffect::CutLog { upto } => member.cut = upto,
+                    ProtocolEffect::SendSnapshot { to, message } => member.leaving.push((to, message)),
+                    ProtocolEffect::ChangeRole { .. }
+                    | ProtocolEffect::Explain(_)
+                    | ProtocolEffect::ReplicaHangs(_)
+                    | ProtocolEffect::InstallSnapshot { .. } => {}
                     other => panic!("not expected here: {other:?}"),
                 }
             }
@@ -264,7 +347,7 @@ impl Cluster {
     pub(crate) fn deliver(&mut self) {
         while let Some((from, to, message)) = self.mail.pop_front() {
             if !self.dead.contains(&from) && !self.dead.contains(&to) && !self.silent.contains(&(from, to)) {
-                self.tell(to, Event::Receive { from, message });
+                self.step(to, Input::Receive { from, message });
             }
         }
     }
@@ -275,12 +358,16 @@ impl Cluster {
         self.deliver();
         loop {
             let living = self.members.iter().filter(|(id, _)| !self.dead.contains(id));
-            let (due, id) = living.map(|(&id, member)| (member.replica.deadline(), id)).min().expect("a living member");
+            let ((due, is_replicas), id) = living.map(|(&id, member)| (member.deadline(), id)).min().expect("a living member");
             if due > end {
                 break;
             }
             self.now = self.now.max(due);
-            self.tell(id, Event::Timeout);
+            if is_replicas {
+                self.tell(id, Event::Timeout);
+            } else {
+                self.step(id, Input::Timeout);
+            }
             self.deliver();
         }
         self.now = end;
@@ -305,7 +392,7 @@ impl Cluster {
     pub(crate) fn kill(&mut self, victim: NodeId) {
         self.dead.insert(victim);
         for id in ids().into_iter().filter(|&id| id != victim) {
-            self.tell(id, Event::Disconnected { peer: victim, link: Link::Peer, how: LinkLoss::Refused });
+            self.step(id, Input::Disconnected { peer: victim, link: Link::Peer, how: LinkLoss::Refused });
         }
     }
 

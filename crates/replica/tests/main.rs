@@ -2,8 +2,9 @@
 
 mod harness;
 mod reads;
+mod threads;
 
-use consensus::{Configuration, EntryKind, Instant, Link, LinkLoss, NodeId, Position, Role, Snapshot};
+use consensus::{Configuration, EntryKind, Input, Instant, Link, LinkLoss, NodeId, Position, Role, Snapshot};
 use harness::{Cluster, List, Look, PARTS, ids, is_applied};
 use raft::{Body, Message};
 use replica::{Answer, Event, Options, Refusal, Token};
@@ -184,7 +185,7 @@ fn a_leader_that_hands_over_gives_back_what_it_has_not_proposed() {
     // Go's members forward to whom they take for the leader whatever comes to them.
     let message = Message { term: 0, body: Body::Propose { proposals: vec![(EntryKind::Command, vec![7; 17].into())] } };
     for times in [1, 0] {
-        cluster.tell(leader, Event::Receive { from: follower, message: message.clone() });
+        cluster.step(leader, Input::Receive { from: follower, message: message.clone() });
         let given_back = |(_, to, message): &(_, _, Message)| *to == follower && matches!(message.body, Body::Propose { .. });
         assert_eq!(cluster.mail.drain(..).filter(given_back).count(), times);
     }
@@ -212,7 +213,7 @@ fn what_was_forwarded_and_survived_its_leader_is_answered() {
     while let Some((from, to, message)) = cluster.mail.pop_front() {
         let tells_commit = matches!(&message.body, raft::Body::Append { entries, .. } if entries.is_empty());
         if !(from == leader && to == follower && tells_commit) {
-            cluster.tell(to, Event::Receive { from, message });
+            cluster.step(to, Input::Receive { from, message });
         }
     }
     assert_eq!(cluster.answer(follower, token), None);
@@ -230,7 +231,7 @@ fn a_lost_link_to_the_leader_shortens_the_wait() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.silent.insert((follower, leader));
     let token = cluster.write(follower, "x");
-    cluster.tell(follower, Event::Disconnected { peer: leader, link: Link::Peer, how: LinkLoss::Lost });
+    cluster.step(follower, Input::Disconnected { peer: leader, link: Link::Peer, how: LinkLoss::Lost });
     cluster.advance(Duration::from_millis(1100));
     assert_eq!(cluster.answer(follower, token), Some(&Answer::Refused(Refusal::ConnectionLost)));
 }
@@ -325,9 +326,9 @@ fn a_member_that_was_sent_a_snapshot_goes_on_from_the_log_however_long_it_took()
     // The entry of the leader's term is the first.
     let items = cluster.items(leader)[..held as usize - 1].to_vec();
     let machine = List { items, applied: snapshot.position, ..List::default() };
-    cluster.tell(behind, Event::SnapshotArrived { from: leader, message });
+    cluster.step(behind, Input::SnapshotArrived { from: leader, message });
     cluster.tell(behind, Event::Installed { snapshot, machine: Box::new(machine) });
-    cluster.tell(leader, Event::SnapshotSent { to: behind, delivered: true });
+    cluster.step(leader, Input::SnapshotSent { to: behind, delivered: true });
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.items(behind), cluster.items(leader));
     assert_eq!(cluster.members[&leader].leaving, [], "no further snapshot");
@@ -441,7 +442,7 @@ fn what_a_snapshot_of_a_later_leader_decided_is_not_waited_for() {
     let token = cluster.write(follower, "lost");
     let snapshot = Snapshot { position: Position::new(9, 50), configuration: Configuration::of(ids()) };
     let message = Message { term: 9, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
-    cluster.tell(follower, Event::SnapshotArrived { from: leader, message });
+    cluster.step(follower, Input::SnapshotArrived { from: leader, message });
     assert_eq!(cluster.answer(follower, token), None);
     // It may be in the snapshot or lost with its leader; the entries that could tell will never be applied here.
     let machine = List { applied: snapshot.position, ..List::default() };

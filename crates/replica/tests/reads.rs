@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, List, Look, PARTS, ids};
 use bytes::Bytes;
-use consensus::{Configuration, Instant, NodeId, Position, Role, Snapshot};
+use consensus::{Configuration, Input, Instant, NodeId, Position, Role, Snapshot};
 use raft::{Body, Message};
 use replica::{Answer, Event, Options, Refusal, Token};
 use std::time::Duration;
@@ -25,7 +25,7 @@ fn tokens(count: u64) -> impl Iterator<Item = Token> {
     (1000..1000 + count).map(Token)
 }
 
-fn looks(count: u64) -> Event<Message, List, Bytes, Look> {
+fn looks(count: u64) -> Event<List, Bytes, Look> {
     Event::Queries(tokens(count).map(|token| (token, Look::Items)).collect())
 }
 
@@ -97,8 +97,8 @@ fn a_leader_that_answers_much_still_leads() {
     while cluster.members[&leader].replica.deadline() == Instant::ZERO {
         cluster.now = cluster.now + Duration::from_millis(100);
         cluster.tell(leader, Event::Timeout);
-        for id in ids().into_iter().filter(|&id| id != leader) {
-            cluster.tell(id, Event::Timeout);
+        for id in ids() {
+            cluster.step(id, Input::Timeout);
         }
         cluster.deliver();
         assert_eq!(cluster.members[&leader].replica.status().role, Role::Leader);
@@ -142,8 +142,10 @@ fn what_was_confirmed_is_answered_by_who_leads_no_more() {
     assert_eq!(given(&cluster, leader).len(), ANSWERS_PER_TURN);
     cluster.isolate(leader);
     cluster.now = cluster.now + Duration::from_secs(3);
+    cluster.step(leader, Input::Timeout);
     cluster.tell(leader, Event::Timeout);
     cluster.now = cluster.now + Duration::from_secs(1);
+    cluster.step(leader, Input::Timeout);
     cluster.tell(leader, Event::Timeout);
     assert_ne!(cluster.members[&leader].replica.status().role, Role::Leader);
     assert!(given(&cluster, leader).iter().map(|&(_, items)| items).eq([Ok(1); 6]), "it held true when it was confirmed");
@@ -156,7 +158,7 @@ fn what_waits_while_a_snapshot_is_put_into_force_is_answered_from_the_newer_stat
     ask(&mut cluster, follower, 6);
     let snapshot = Snapshot { position: Position::new(9, 50), configuration: Configuration::of(ids()) };
     let message = Message { term: 9, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
-    cluster.tell(follower, Event::SnapshotArrived { from: leader, message });
+    cluster.step(follower, Input::SnapshotArrived { from: leader, message });
     let machine = List { items: vec!["a".into(), "b".into()], applied: snapshot.position, ..List::default() };
     cluster.tell(follower, Event::Installed { snapshot, machine: Box::new(machine) });
     cluster.tell(follower, Event::Timeout);

@@ -1,5 +1,5 @@
 //! Code shared by the servers of both products: a clock, the disk's threads and the journal, log messages about slow work, tasks
-//! that must not panic, threads for clients, process resource usage, the page that shows a cluster, and
+//! that must not panic, threads for clients and for the second loop, process resource usage, the page that shows a cluster, and
 //! links that can be cut for it.
 
 #![forbid(unsafe_code)]
@@ -13,8 +13,10 @@ pub mod leader_probe;
 pub mod page;
 pub mod panic_watch;
 pub mod process_usage;
+pub mod second_loop;
 pub mod task;
 pub mod threads;
+pub mod timer;
 
 /// Messages from many clients are small and die young; glibc's allocator keeps their memory and its locks. It is chosen here and not in the
 /// binary, whose code is not optimized: the functions that call it are compiled where it is chosen.

@@ -1,4 +1,4 @@
-//! Watches essential tasks. When one panics, the server stops, as it does when its loop or a disk thread panics.
+//! Watches essential tasks. When one panics, the server stops, as it does when one of its loops or a disk thread panics.
 //!
 //! A runtime keeps a panic to the task. That is right for a connection, whose client comes again; but nobody comes again for one that was to live
 //! as long as the server.

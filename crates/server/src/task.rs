@@ -1,7 +1,18 @@
 //! Tasks.
 
 use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinHandle;
+
+/// A loop takes at most so many messages of one queue in a turn.
+const BATCH: usize = 1024;
+
+/// Takes what a queue has for this turn of a loop. True if there is anything.
+pub fn gather<T>(queue: &mut UnboundedReceiver<T>, cx: &mut Context<'_>, batch: &mut Vec<T>) -> bool {
+    // A queue whose other ends are all gone is always ready, with nothing.
+    matches!(queue.poll_recv_many(cx, batch, BATCH), Poll::Ready(count) if count > 0)
+}
 
 /// The boxed future of a task.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;

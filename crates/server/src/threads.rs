@@ -7,7 +7,7 @@
 //! |---|---|
 //! | 1 | the server's own thread |
 //! | 2 | the server's own thread and one more |
-//! | 3 and more | all but the server's own, which is left to the protocol and the state machine |
+//! | 3 and more | all but the server's own, which is left to one of its two loops (`second_loop`) |
 
 use crate::task::Task;
 use std::io;

@@ -50,7 +50,7 @@ impl<P: SystemUnderTest> World<P> {
             // These are consequences of other faults: they show when a process dies.
             Fault::LateDelivery | Fault::LostWrites | Fault::LostRename => {}
             // These are drawn separately.
-            Fault::ClusterRecreated | Fault::Copy => {}
+            Fault::ClusterRecreated | Fault::Copy | Fault::StalledThread => {}
         }
         self.schedule_chaos();
     }

@@ -4,7 +4,7 @@ use crate::checker::SharedChecker;
 use crate::system_under_test::{CoreOutput, Decision, Message, SystemUnderTest};
 use consensus::{Configuration, Consensus, Input, Instant, Position};
 
-/// A protocol core whose every step is checked. The replica uses it like any other core.
+/// A protocol core whose every step is checked. The member uses it like any other core.
 pub(crate) struct CheckedCore<P: SystemUnderTest> {
     inner: P::Core,
     member: usize,

@@ -30,7 +30,7 @@ pub fn report(outcome: &Outcome) -> ExitCode {
 }
 
 /// Runs many seeds. Prints the violations and a closing line. Fails if an invariant was violated. Starts no new seed after
-/// `time_limit`, and gives up those that still run after twice that time.
+/// `time_limit`, and gives up those that still run after twice that time, except the first.
 pub fn run_many(seeds: RangeInclusive<u64>, time_limit: Option<Duration>, options: &SimOptions) -> ExitCode {
     let begun = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get());

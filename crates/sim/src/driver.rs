@@ -1,74 +1,112 @@
-//! Does the work of the server's driver in simulated time: feeds events to the replica, and carries out its effects in order.
+//! Does the work of the server's driver in simulated time: feeds the protocol and the replica, and carries out their effects in order.
 
 use crate::checked_core::CheckedCore;
 use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Member};
 use crate::system_under_test::{Decision, FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, Store, SystemUnderTest};
 use crate::world::{SimEvent, World, member_index};
-use consensus::{Instant, StateMachine, WallTime};
-use replica::{Answer, Effect, Event};
+use consensus::{Input, Instant, StateMachine, WallTime};
+use replica::{Answer, Effect, Event, ProtocolEffect, ProtocolEffects, ProtocolRunner};
 use std::time::Duration;
 
-/// The effects of a simulated replica.
-pub(crate) type Effects<P> = replica::Effects<CheckedCore<P>, Machine<P>>;
 /// An event for a simulated replica.
-pub(crate) type ReplicaEvent<P> =
-    Event<Message<P>, Machine<P>, <Machine<P> as StateMachine>::Request, <Machine<P> as StateMachine>::Query>;
-type ReplicaEffect<P> = Effect<Message<P>, Decision<P>, ResponseOf<P>, <Machine<P> as StateMachine>::Event>;
+pub(crate) type ReplicaEvent<P> = Event<Machine<P>, <Machine<P> as StateMachine>::Request, <Machine<P> as StateMachine>::Query>;
+type ReplicaEffect<P> = Effect<ResponseOf<P>, <Machine<P> as StateMachine>::Event>;
 
 /// So many timeouts at the same time mean that the replica is in an endless loop.
 const SPINS_MAX: u32 = 10_000;
 
 impl<P: SystemUnderTest> World<P> {
-    /// Feeds an event to a replica, and carries out its effects.
-    pub(crate) fn feed(&mut self, member: usize, event: ReplicaEvent<P>) {
-        P::before_event(self, member, &event);
+    /// Feeds an input to a member's protocol.
+    pub(crate) fn step(&mut self, member: usize, input: Input<Message<P>>) {
         if self.film.is_some()
-            && let Event::Receive { from, message } | Event::SnapshotArrived { from, message } = &event
+            && let Input::Receive { from, message } | Input::SnapshotArrived { from, message } = &input
         {
             self.film_arrival(from.0, member as u64 + 1, message);
         }
+        self.run_protocol(member, |protocol, now, effects| P::pass_to_protocol(protocol, now, input, effects));
+        self.exchange(member, false);
+    }
+
+    /// Feeds an event to a member's replica.
+    pub(crate) fn feed(&mut self, member: usize, event: ReplicaEvent<P>) {
+        self.run_replica(member, event);
+        self.exchange(member, true);
+    }
+
+    /// Lets the protocol do something, and carries out its effects. Its reports wait in their queue.
+    pub(crate) fn run_protocol(
+        &mut self,
+        member: usize,
+        work: impl FnOnce(&mut ProtocolRunner<CheckedCore<P>>, Instant, &mut ProtocolEffects<CheckedCore<P>>),
+    ) {
+        let Member { process: Some(process), clock, .. } = &mut self.members[member] else { return };
+        work(&mut process.protocol, clock.read(self.now), &mut self.protocol_effects);
+        P::after_protocol(self, member);
+        if !self.protocol_effects.is_empty() {
+            self.carry_out_protocol_effects(member);
+        }
+    }
+
+    /// Lets the replica handle an event, and carries out its effects. Its commands wait in their queue.
+    pub(crate) fn run_replica(&mut self, member: usize, event: ReplicaEvent<P>) {
+        P::before_event(self, member, &event);
         let now = self.members[member].clock.read(self.now);
         let Some(process) = &mut self.members[member].process else { return };
         let mut effects = std::mem::take(&mut self.effects);
         let wall = WallTime(now.since(Instant::ZERO));
         process.replica.handle(now, wall, event, &mut effects);
-        let incarnation = self.members[member].incarnation;
         if !P::is_intact(self, member) {
             effects.clear();
         }
         for effect in effects.drain(..) {
-            if !self.is_running(member, incarnation) {
+            if self.members[member].process.is_none() {
                 break;
             }
             self.carry_out(member, effect);
         }
         self.effects = effects;
-        self.schedule_wake(member);
-        if self.is_running(member, incarnation) {
-            P::after_event(self, member);
-        }
     }
 
     fn carry_out(&mut self, member: usize, effect: ReplicaEffect<P>) {
         match effect {
-            Effect::Persist(persist) => self.give_job(member, LogJob::Persist(persist)),
-            Effect::Send { to, message } => P::send(self, member, member_index(to), message),
-            Effect::Fetch(fetch) => self.fetch(member, &fetch),
+            Effect::Command(command) => self.process(member).queues.commands.push_back(command),
             Effect::Answer { token, answer } => self.on_answer(member, token.0, answer),
-            Effect::WriteSnapshot { snapshot, chunk } => self.write_snapshot(member, &snapshot, &chunk),
-            Effect::FinishSnapshot(snapshot) => {
+            Effect::Happened { position, events } => P::on_machine_events(self, member, position, &events),
+            Effect::HeardOfSession(note) => P::on_session_note(self, member, note),
+            Effect::Serving(serving) => P::on_serving(self, member, serving),
+            Effect::Reconfigured(_) => {}
+            Effect::Stop(why) => self.violate(Invariant::NoCrash, format!("member {} stopped: {why}", member + 1)),
+        }
+    }
+
+    fn carry_out_protocol_effects(&mut self, member: usize) {
+        let mut effects = std::mem::take(&mut self.protocol_effects);
+        for effect in effects.drain(..) {
+            if self.members[member].process.is_none() {
+                break;
+            }
+            self.carry_out_protocol_effect(member, effect);
+        }
+        self.protocol_effects = effects;
+    }
+
+    fn carry_out_protocol_effect(&mut self, member: usize, effect: ProtocolEffect<Message<P>, Decision<P>>) {
+        match effect {
+            ProtocolEffect::Report(report) => self.process(member).queues.reports.push_back(report),
+            ProtocolEffect::Persist(persist) => self.give_job(member, LogJob::Persist(persist)),
+            ProtocolEffect::Send { to, message } => P::send(self, member, member_index(to), message),
+            ProtocolEffect::Fetch(fetch) => self.fetch(member, &fetch),
+            ProtocolEffect::WriteSnapshot { snapshot, chunk } => self.write_snapshot(member, &snapshot, &chunk),
+            ProtocolEffect::FinishSnapshot(snapshot) => {
                 let latency = self.sync_latency(member);
                 self.schedule_disk_event(member, latency, DiskEvent::Publish(snapshot));
             }
-            Effect::CutLog { upto } => self.give_job(member, LogJob::Cut(upto)),
-            Effect::SendSnapshot { to, message } => P::send_snapshot(self, member, member_index(to), message),
-            Effect::InstallSnapshot { entries, .. } => self.install(member, entries),
-            Effect::Happened { position, events } => P::on_machine_events(self, member, position, &events),
-            Effect::HeardOfSession(note) => P::on_session_note(self, member, note),
-            Effect::DiscardSnapshot => P::discard_arrived(self, member),
-            Effect::Reconfigured(_) => {}
-            Effect::ChangeRole { epoch, role } => {
+            ProtocolEffect::CutLog { upto } => self.give_job(member, LogJob::Cut(upto)),
+            ProtocolEffect::SendSnapshot { to, message } => P::send_snapshot(self, member, member_index(to), message),
+            ProtocolEffect::InstallSnapshot { entries, .. } => self.install(member, entries),
+            ProtocolEffect::DiscardSnapshot => P::discard_arrived(self, member),
+            ProtocolEffect::ChangeRole { epoch, role } => {
                 if role == consensus::Role::Leader {
                     P::on_leadership(self, member, epoch);
                 }
@@ -77,12 +115,15 @@ impl<P: SystemUnderTest> World<P> {
                     format!("m{} is {role} in {} {epoch}{}", member + 1, P::EPOCH, led_by(role))
                 });
             }
-            Effect::Explain(decision) => {
+            ProtocolEffect::Explain(decision) => {
                 self.trace.note(self.now, 7, || format!("m{}: {decision}", member + 1));
             }
-            Effect::Stop(why) => self.violate(Invariant::NoCrash, format!("member {} stopped: {why}", member + 1)),
-            Effect::Connect { peer, link } => P::connect(self, member, member_index(peer), link),
-            Effect::Disconnect { peer, link } => P::disconnect(self, member, member_index(peer), link),
+            ProtocolEffect::ReplicaHangs(silence) => {
+                self.trace
+                    .note(self.now, 8, || format!("m{} hands over: its replica has not answered for {silence:?}", member + 1));
+            }
+            ProtocolEffect::Connect { peer, link } => P::connect(self, member, member_index(peer), link),
+            ProtocolEffect::Disconnect { peer, link } => P::disconnect(self, member, member_index(peer), link),
         }
     }
 
@@ -124,12 +165,13 @@ impl<P: SystemUnderTest> World<P> {
         self.members[member].wake_at = Instant::NEVER;
         let now = self.members[member].clock.read(self.now);
         let process = self.members[member].process.as_ref().expect("the process runs");
-        if process.replica.deadline() <= now {
+        let is_protocols = process.protocol.deadline() <= now;
+        if is_protocols || process.replica.deadline() <= now {
             self.members[member].spins += 1;
             if self.members[member].spins > SPINS_MAX {
                 return self.violate(Invariant::NoCrash, format!("member {} spins: its deadline never passes", member + 1));
             }
-            self.feed(member, Event::Timeout);
+            if is_protocols { self.step(member, Input::Timeout) } else { self.feed(member, Event::Timeout) }
         } else {
             self.schedule_wake(member);
         }
@@ -139,7 +181,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn schedule_wake(&mut self, member: usize) {
         let Member { process, clock, wake_at, incarnation, spins, .. } = &mut self.members[member];
         let Some(process) = process else { return };
-        let deadline = process.replica.deadline();
+        let deadline = process.deadline();
         if deadline > clock.read(self.now) {
             *spins = 0;
         }

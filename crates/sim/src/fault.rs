@@ -93,6 +93,8 @@ faults! {
     /// A member's folder is copied, and a process is started on the copy elsewhere. It connects to the other members with the
     /// member's id.
     Copy => "copy",
+    /// Messages between a member's protocol and its state machine wait, while both go on.
+    StalledThread => "stalled thread",
 }
 
 impl fmt::Display for Fault {

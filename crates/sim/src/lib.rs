@@ -49,6 +49,7 @@ mod log_thread;
 mod member;
 mod member_change;
 mod member_copy;
+mod member_queues;
 mod network;
 mod on_raft;
 mod on_zab;

@@ -6,11 +6,12 @@ use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::invariant::durable::RecoveredState;
 use crate::member::{self, LogThreadState, Process};
+use crate::member_queues::MemberQueues;
 use crate::registers::RegisterMachine;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
 use consensus::{Consensus, Instant, StateMachine};
-use replica::Replica;
+use replica::{ProtocolRunner, Replica};
 use std::collections::VecDeque;
 use std::time::Duration;
 use storage::LogSchedule;
@@ -52,9 +53,12 @@ impl<P: SystemUnderTest> World<P> {
         let core = P::new_core(self, member, &found, &mut store, &configuration, now);
         self.checker.borrow_mut().check_commit(member, core.committed());
         let checked = CheckedCore::new(core, member, self.checker.clone());
-        let replica = Replica::new(id(member), checked, machine, P::codec(), configuration, self.plan.replica.clone());
+        let protocol = ProtocolRunner::new(id(member), checked, self.plan.replica.clone());
+        let replica = Replica::new(id(member), protocol.state(), machine, P::codec(), configuration, self.plan.replica.clone());
         self.members[member].process = Some(Process {
+            protocol,
             replica,
+            queues: MemberQueues::default(),
             store,
             log_jobs: VecDeque::new(),
             log_schedule: LogSchedule::default(),
@@ -130,7 +134,7 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn update_damaged(&mut self, member: usize) {
         let it = &mut self.members[member];
         if let Some(process) = &it.process {
-            it.damaged &= P::abstains(process.replica.consensus().core());
+            it.damaged &= P::abstains(process.protocol.consensus().core());
         }
     }
 

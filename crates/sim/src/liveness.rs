@@ -389,7 +389,7 @@ impl<P: SystemUnderTest> World<P> {
             record.alive && follows && record.term == checker.members[leader].term
         };
         let serves = |&member: &usize| {
-            self.members[member].process.as_ref().is_some_and(|process| process.replica.consensus().core().serving())
+            self.members[member].process.as_ref().is_some_and(|process| process.protocol.consensus().core().serving())
         };
         core.iter().all(|member| follow(member) && serves(member)).then_some(leader)
     }

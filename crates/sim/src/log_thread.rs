@@ -7,7 +7,7 @@ use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, Store, SystemUnderTest};
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Entry, Persist, Restore, Snapshot, StateMachine, Ticket};
+use consensus::{Entry, Input, Persist, Restore, Snapshot, StateMachine, Ticket};
 use replica::Event;
 use std::time::Duration;
 use storage::LogStep;
@@ -21,7 +21,7 @@ impl<P: SystemUnderTest> World<P> {
         match event {
             DiskEvent::Wake => self.take_jobs(member),
             DiskEvent::Synced => self.finish_log_job(member),
-            DiskEvent::Fetched(reader, entries) => self.feed(member, Event::Fetched { reader, entries }),
+            DiskEvent::Fetched(reader, entries) => self.step(member, Input::Fetched { reader, entries }),
             DiskEvent::ChunkWritten(position) => {
                 if self.process(member).store.taking() == Some(position) {
                     self.feed(member, Event::SnapshotChunkWritten);
@@ -111,7 +111,7 @@ impl<P: SystemUnderTest> World<P> {
         self.trace
             .note(self.now, (member as u64) << 8 | 4 | ticket.0 << 16, || format!("m{} synced ticket {}", member + 1, ticket.0));
         self.checker.borrow_mut().synced(member, ticket);
-        self.feed(member, Event::Persisted(ticket));
+        self.step(member, Input::Persisted { ticket });
     }
 
     /// The replica installs the snapshot that arrived. The thread does that after all earlier writes.
@@ -124,6 +124,11 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     fn end_install(&mut self, member: usize) {
+        // The checker follows one machine at a time, so the old one is done before the new one is made.
+        self.take_reports(member);
+        if self.members[member].process.is_none() {
+            return;
+        }
         let Some(LogJob::Install(arrived, entries)) = self.process(member).log_jobs.pop_front() else {
             unreachable!("the install job is still the first")
         };

@@ -3,9 +3,10 @@
 use crate::checked_core::CheckedCore;
 use crate::clock::Clock;
 use crate::disk::SimDisk;
+use crate::member_queues::MemberQueues;
 use crate::system_under_test::{ArrivedSnapshot, Machine, SystemUnderTest};
 use consensus::{Chance, Entry, Instant, Position, Reader, Snapshot, Ticket};
-use replica::Replica;
+use replica::{ProtocolRunner, Replica};
 use std::collections::VecDeque;
 use std::time::Duration;
 use storage::LogSchedule;
@@ -63,9 +64,11 @@ pub(crate) enum RestartPolicy {
     StayDown,
 }
 
-/// A running process: the replica and its storage, as in the server.
+/// A running process: the protocol, the replica and their storage, as in the server.
 pub(crate) struct Process<P: SystemUnderTest> {
-    pub(crate) replica: Replica<CheckedCore<P>, Machine<P>, P::Codec>,
+    pub(crate) protocol: ProtocolRunner<CheckedCore<P>>,
+    pub(crate) replica: Replica<Machine<P>, P::Codec>,
+    pub(crate) queues: MemberQueues,
     pub(crate) store: P::Store,
     /// Jobs that the log's thread has not taken yet.
     pub(crate) log_jobs: VecDeque<LogJob<P>>,
@@ -75,6 +78,13 @@ pub(crate) struct Process<P: SystemUnderTest> {
     pub(crate) log_thread: LogThreadState,
     /// A snapshot that has arrived, and that the replica has not accepted or refused yet.
     pub(crate) arrived_snapshot: Option<ArrivedSnapshot<P>>,
+}
+
+impl<P: SystemUnderTest> Process<P> {
+    /// When the first of its timers fires.
+    pub(crate) fn deadline(&self) -> Instant {
+        self.protocol.deadline().min(self.replica.deadline())
+    }
 }
 
 /// A job for the log's thread. Jobs are done in order.

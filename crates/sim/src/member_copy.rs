@@ -11,7 +11,6 @@ use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
 use crate::world::{Phase, SimEvent, World, id, member_index};
 use consensus::{Chance, Consensus, Input, Instant, Link, LinkLoss, Output};
-use replica::Event;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -104,7 +103,7 @@ impl<P: SystemUnderTest> World<P> {
             CopyEvent::Start => self.begin_copy(),
             CopyEvent::LinkLost { member, of, incarnation } => {
                 if self.is_running(member, incarnation) {
-                    self.feed(member, Event::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
+                    self.step(member, Input::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
                 }
             }
             _ if self.copies.running.is_none() || self.copies.incarnation != incarnation => {}
@@ -264,7 +263,7 @@ impl<P: SystemUnderTest> World<P> {
             copy.accepted_by[member] = Some(incarnation);
         }
         self.schedule_copy_event(DELAY, CopyEvent::Receive(Input::Connected { peer: id(member), link: P::LINK, incarnation }));
-        self.feed(member, Event::Connected { peer: id(of), link: P::LINK, incarnation: self.copies.incarnation });
+        self.step(member, Input::Connected { peer: id(of), link: P::LINK, incarnation: self.copies.incarnation });
     }
 
     fn on_copy_sends(&mut self, to: usize, message: Message<P>) {
@@ -273,7 +272,7 @@ impl<P: SystemUnderTest> World<P> {
         let overheard = to != of && P::hears_without_link(self, to, of, &copy.core, &message);
         self.copies.running = Some(copy);
         if overheard || self.is_linked_to_copy(to, of) {
-            self.feed(to, Event::Receive { from: id(of), message });
+            self.step(to, Input::Receive { from: id(of), message });
         }
     }
 
@@ -301,6 +300,6 @@ impl<P: SystemUnderTest> World<P> {
             DELAY,
             CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost }),
         );
-        self.feed(member, Event::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
+        self.step(member, Input::Disconnected { peer: id(of), link: P::LINK, how: LinkLoss::Lost });
     }
 }

@@ -25,6 +25,8 @@ pub struct SimOptions {
     pub film_after: Option<u64>,
     /// Whether the log changes who is a member of the running cluster (Raft, Zab). If nothing is said, in some of the seeds.
     pub member_changes: Option<bool>,
+    /// Whether each member's protocol and state machine have a thread each. `None`: the seed decides.
+    pub two_threads: Option<bool>,
     /// When to give up, by the clock of this machine: a few seeds take minutes.
     pub give_up_at: Option<std::time::Instant>,
     /// The known bug to put back.
@@ -45,6 +47,7 @@ impl SimOptions {
             trace: false,
             film_after: None,
             member_changes: None,
+            two_threads: None,
             give_up_at: None,
             #[cfg(feature = "mutants")]
             mutant: None,
@@ -81,6 +84,8 @@ pub enum Mutant {
     ForwardTwice,
     /// A command that a leader issued because of a timer is forwarded to the next leader.
     ForwardDue,
+    /// What a state machine prepared under one leadership is proposed under a later one.
+    IgnoresLeadership,
     /// A bug in the housekeeping of an etcd member.
     Etcd(etcd_member::Mutant),
     /// Values are read for answers that contain none.

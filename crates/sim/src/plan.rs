@@ -69,7 +69,8 @@ pub(crate) struct WorkloadOptions {
 }
 
 /// Faults that a plan never switches on: they follow from others, come after the chaos, or are drawn separately.
-const NEVER_SWITCHED_ON: &[Fault] = &[Fault::LostWrites, Fault::LostRename, Fault::ClusterRecreated, Fault::Copy];
+const NEVER_SWITCHED_ON: &[Fault] =
+    &[Fault::LostWrites, Fault::LostRename, Fault::ClusterRecreated, Fault::Copy, Fault::StalledThread];
 
 impl<P: SystemUnderTest> Plan<P> {
     pub(crate) fn new(options: &SimOptions, chance: &mut Chance) -> Plan<P> {
@@ -171,6 +172,7 @@ fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Option
         mutant: match options.mutant {
             Some(crate::options::Mutant::ForwardTwice) => Some(replica::Mutant::ForwardTwice),
             Some(crate::options::Mutant::ForwardDue) => Some(replica::Mutant::ForwardDue),
+            Some(crate::options::Mutant::IgnoresLeadership) => Some(replica::Mutant::IgnoresLeadership),
             _ => None,
         },
         ..replica::Options::default()

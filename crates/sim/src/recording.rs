@@ -142,7 +142,7 @@ impl<P: SystemUnderTest> World<P> {
             synced: (at as u64) < record.synced,
             committed: (at as u64) < record.commit,
         });
-        let deadline = it.process.as_ref().filter(|_| !it.paused).map(|process| process.replica.deadline());
+        let deadline = it.process.as_ref().filter(|_| !it.paused).map(|process| process.deadline());
         let timer = deadline
             .filter(|deadline| *deadline < Instant::NEVER)
             .map(|deadline| milliseconds(deadline.since(it.clock.read(self.now))));

@@ -127,7 +127,7 @@ pub fn search(
         let (sender, outcomes) = mpsc::channel();
         for _ in 0..threads.max(1) {
             let (sender, next) = (sender.clone(), &next);
-            let end = *seeds.end();
+            let (first, end) = (*seeds.start(), *seeds.end());
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -135,8 +135,10 @@ pub fn search(
                         return;
                     }
                     let begun = Stopwatch::start();
-                    let outcome = run(&SimOptions { seed, ..options.clone() });
-                    if is_late(options.give_up_at) && outcome.violation.is_none() {
+                    // A search that ends no seed would say nothing.
+                    let give_up_at = options.give_up_at.filter(|_| seed != first);
+                    let outcome = run(&SimOptions { seed, give_up_at, ..options.clone() });
+                    if is_late(give_up_at) && outcome.violation.is_none() {
                         // It may not have come to its end.
                         return;
                     }

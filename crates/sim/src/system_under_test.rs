@@ -3,6 +3,7 @@
 //! All else is shared by the protocols and is in the other modules: time, disks, processes, clients, most faults and most
 //! invariants. The two implementations are [`crate::on_raft`] and [`crate::on_zab`].
 
+use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
 use crate::fault::Fault;
 use crate::history::EntryRecord;
@@ -17,7 +18,7 @@ use consensus::{
     Chance, Configuration, Consensus, Entry, Fetch, Input, Instant, Link, NodeId, Output, Persist, Position, Promise,
     SessionNote, SmallMap, Snapshot, StateMachine,
 };
-use replica::Answer;
+use replica::{Answer, ProtocolEffects, ProtocolRunner};
 use std::fmt;
 use std::time::Duration;
 
@@ -205,13 +206,26 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn start_clients(_world: &mut World<Self>) {}
     /// A replica is about to handle an event.
     fn before_event(_world: &mut World<Self>, _member: usize, _event: &crate::driver::ReplicaEvent<Self>) {}
+    /// Gives a member's protocol an input, as its server does.
+    fn pass_to_protocol(
+        protocol: &mut ProtocolRunner<CheckedCore<Self>>,
+        now: Instant,
+        input: Input<Message<Self>>,
+        effects: &mut ProtocolEffects<CheckedCore<Self>>,
+    ) {
+        protocol.handle(now, input, effects);
+    }
     /// A member has answered a client. Tokens from [`FIRST_CLIENT_TOKEN`] on belong to these clients.
     fn answer_client(_world: &mut World<Self>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Self>>) {}
     /// A state machine has reported events, for example for watches.
     fn on_machine_events(_world: &mut World<Self>, _member: usize, _position: Position, _events: &[EventOf<Self>]) {}
+    /// A member serves clients from now on, or not any more.
+    fn on_serving(_world: &mut World<Self>, _member: usize, _serving: bool) {}
     /// A member has received a note about a session.
     fn on_session_note(_world: &mut World<Self>, _member: usize, _note: SessionNote) {}
 
+    /// The protocol has done something, and its effects are not carried out yet.
+    fn after_protocol(_world: &mut World<Self>, _member: usize) {}
     /// Called after a replica has handled an event: whether its state machine is intact. False if the process has ended because
     /// its data could not be read.
     fn is_intact(_world: &mut World<Self>, _member: usize) -> bool {

@@ -1,5 +1,6 @@
 //! The simulated world: the members, the network, the clients and the time.
 
+use crate::checked_core::CheckedCore;
 use crate::checker::{Checker, SharedChecker};
 use crate::compound_faults::CompoundFault;
 use crate::event_queue::EventQueue;
@@ -7,11 +8,12 @@ use crate::fault::{Fault, FaultCounts};
 use crate::invariant::{Invariant, Violation};
 use crate::member::{DiskEvent, Member, RestartPolicy};
 use crate::member_copy::{CopyEvent, MemberCopies};
+use crate::member_queues::{MemberHalf, draw_threads};
 use crate::network::Network;
 use crate::options::{SimOptions, is_late};
 use crate::plan::Plan;
 use crate::recording::Recording;
-use crate::system_under_test::{LinkEvent, SystemUnderTest};
+use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::topology::BlockedPaths;
 use crate::trace::Trace;
 use crate::workload::{ClientCall, Workload};
@@ -47,7 +49,10 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) copies: MemberCopies<P>,
     pub(crate) phase: Phase,
     /// Reused for every event.
-    pub(crate) effects: crate::driver::Effects<P>,
+    pub(crate) effects: replica::Effects<Machine<P>>,
+    pub(crate) protocol_effects: replica::ProtocolEffects<CheckedCore<P>>,
+    /// `Some` if each member's protocol and replica have a thread each.
+    pub(crate) thread_delays: Option<Chance>,
     /// Members whose disks were wiped or damaged. They are always a minority.
     pub(crate) damaged_members: Vec<usize>,
     /// The register clients have stopped.
@@ -75,6 +80,8 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     Start { member: usize },
     /// The timer of a process fires.
     Wake { member: usize, incarnation: u64 },
+    /// One half of a process takes its messages from the other, unless it is stalled.
+    ThreadWakes { member: usize, incarnation: u64, half: MemberHalf, stalled_until: Instant },
     /// An event on a link.
     Link(P::LinkEvent),
     /// A disk operation of a process has ended.
@@ -142,6 +149,8 @@ impl<P: SystemUnderTest> World<P> {
             copies: MemberCopies::new(options.seed),
             phase: Phase::Chaos,
             effects: Vec::new(),
+            protocol_effects: Vec::new(),
+            thread_delays: draw_threads(options.seed, options.two_threads),
             damaged_members: Vec::new(),
             clients_stopped: false,
             next_transfer_token: u64::MAX,
@@ -154,7 +163,8 @@ impl<P: SystemUnderTest> World<P> {
     fn begin(&mut self) {
         let Plan { enabled, members, config, .. } = &self.plan;
         let copied = self.copies.draw();
-        let names: Vec<&str> = enabled.iter().chain(copied.then_some(&Fault::Copy)).map(|fault| fault.name()).collect();
+        let others = [copied.then_some(&Fault::Copy), self.thread_delays.is_some().then_some(&Fault::StalledThread)];
+        let names: Vec<&str> = enabled.iter().chain(others.into_iter().flatten()).map(|fault| fault.name()).collect();
         let line = format!("{members} members; {}; what may go wrong: {}", P::describe_config(config), names.join(", "));
         self.trace.note(self.now, 0, || line);
         for member in 0..self.members.len() {
@@ -204,6 +214,9 @@ impl<P: SystemUnderTest> World<P> {
         match event {
             SimEvent::Start { member } => self.start(member),
             SimEvent::Wake { member, incarnation } => self.on_wake(member, incarnation),
+            SimEvent::ThreadWakes { member, incarnation, half, stalled_until } => {
+                self.on_thread_wakes(member, incarnation, half, stalled_until)
+            }
             SimEvent::Link(link_event) => P::on_link_event(self, link_event),
             SimEvent::Disk { member, incarnation, event } => self.on_disk(member, incarnation, event),
             SimEvent::ClientActs { client } => self.on_client(client),
@@ -268,7 +281,10 @@ impl<P: SystemUnderTest> SimEvent<P> {
     /// The member whose process must run for this event. While it is paused, the event waits.
     fn process(&self) -> Option<usize> {
         match self {
-            SimEvent::Wake { member, .. } | SimEvent::Disk { member, .. } | SimEvent::CallsArrive { member, .. } => Some(*member),
+            SimEvent::Wake { member, .. }
+            | SimEvent::ThreadWakes { member, .. }
+            | SimEvent::Disk { member, .. }
+            | SimEvent::CallsArrive { member, .. } => Some(*member),
             SimEvent::Link(link_event) => link_event.process(),
             SimEvent::Copy { event, .. } => event.process(),
             SimEvent::Start { .. }

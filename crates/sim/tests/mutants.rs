@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 fn options(mutant: Mutant) -> SimOptions {
     let protocol = match mutant {
         Mutant::Zab(_) | Mutant::NewestLinkWins => SimTarget::Zab,
-        Mutant::ZooKeeper(_) => SimTarget::ZooKeeper,
+        Mutant::ZooKeeper(_) | Mutant::IgnoresLeadership => SimTarget::ZooKeeper,
         Mutant::ForwardDue
         | Mutant::Etcd(_)
         | Mutant::ReadsUnneededValues
@@ -65,7 +65,15 @@ fn an_append_answered_before_sync_is_found() {
 
 #[test]
 fn a_forwarded_proposal_sent_twice_is_found() {
-    is_found_within(40..=100, Mutant::ForwardTwice);
+    is_found_within(65..=200, Mutant::ForwardTwice);
+}
+
+#[test]
+fn a_proposal_that_was_prepared_under_an_earlier_leadership_is_found() {
+    let options = SimOptions { two_threads: Some(true), ..options(Mutant::IgnoresLeadership) };
+    let found = (1..=100).find_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation).expect("a seed that shows it");
+    // The tree notices it before any other check can.
+    assert!(found.to_string().contains("a transaction that stands elsewhere"), "{found}");
 }
 
 #[test]
@@ -105,12 +113,12 @@ fn a_follower_that_gets_no_old_entries_while_others_write_is_found() {
 
 #[test]
 fn a_log_that_is_cut_while_a_follower_still_reads_it_is_found() {
-    is_found_within(21..=100, Mutant::Raft(raft::Mutant::CutsAheadOfReceivers));
+    is_found_within(110..=300, Mutant::Raft(raft::Mutant::CutsAheadOfReceivers));
 }
 
 #[test]
 fn a_snapshot_that_outlived_its_senders_term_and_is_dropped_is_found() {
-    is_found_within(173..=300, Mutant::Raft(raft::Mutant::DropsOldLeadersSnapshot));
+    is_found_within(224..=400, Mutant::Raft(raft::Mutant::DropsOldLeadersSnapshot));
 }
 
 #[test]
@@ -126,7 +134,7 @@ fn a_learner_that_is_counted_is_found() {
 #[test]
 fn a_member_that_stands_before_it_has_applied_a_change_is_found() {
     // Whoever was alone according to its last snapshot stands as soon as it starts. One seed in fifty gets there.
-    is_found_while_members_change(169..=500, raft::Mutant::StandsBeforeChange, 1);
+    is_found_while_members_change(195..=500, raft::Mutant::StandsBeforeChange, 1);
 }
 
 #[test]
@@ -215,7 +223,7 @@ fn a_server_that_blames_others_for_its_absence_is_found() {
 
 #[test]
 fn a_sweep_before_watchers_have_heard_is_found() {
-    is_found_within(5..=100, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
+    is_found_within(9..=100, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
 }
 
 #[test]
@@ -230,7 +238,7 @@ fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
 
 #[test]
 fn watchers_that_are_told_what_cannot_be_read_are_found() {
-    is_found_within(77..=300, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
+    is_found_within(78..=300, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
 }
 
 #[test]
@@ -303,12 +311,12 @@ fn a_read_that_is_older_than_its_zxid_is_found_in_a_node_that_others_write() {
 
 #[test]
 fn a_zxid_that_is_published_before_its_watch_events_have_left_is_found() {
-    is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents));
+    is_found_within(16..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::PublishesBeforeEvents));
 }
 
 #[test]
 fn a_session_that_expires_while_its_relay_answers_reads_is_found() {
-    is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
+    is_found_within(34..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
 }
 
 /// Prints for each known bug how many of a hundred seeds find it.

@@ -104,6 +104,12 @@ fn the_same_seed_tells_the_same_story() {
 }
 
 #[test]
+fn a_search_that_has_no_time_left_still_ends_its_first_seed() {
+    let options = SimOptions { give_up_at: Some(std::time::Instant::now()), ..short(1) };
+    assert_eq!(search(1..=4, &options, 2, |_| true).seeds, 1);
+}
+
+#[test]
 #[ignore = "takes a minute; run it optimized"]
 fn seeds_reach_what_they_are_for() {
     // TCP neither loses, duplicates nor reorders data, and ZooKeeper's log cannot detect damage at its end.

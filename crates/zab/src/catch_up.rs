@@ -315,6 +315,7 @@ impl Zab {
         if following.stage == Stage::Serving {
             let touched = core::mem::take(&mut self.touched).into_iter().collect();
             self.send(following.leader, Packet::Ping { last, touched });
+            self.pinged = Some(last);
             self.ping_observers();
         }
     }

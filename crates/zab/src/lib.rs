@@ -247,6 +247,8 @@ pub struct Zab {
     installing: Option<Position>,
     /// Sessions to tell the leader of with the next answer to a ping, and their time-outs.
     touched: BTreeMap<i64, i32>,
+    /// The position in the last ping, until sessions were sent after its answer.
+    pinged: Option<Position>,
 
     /// Epoch and role as they were last shown.
     shown: (u64, consensus::Role),
@@ -313,6 +315,7 @@ impl Zab {
             sending: SmallSet::new(),
             installing: None,
             touched: BTreeMap::new(),
+            pinged: None,
             // What a replica believes of a protocol that has said nothing.
             shown: (accepted, consensus::Role::Follower { leader: None }),
             outbox: Vec::new(),

@@ -121,6 +121,7 @@ impl Zab {
         }
         self.disk.forget(leader);
         self.touched.clear();
+        self.pinged = None;
     }
 
     /// Gives leadership up (`Leader.shutdown`).

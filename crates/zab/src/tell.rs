@@ -36,8 +36,13 @@ impl Zab {
                     self.send(leader, Packet::Request(request));
                 }
             }
-            // They travel with the answer to the next ping (`LearnerSessionTracker.snapshot`).
-            SideMessage::Sessions(SessionNote::Touched(sessions)) => self.touched.extend(sessions),
+            // They travel with the answer to the next ping (`LearnerSessionTracker.snapshot`). A driver that keeps its sessions on another
+            // thread collects them after the ping is answered. So the first that come then go in a second answer: a leader takes any number
+            // (`LearnerHandler.run`).
+            SideMessage::Sessions(SessionNote::Touched(touched)) => match self.pinged.take() {
+                Some(last) => self.send(leader, Packet::Ping { last, touched }),
+                None => self.touched.extend(touched),
+            },
             SideMessage::Sessions(note @ SessionNote::Revalidate { session, .. }) => {
                 if let RoleState::Following(following) = &mut self.is {
                     following.hosted.ask(session, None);

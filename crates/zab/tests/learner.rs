@@ -316,6 +316,12 @@ fn pings_are_answered_with_the_sessions_heard_from() {
     assert_eq!(single.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000), (9, 6_000)] }]);
     single.hear(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     assert_eq!(single.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![] }]);
+
+    // A driver collects its sessions after the answer has left.
+    single.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000)]) });
+    assert_eq!(single.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000)] }]);
+    single.step(Input::Tell { to: leader, note: touched(vec![(9, 6_000)]) });
+    assert_eq!(single.packets(3), [], "a ping gets two answers at most");
 }
 
 #[test]

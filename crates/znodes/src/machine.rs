@@ -31,7 +31,7 @@ impl StateMachine for Tree {
     fn abandon(&mut self) {
         self.outlook = PendingChanges::new(self.settings.hash_seed);
         self.leading = None;
-        self.servers = None;
+        (self.servers, self.prepared_reconfig) = (None, Position::ZERO);
     }
 
     fn apply(&mut self, position: Position, command: Txn, events: &mut Vec<Event>) -> Response {

@@ -274,7 +274,7 @@ impl Tree {
         }
         self.check_session(asking)?;
         let Some(servers) = &self.servers else { return Err(ErrorCode::ReconfigDisabled) };
-        if servers.is_changing {
+        if servers.is_changing || servers.version < self.prepared_reconfig {
             return Err(ErrorCode::ReconfigInProgress);
         }
         if ask.from_version != -1 && ask.from_version != servers.version.zxid() as i64 {
@@ -290,9 +290,7 @@ impl Tree {
         let change = Change::SetData { path: CONFIG.to_string(), data: Some(list.into()), version: -1 };
         self.check_size(&change)?;
         self.expect(asking, Some(before), node);
-        if let Some(servers) = &mut self.servers {
-            servers.is_changing = true;
-        }
+        self.prepared_reconfig = asking.position;
         Ok((Kind::RECONFIG, change))
     }
 

@@ -46,6 +46,8 @@ pub struct Tree {
     pub(crate) leading: Option<LeaderState>,
     /// What the leader's server says of the ensemble.
     pub(crate) servers: Option<EnsembleState>,
+    /// The last reconfig that this leader has prepared. `servers` may be older, and know nothing of it.
+    pub(crate) prepared_reconfig: Position,
     /// How many requests of the leader's own there were.
     pub(crate) own_requests: i32,
     /// The latest transaction that created any of the nodes that were restored: later than `applied` in a fuzzy snapshot.
@@ -101,6 +103,7 @@ impl Tree {
             outlook: PendingChanges::new(seed),
             leading: None,
             servers: None,
+            prepared_reconfig: Position::ZERO,
             own_requests: 0,
             horizon: 0,
             walks: Vec::new(),

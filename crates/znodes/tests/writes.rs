@@ -14,6 +14,28 @@ fn leader() -> Leader {
 }
 
 #[test]
+fn a_second_reconfig_waits_for_the_first_though_the_protocol_has_not_heard_of_that_yet() {
+    let mut leader = Leader::new(Settings { skip_acl: true, ..Settings::default() });
+    let reconfig = |leader: &mut Leader, version| {
+        let (list, in_step) = (bytes::Bytes::new(), [ME].into());
+        let change = |_: &_, _: &_, _| Ok("a list".to_owned());
+        leader.tree.show_servers(Some(znodes::EnsembleState {
+            list,
+            version,
+            is_changing: false,
+            in_step,
+            voters_min: 1,
+            change,
+        }));
+        leader.ask(Op::Reconfig(znodes::Reconfig { joining: None, leaving: None, members: None, from_version: -1 })).err()
+    };
+    let first = leader.next;
+    assert_eq!(reconfig(&mut leader, consensus::Position::ZERO), None);
+    assert_eq!(reconfig(&mut leader, consensus::Position::ZERO), Some(ErrorCode::ReconfigInProgress));
+    assert_eq!(reconfig(&mut leader, first), None);
+}
+
+#[test]
 fn a_fresh_tree_is_javas() {
     let tree = Tree::new(Settings::default());
     assert_eq!(tree.digest(), 1_371_985_504);

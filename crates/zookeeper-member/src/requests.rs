@@ -30,7 +30,7 @@ impl QueuedReplicaRequests {
     }
 
     /// The same as events: writes that were asked for together are proposed together, questions are confirmed together.
-    pub fn into_events<M, Machine>(self) -> impl Iterator<Item = Event<M, Machine, Request, Query>> {
+    pub fn into_events<Machine>(self) -> impl Iterator<Item = Event<Machine, Request, Query>> {
         let QueuedReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));
         let queries = (!queries.is_empty()).then(|| Event::Queries(queries));

@@ -9,13 +9,16 @@
 //!                                                  they arose; then waiting reads are answered, and requests go on
 //! ```
 //!
+//! The clients' requests are the first events of a turn. They were taken while the server served, and must not reach a later leader if that
+//! has ended since. The protocol gets its inputs through [`pass_to_protocol`].
+//!
 //! An event may advance the tree before the results of the previous event were sent. So the tree is not read until all results are sent;
 //! otherwise a client could see a change before its watch event. No client input is handled between the first event of a turn and its end.
 
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
-use consensus::{Instant, Position, Role, SessionNote};
-use replica::{Event, Token};
+use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
+use replica::{Event, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolRunner, Token};
 use zab::{Message, Packet};
 
 /// Room for so much news is kept from turn to turn.
@@ -29,11 +32,32 @@ pub(crate) enum TurnOutputForClients {
     ServesNoMore,
 }
 
+/// Gives the protocol an input from the network, the disk or the clock.
+pub fn pass_to_protocol<C: Consensus<Message = Message>>(
+    protocol: &mut ProtocolRunner<C>,
+    now: Instant,
+    input: Input<Message>,
+    effects: &mut ProtocolEffects<C>,
+) {
+    let leads = protocol.role() == Role::Leader;
+    match input {
+        // A Java learner expects the answer between the commits of the writes that it sent before and after (`CommitProcessor.run`).
+        Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) } if leads => {
+            protocol.receive_in_order(from, message, effects);
+        }
+        Input::Receive { message: Message::Packet(Packet::Ping { .. }), .. } if !leads => {
+            protocol.handle(now, input, effects);
+            effects.push(ProtocolEffect::Report(ProtocolReport::Pinged));
+        }
+        _ => protocol.handle(now, input, effects),
+    }
+}
+
 /// Whether the leader is to hear of this server's clients [before](Connections::before) this event.
-pub fn wants_signs_of_life<Machine, Request, Query>(event: &Event<Message, Machine, Request, Query>, role: Role) -> bool {
+pub fn wants_signs_of_life<Machine, Request, Query>(event: &Event<Machine, Request, Query>, role: Role) -> bool {
     match event {
-        Event::Timeout => role == Role::Leader,
-        Event::Receive { message: Message::Packet(Packet::Ping { .. }), .. } => role != Role::Leader,
+        Event::Timeout | Event::Report(ProtocolReport::TimersChecked) => role == Role::Leader,
+        Event::Report(ProtocolReport::Pinged) => role != Role::Leader,
         _ => false,
     }
 }
@@ -44,7 +68,7 @@ impl Connections {
     /// counts from its arrival.
     pub fn before<Machine, Request, Query>(
         &mut self,
-        event: &Event<Message, Machine, Request, Query>,
+        event: &Event<Machine, Request, Query>,
         role: Role,
         now: Instant,
     ) -> Option<SessionNote> {

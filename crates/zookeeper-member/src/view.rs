@@ -1,8 +1,8 @@
 //! The view of the server that is used to answer clients.
 
-use consensus::{Instant, Position, StateMachine};
+use consensus::{Instant, Position, Role};
 use core::cell::Cell;
-use zab::Zab;
+use replica::Status;
 use znodes::Tree;
 
 /// The server's state at one moment. Nothing is written while the view exists.
@@ -24,16 +24,16 @@ pub struct ServerView<'a> {
 
 impl<'a> ServerView<'a> {
     /// The view after all results of a turn were sent to clients: see [`crate::turn`]. `alone`: the server is standalone.
-    pub fn new(tree: &'a Tree, protocol: &Zab, alone: bool, serving: bool, now: Instant) -> ServerView<'a> {
-        let told = last_told(tree.applied(), protocol, alone);
+    pub fn new(tree: &'a Tree, status: &Status, alone: bool, serving: bool, now: Instant) -> ServerView<'a> {
+        let told = last_told(status, alone, serving);
         // A serving server has everything that was committed before its leader's epoch. So it has all that (epoch, 0) stands for, which is
         // the zxid that the leader reports.
-        let epoch = if alone || !serving { 0 } else { protocol.current_epoch() };
+        let epoch = if alone || !serving { 0 } else { status.epoch };
         ServerView {
             tree,
             zxid: told.zxid() as i64,
             zxid_max: told.max(Position::new(epoch, 0)).zxid() as i64,
-            led: led(protocol, alone),
+            led: led(status, alone, serving),
             now,
             serving,
             read_only: false,
@@ -49,12 +49,12 @@ impl<'a> ServerView<'a> {
 
 /// The last transaction, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that epoch,
 /// which is no transaction (Java: `Leader.startZkServer`). Its followers report what they hold.
-pub fn last_told(applied: Position, protocol: &Zab, alone: bool) -> Position {
-    applied.max(led(protocol, alone))
+pub fn last_told(status: &Status, alone: bool, serving: bool) -> Position {
+    status.applied.max(led(status, alone, serving))
 }
 
-fn led(protocol: &Zab, alone: bool) -> Position {
-    protocol.established().filter(|_| !alone).map_or(Position::ZERO, |epoch| Position::new(epoch, 0))
+fn led(status: &Status, alone: bool, serving: bool) -> Position {
+    if status.role == Role::Leader && serving && !alone { Position::new(status.epoch, 0) } else { Position::ZERO }
 }
 
 /// Bytes of answers that are made at one moment, for all clients together, before everything else on this thread has its turn.

@@ -1,9 +1,9 @@
-//! Builds a replica from the state recovered from disk.
+//! Builds a member's protocol and replica from the state recovered from disk.
 
 use super::codec::ZooKeeperCodec;
 use super::config::Config;
 use super::disk::TreeLoader;
-use super::engine::{Protocol, Replica, Tree};
+use super::engine::{Protocol, ProtocolRunner, Replica, Tree};
 use super::error::FatalError;
 use super::lists::ServerLists;
 use super::reconfig::reconfiguration;
@@ -68,8 +68,14 @@ pub(crate) fn tree(store: &Store, restorer: &TreeLoader) -> Result<Tree, FatalEr
     }
 }
 
-/// The replica that goes on from there.
-pub(crate) fn replica(config: &Config, lists: &ServerLists, recovered: Recovered, tree: Tree, clock: Clock) -> Replica {
+/// The two halves of the member that goes on from there.
+pub(crate) fn member(
+    config: &Config,
+    lists: &ServerLists,
+    recovered: Recovered,
+    tree: Tree,
+    clock: Clock,
+) -> (ProtocolRunner, Replica) {
     let configuration = config.configuration();
     let settings = zab::Config {
         tick: config.tick,
@@ -103,6 +109,8 @@ pub(crate) fn replica(config: &Config, lists: &ServerLists, recovered: Recovered
         // server stops serving.
         request_timeout: config.max_session_timeout,
         lost_link_timeout: config.sync_timeout(),
+        // The followers tell of their clients with each ping.
+        stall_timeout: config.tick / 2,
         snapshot_entries: spread(config.snap_count, &mut chance).max(1),
         snapshot_bytes: spread(config.snap_bytes, &mut chance).max(1),
         ..Options::default()
@@ -110,12 +118,8 @@ pub(crate) fn replica(config: &Config, lists: &ServerLists, recovered: Recovered
     let mut observing = zab::ObserverConfig::default();
     (observing.masters, observing.reconnect_delay) = (config.observer_master_port.is_some(), config.observer_reconnect_delay);
     let protocol = Protocol::new(settings, recovered, unforeseen(), clock.now()).with_observing(observing);
-    Replica::new(
-        config.me(),
-        protocol,
-        tree,
-        ZooKeeperCodec::new(config.length_max(), config.close_session_txn),
-        configuration,
-        options,
-    )
+    let protocol = ProtocolRunner::new(config.me(), protocol, options.clone());
+    let codec = ZooKeeperCodec::new(config.length_max(), config.close_session_txn);
+    let replica = Replica::new(config.me(), protocol.state(), tree, codec, configuration, options);
+    (protocol, replica)
 }

@@ -122,7 +122,7 @@ impl Clients {
     /// All that is known by numbers, for `tell` to write down.
     pub(crate) fn seen<T>(&self, tell: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
         let gauges = words::gauges(self);
-        let (connections, of_member) = (self.connections.borrow(), self.core.metrics.borrow());
+        let (connections, of_member) = (self.connections.borrow(), self.core.metrics());
         tell(&MetricsInput { gauges, of_clients: connections.counters(), of_member: &of_member })
     }
 
@@ -165,7 +165,7 @@ impl Clients {
 
     /// `srst`.
     pub(crate) fn reset(&self) {
-        self.core.metrics.replace(MemberCounters::default());
+        *self.core.metrics() = MemberCounters::default();
         self.connections.borrow_mut().reset_counters();
     }
 
@@ -234,9 +234,9 @@ impl Clients {
             return;
         }
         {
-            let (tree, protocol) = (self.core.tree(), self.core.protocol());
+            let (tree, status) = (self.core.tree(), self.core.replica.borrow().status());
             let (alone, now) = (self.core.config().is_standalone(), self.core.clock().now());
-            let view = ServerView::new(&tree, &protocol, alone, self.serves_clients(), now);
+            let view = ServerView::new(&tree, &status, alone, self.serves_clients(), now);
             let view = if self.is_read_only() { view.read_only() } else { view };
             act(&mut self.connections.borrow_mut(), &view);
         }

@@ -58,7 +58,7 @@ pub struct Config {
     pub max_client_connections: u32,
     /// `maxCnxns`: connections in all; 0: as many as this process may open files.
     pub max_connections: u32,
-    /// `threads`: how many threads serve clients and run the replica.
+    /// `threads`: how many threads serve clients. With more than one, the protocol has its own as well.
     pub threads: NonZeroUsize,
     /// `globalOutstandingLimit`: so many requests of clients may wait for an answer.
     pub outstanding_max: usize,

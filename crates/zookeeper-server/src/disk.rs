@@ -41,7 +41,7 @@ pub(crate) enum DiskEvent {
     },
     /// Old entries.
     Fetched { reader: Reader, entries: Vec<Entry> },
-    /// The last piece of the snapshot being taken was written.
+    /// A piece of the snapshot was written.
     ChunkWritten,
     /// The snapshot being taken is durable.
     Saved(DurableSnapshot),
@@ -51,7 +51,7 @@ pub(crate) enum DiskEvent {
     Failed(FatalError),
 }
 
-/// Tells the loop why a thread of the disk ended before its time.
+/// Tells the protocol's loop why a thread of the disk ended before its time.
 fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
         let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));

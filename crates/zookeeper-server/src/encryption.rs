@@ -28,12 +28,12 @@ pub(crate) enum ClientStream {
 pub struct PeerTls {
     acceptor: Acceptor,
     connector: Connector,
-    how: PeerTlsUse,
+    how: PeerTlsOptions,
 }
 
 /// Which connections between servers use TLS, and whether host names are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PeerTlsUse {
+pub struct PeerTlsOptions {
     /// `sslQuorum`: this server calls others so.
     pub calls: bool,
     /// `portUnification`, or no `sslQuorum`: others may call it without.
@@ -52,7 +52,7 @@ pub struct ClientTls {
 
 impl PeerTls {
     /// Reads the certificates.
-    pub fn new(settings: Settings, how: PeerTlsUse) -> std::result::Result<PeerTls, TlsError> {
+    pub fn new(settings: Settings, how: PeerTlsOptions) -> std::result::Result<PeerTls, TlsError> {
         let thread = start("tls-servers")?;
         // Which host a certificate is for is looked at afterwards: servers may be known by several.
         let settings = Settings { is_any_host_good: true, ..settings };

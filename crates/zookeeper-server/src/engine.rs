@@ -6,9 +6,13 @@ pub(crate) type Protocol = zab::Zab;
 pub(crate) type Tree = znodes::Tree;
 /// Converts between the state machine's transactions and the log's bytes.
 pub(crate) type Codec = super::codec::ZooKeeperCodec;
-/// One member.
-pub(crate) type Replica = replica::Replica<Protocol, Tree, Codec>;
+/// The protocol's half of a member.
+pub(crate) type ProtocolRunner = replica::ProtocolRunner<Protocol>;
+/// An action that the protocol requests.
+pub(crate) type ProtocolEffect = replica::ProtocolEffect<zab::Message, zab::Decision>;
+/// The state machine's half of a member.
+pub(crate) type Replica = replica::Replica<Tree, Codec>;
 /// An input to the replica.
-pub(crate) type Event = replica::Event<zab::Message, Tree, znodes::Request, znodes::Query>;
+pub(crate) type Event = replica::Event<Tree, znodes::Request, znodes::Query>;
 /// An action that the replica requests.
-pub(crate) type Effect = replica::Effect<zab::Message, zab::Decision, znodes::Response, znodes::Event>;
+pub(crate) type Effect = replica::Effect<znodes::Response, znodes::Event>;

@@ -1,10 +1,10 @@
 //! One server of a ZooKeeper ensemble: the sockets, the threads and the clock around it.
 //!
 //! ```text
-//!   member    ServerState, shared with the client side; the replica's turns
-//!   election  the other servers, port 3888       clients  2181: sessions, requests, watches
-//!   quorum    the other servers, port 2888       words    four letters
-//!   disk      the log's thread and the data's    admin    8080, and metrics
+//!   protocol_loop  Zab, the log, the other servers      replica_loop  the tree, and requests that wait
+//!   election       the other servers, port 3888         clients       2181: sessions, requests, watches
+//!   quorum         the other servers, port 2888         words         four letters
+//!   disk           the log's thread and the data's      admin         8080, and metrics
 //! ```
 
 #![forbid(unsafe_code)]
@@ -23,22 +23,25 @@ mod engine;
 mod error;
 mod extended;
 mod inbox;
+mod journal;
 mod links;
 mod lists;
 mod member;
 mod metrics;
 mod peer_infos;
 mod peer_login;
+mod protocol_loop;
 mod quorum;
 mod reconfig;
+mod replica_loop;
 mod server;
 mod socket;
-mod turn;
+mod status;
 mod words;
 
 pub use clients::ClientKerberos;
 pub use config::Config;
-pub use encryption::{ClientTls, PeerTls, PeerTlsUse};
+pub use encryption::{ClientTls, PeerTls, PeerTlsOptions};
 pub use error::{FatalError, StartError, StartOrFatalError};
 pub use peer_login::{IncomingLogins, OutgoingLogin, PeerAcceptor, PeerInitiator, PeerLogins};
 pub use reconfig::ReconfigAtStart;
@@ -52,8 +55,8 @@ pub type ActivityRequest = oneshot::Sender<String>;
 
 /// Runs a server until `stop` returns: it hands leadership over then, and ends. Returns earlier only with an error.
 ///
-/// To be called on a runtime of one thread (`tokio::runtime::Builder::new_current_thread`): the replica and the links to
-/// other servers live there. The disk, Kerberos and, if [`Config::threads`] says so, clients' sockets have threads of their own.
+/// To be called on a runtime of one thread (`tokio::runtime::Builder::new_current_thread`): the replica lives there.
+/// The disk, Kerberos and, if [`Config::threads`] says so, the protocol and clients' sockets have threads of their own.
 pub async fn run_until(config: Config, stop: impl Future<Output = ()>) -> Result<(), StartOrFatalError> {
     run_and_tell(config, stop, mpsc::unbounded_channel().1).await
 }

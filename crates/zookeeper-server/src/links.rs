@@ -1,35 +1,36 @@
 //! The state of the links to other servers, for status reports.
 
+use super::status::lock;
 use consensus::{Link, LinkLoss, NodeId, SmallMap};
 use server::page::LinkState;
-use std::cell::RefCell;
+use std::sync::Mutex;
 
 /// The last known state of each connection. Two servers have one for elections, and a leader has another one to each learner.
 #[derive(Default)]
-pub(crate) struct LinkStates(RefCell<SmallMap<(NodeId, Link), LinkState>>);
+pub(crate) struct LinkStates(Mutex<SmallMap<(NodeId, Link), LinkState>>);
 
 impl LinkStates {
     /// A connection stands.
     pub(crate) fn stands(&self, peer: NodeId, link: Link) {
-        self.0.borrow_mut().insert((peer, link), LinkState::Up);
+        lock(&self.0).insert((peer, link), LinkState::Up);
     }
 
     /// It was lost, or there is none.
     pub(crate) fn is_gone(&self, peer: NodeId, link: Link, how: LinkLoss) {
         let state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
-        self.0.borrow_mut().insert((peer, link), state);
+        lock(&self.0).insert((peer, link), state);
     }
 
     /// What is known of the connections to a server: it is there as long as one of them stands.
     pub(crate) fn to(&self, peer: NodeId) -> LinkState {
-        let known = self.0.borrow();
+        let known = lock(&self.0);
         let of_peer: Vec<LinkState> = known.iter().filter(|((id, _), _)| *id == peer).map(|(_, &state)| state).collect();
         if of_peer.contains(&LinkState::Up) { LinkState::Up } else { of_peer.into_iter().max().unwrap_or(LinkState::New) }
     }
 
     /// The same of all that were ever connected, or called in vain.
     pub(crate) fn all(&self) -> Vec<(NodeId, LinkState)> {
-        let mut peers: Vec<NodeId> = self.0.borrow().keys().map(|&(peer, _)| peer).collect();
+        let mut peers: Vec<NodeId> = lock(&self.0).keys().map(|&(peer, _)| peer).collect();
         peers.dedup();
         peers.into_iter().map(|peer| (peer, self.to(peer))).collect()
     }

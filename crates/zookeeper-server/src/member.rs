@@ -1,8 +1,8 @@
-//! The state shared by the member and its client side.
+//! The state shared by the replica's loop and the clients' side.
 //!
-//! One thread of a server has the replica, the links to other servers, and the clients' connections, if not their sockets. So the two
-//! halves share a [`SharedServerState`] in an `Rc`, without a lock. Between two *turns* the clients' half may look at everything; whatever it
-//! wants done it leaves here, and the next turn takes it:
+//! One thread of a server has the replica and the clients' connections, if not their sockets. So the two share a [`SharedServerState`] in an
+//! `Rc`, without a lock. Between two *turns* the clients' side may look at everything; whatever it wants done it leaves here, and the next
+//! turn takes it:
 //!
 //! ```text
 //!   clients:  ask, hand_over           ──▶ SharedServerState (queues) ──▶ turn: replica, effects in order
@@ -14,27 +14,26 @@
 
 use super::config::Config;
 use super::disk::UploadReader;
-use super::engine::{Protocol, Replica, Tree};
-use super::links::LinkStates;
+use super::engine::{Replica, Tree};
 use super::metrics::MemberCounters;
-use super::peer_infos::PeerInfos;
-use super::quorum::QuorumTransport;
-use super::turn::AdminRequest;
-use consensus::{NodeId, Position, Role, StateMachine};
+use super::replica_loop::AdminRequest;
+use super::status::{LoggedDecision, ProtocolStatus, SharedStatus, lock};
+use consensus::{NodeId, Position, Role};
 use replica::Token;
 use server::clock::Clock;
 use server::page::LeaderHistory;
 use server::panic_watch::PanicWatch;
-use std::cell::{Cell, OnceCell, Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use tokio::sync::oneshot;
 use zookeeper::config::Ensemble;
 use zookeeper_member::{Outcome, QueuedReplicaRequests};
 
-/// The state shared by the member side and the client side.
+/// The state shared by the replica's loop and the clients' side.
 pub(crate) struct SharedServerState {
     config: Rc<Config>,
     clock: Clock,
@@ -42,38 +41,17 @@ pub(crate) struct SharedServerState {
     asked: RefCell<CommandsFromClients>,
     waker: Cell<Option<Waker>>,
     next_token: Cell<u64>,
-    /// The list of servers in force.
-    servers: RefCell<Ensemble>,
+    /// What the protocol's loop shows.
+    pub(crate) shared: Arc<SharedStatus>,
     pub(super) serving: Cell<bool>,
-    /// What the member's half counts.
-    pub(crate) metrics: RefCell<MemberCounters>,
     /// Of what is to go on for as long as the server lives.
     pub(crate) panic_watch: PanicWatch,
-    quorum: OnceCell<Rc<QuorumTransport>>,
-    decisions: RefCell<VecDeque<LoggedDecision>>,
     /// Who led in the last minutes.
     pub(crate) reigns: RefCell<LeaderHistory>,
-    /// What stands between this server and the others.
-    pub(crate) links: LinkStates,
     /// Snapshots that operators bring.
     pub(crate) uploads: UploadReader,
-    /// One of them is on its way into force.
-    pub(crate) is_restoring: Cell<bool>,
     /// How often a leader's snapshot took the place of this server's data.
     pub(crate) installs: Cell<u64>,
-    /// What the other servers are.
-    pub(crate) peer_infos: PeerInfos,
-}
-
-/// How many decisions are kept in memory; the journal on the disk has more.
-const DECISIONS_KEPT: usize = 64;
-
-/// A decision, as human-readable text.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LoggedDecision {
-    /// Milliseconds since 1970.
-    pub(crate) wall_ms: u64,
-    pub(crate) text: String,
 }
 
 /// Commands queued by the client side for the next turn.
@@ -121,45 +99,37 @@ pub(crate) struct Learner {
 }
 
 impl SharedServerState {
-    pub(crate) fn new(config: Rc<Config>, clock: Clock, replica: Replica, uploads: UploadReader) -> Rc<SharedServerState> {
+    pub(crate) fn new(
+        config: Rc<Config>,
+        clock: Clock,
+        replica: Replica,
+        shared: Arc<SharedStatus>,
+        uploads: UploadReader,
+    ) -> Rc<SharedServerState> {
         Rc::new(SharedServerState {
-            servers: RefCell::new(config.ensemble.clone()),
             config,
             clock,
             replica: RefCell::new(replica),
             asked: RefCell::default(),
             waker: Cell::default(),
             next_token: Cell::new(u64::MAX),
+            shared,
             serving: Cell::new(false),
-            metrics: RefCell::default(),
             panic_watch: PanicWatch::default(),
-            quorum: OnceCell::new(),
-            decisions: RefCell::default(),
             reigns: RefCell::default(),
-            links: LinkStates::default(),
             uploads,
-            is_restoring: Cell::new(false),
             installs: Cell::new(0),
-            peer_infos: PeerInfos::default(),
         })
     }
 
     /// Why the protocol did what it did last, oldest first.
-    pub(crate) fn decisions(&self) -> Ref<'_, VecDeque<LoggedDecision>> {
-        self.decisions.borrow()
+    pub(crate) fn decisions(&self) -> VecDeque<LoggedDecision> {
+        lock(&self.shared.decisions).clone()
     }
 
-    pub(super) fn note_decision(&self, told: LoggedDecision) {
-        let mut decisions = self.decisions.borrow_mut();
-        if decisions.len() == DECISIONS_KEPT {
-            decisions.pop_front();
-        }
-        decisions.push_back(told);
-    }
-
-    /// The quorum port, once there is one.
-    pub(crate) fn know(&self, quorum: Rc<QuorumTransport>) {
-        assert!(self.quorum.set(quorum).is_ok(), "there is one quorum port");
+    /// What both loops count. The protocol's loop waits while this is held.
+    pub(crate) fn metrics(&self) -> MutexGuard<'_, MemberCounters> {
+        lock(&self.shared.metrics)
     }
 
     /// The settings that the server was started with.
@@ -168,12 +138,8 @@ impl SharedServerState {
     }
 
     /// The current list of servers: the configured one, or the result of reconfigs in the log.
-    pub(crate) fn servers(&self) -> Ref<'_, Ensemble> {
-        self.servers.borrow()
-    }
-
-    pub(super) fn change_servers(&self, servers: Ensemble) {
-        *self.servers.borrow_mut() = servers;
+    pub(crate) fn servers(&self) -> Arc<Ensemble> {
+        self.shared.servers()
     }
 
     /// This server's clock, which the replica goes by.
@@ -221,15 +187,17 @@ impl SharedServerState {
 
     /// Role, epoch, leader, and the positions of log and tree (`applied.zxid()` is the zxid reported to clients).
     pub(crate) fn status(&self) -> replica::Status {
-        let replica = self.replica.borrow();
-        // The replica of an observer takes its master for the leader.
-        replica::Status { leader: replica.consensus().leader(), ..replica.status() }
+        let mut status = self.replica.borrow().status();
+        if matches!(status.role, Role::Learner { leader: Some(_) }) {
+            // The replica of an observer takes its master for the leader.
+            status.leader = lock(&self.shared.protocol).leader;
+        }
+        status
     }
 
     /// The last transaction, as reported to clients.
     pub(crate) fn last_told(&self) -> Position {
-        let applied = StateMachine::applied(self.replica.borrow().machine());
-        zookeeper_member::last_told(applied, &self.protocol(), self.config.is_standalone())
+        zookeeper_member::last_told(&self.status(), self.config.is_standalone(), self.serving())
     }
 
     /// What this server is.
@@ -247,26 +215,21 @@ impl SharedServerState {
     /// Who is connected to this leader, or to this follower as an observer.
     pub(crate) fn learners(&self) -> Vec<Learner> {
         let protocol = self.protocol();
-        let learners = protocol.learners().chain(protocol.observers()).filter_map(|(id, learner)| {
-            let address = self.quorum.get()?.address(id)?;
+        let learners = protocol.learners.iter().filter_map(|&(id, learner)| {
+            let address = protocol.link(id)?.address?;
             Some(Learner { id, address, observer: learner.observer, synced: learner.synced })
         });
         learners.collect()
     }
 
-    /// How many bytes wait until other servers take them.
-    pub(crate) fn unread(&self) -> Vec<(NodeId, usize)> {
-        self.quorum.get().map(|quorum| quorum.unread()).unwrap_or_default()
-    }
-
     /// So many bytes were read from the link to a learner or to the leader.
     pub(crate) fn heard(&self, peer: NodeId) -> u64 {
-        self.quorum.get().map_or(0, |quorum| quorum.heard(peer))
+        lock(&self.shared.protocol).link(peer).map_or(0, |link| link.heard)
     }
 
-    /// The protocol, to look at.
-    pub(crate) fn protocol(&self) -> Ref<'_, Protocol> {
-        Ref::map(self.replica.borrow(), Replica::consensus)
+    /// The protocol at the end of its last turn.
+    pub(crate) fn protocol(&self) -> ProtocolStatus {
+        self.shared.protocol()
     }
 
     /// What was asked for since the last turn.

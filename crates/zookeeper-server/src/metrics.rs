@@ -1,7 +1,7 @@
 //! The server's metrics, under ZooKeeper's names. They feed `mntr`, the AdminServer's `monitor`, and Prometheus.
 //!
 //! ZooKeeper has some five hundred values, most of which tell of its own queues and threads. Here are those that mean something in this
-//! server, each with ZooKeeper's meaning. Nothing is shared between threads, so all are plain numbers.
+//! server, each with ZooKeeper's meaning.
 
 mod process;
 mod tally;

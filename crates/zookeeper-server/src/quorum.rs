@@ -83,6 +83,18 @@ pub(crate) struct QuorumTransport {
     encoded: RefCell<SmallMap<(bool, Position), Bytes>>,
 }
 
+/// The figures of one link.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LinkTraffic {
+    pub(crate) peer: NodeId,
+    /// Where the peer is found.
+    pub(crate) address: Option<SocketAddr>,
+    /// So many bytes were read from it.
+    pub(crate) heard: u64,
+    /// So many bytes wait until it takes them.
+    pub(crate) unread: usize,
+}
+
 /// An established link.
 struct OpenLink {
     link: Rc<Link>,
@@ -247,19 +259,15 @@ impl QuorumTransport {
         self.links.borrow().get(&peer).is_none_or(|standing| standing.link.is_drained())
     }
 
-    /// How many bytes wait until which peers take them.
-    pub(crate) fn unread(&self) -> Vec<(NodeId, usize)> {
-        self.links
-            .borrow()
-            .iter()
-            .map(|(&peer, standing)| (peer, standing.link.unread()))
-            .filter(|(_, bytes)| *bytes > 0)
-            .collect()
-    }
-
-    /// So many bytes were read from the link to a peer.
-    pub(crate) fn heard(&self, peer: NodeId) -> u64 {
-        self.links.borrow().get(&peer).map_or(0, |standing| standing.link.heard())
+    /// Replaces `all` with the figures of each link.
+    pub(crate) fn traffic(&self, all: &mut Vec<LinkTraffic>) {
+        all.clear();
+        all.extend(self.links.borrow().iter().map(|(&peer, OpenLink { link, .. })| LinkTraffic {
+            peer,
+            address: link.address(),
+            heard: link.heard(),
+            unread: link.unread(),
+        }));
     }
 
     /// The connection that was opened last, to whomever.
@@ -270,11 +278,6 @@ impl QuorumTransport {
     /// Whether a link to a peer is being opened.
     pub(crate) fn is_dialing(&self, peer: NodeId) -> bool {
         self.dialing.borrow().contains_key(&peer)
-    }
-
-    /// Where the peer that has opened this connection is found.
-    pub(crate) fn address(&self, peer: NodeId) -> Option<SocketAddr> {
-        self.links.borrow().get(&peer).and_then(|standing| standing.link.address())
     }
 
     /// All learners share the bytes of a large transaction's packet.

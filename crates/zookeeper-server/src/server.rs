@@ -1,7 +1,7 @@
 //! A server's lifecycle: startup and shutdown.
 //!
 //! ```text
-//!   ports, folders, the tree of the newest snapshot ──▶ turns, other servers, clients ──▶ ready
+//!   ports, folders, the tree of the newest snapshot ──▶ the two loops, other servers, clients ──▶ ready
 //!   stop: hand leadership over, stop accepting, let answers leave, end the disk's threads
 //! ```
 
@@ -11,23 +11,24 @@ use super::assemble::{self, layout, settings};
 use super::clients::{ClientPorts, Clients};
 use super::config::Config;
 use super::disk::{self, SnapshotTransfers, TreeLoader, UploadReader};
-use super::election::ElectionTransport;
 use super::error::{FatalError, StartError, StartOrFatalError};
-use super::inbox::Inbox;
+use super::journal::DecisionLog;
 use super::lists::ServerLists;
 use super::member::SharedServerState;
-use super::quorum::QuorumTransport;
+use super::protocol_loop::{self, ProtocolLoopParts};
 use super::reconfig::DynamicConfigFiles;
-use super::turn::{Inputs, Outputs, ServerLoop};
+use super::replica_loop::ReplicaLoop;
+use super::status::SharedStatus;
 use super::words::report;
-use bytes::Bytes;
 use consensus::{Position, Role};
 use server::busy::busy;
 use server::clock::{Clock, moment, wall};
+use server::second_loop::{SecondLoop, loops_have_own_threads};
 use server::task::spawn_local;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::Disk;
@@ -38,7 +39,6 @@ use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use zookeeper::config::Address;
-use zookeeper::quorum::SenderInfo;
 
 /// How long a stopping server waits for another to lead.
 const HANDOVER: Duration = Duration::from_secs(2);
@@ -116,7 +116,7 @@ async fn live(
     }
     let has_history = store.recovered.last > Position::ZERO || store.recovered.promise.epoch > 0;
     let lists = ServerLists::open(kept, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
-    let RunningServer { core, turns, clients, threads } = assemble(&config, lists, restorer, store, ports, questions)?;
+    let RunningServer { core, turns, protocol, clients, threads } = assemble(&config, lists, restorer, store, ports, questions)?;
     let mut turns = tokio::task::spawn_local(turns);
     let stopped = tokio::select! {
         stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -129,6 +129,7 @@ async fn live(
             }
         }
     };
+    drop(protocol);
     if stopped.is_ok() {
         turns.abort();
         // The turns hold the ways to the disk's threads until they are gone themselves.
@@ -167,6 +168,7 @@ impl Ports {
 struct RunningServer<T> {
     core: Rc<SharedServerState>,
     turns: T,
+    protocol: SecondLoop,
     clients: Rc<Clients>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -184,8 +186,15 @@ fn assemble(
     let reading = format!("reading the newest snapshot in {}", config.data_dir.display());
     let tree = busy(reading, || assemble::tree(&store, &restorer)).map_err(|error| StartError::Data(error.to_string()))?;
     let Store { recovered, log, newest, snapshots, journal, lock, .. } = store;
-    let replica = assemble::replica(config, &lists, recovered, tree, clock);
-    let core = SharedServerState::new(config.clone(), clock, replica, UploadReader::new(snapshots.clone(), restorer.clone()));
+    let (protocol, replica) = assemble::member(config, &lists, recovered, tree, clock);
+    let status = Arc::new(SharedStatus::new(config.ensemble.clone(), protocol.consensus()));
+    let core = SharedServerState::new(
+        config.clone(),
+        clock,
+        replica,
+        status.clone(),
+        UploadReader::new(snapshots.clone(), restorer.clone()),
+    );
 
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
@@ -196,23 +205,41 @@ fn assemble(
     let data =
         disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events).map_err(StartError::Thread)?;
 
-    let (peer_events, peers) = mpsc::unbounded_channel();
-    let inbox = Inbox::new(peer_events);
-    let snapshotting = SnapshotTransfers::new(snapshots, restorer);
-    let configuration = Bytes::from(config.ensemble.to_string());
-    let speaker = SenderInfo { sid: config.id as i64, configuration };
-    let election = ElectionTransport::new(config, &lists, inbox.clone(), core.panic_watch.clone());
-    let quorum = QuorumTransport::new(config, &lists, speaker, snapshotting.receiver(), inbox, core.panic_watch.clone());
-    election.open(listen(ports.election)?);
-    quorum.open(ports.quorum);
-    core.know(quorum.clone());
-
+    // A socket is watched by the runtime in which it was made, and the protocol may get another.
+    let detach = |ports: Vec<TcpListener>| ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>();
+    let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
+    let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
     let clients = ports.clients.open(&core)?;
     spawn_local(core.panic_watch.task(answer(clients.clone(), questions)));
-    let (log_commands, data_commands) = (log.commands, data.commands);
-    let outputs = Outputs { clients: clients.clone(), election, quorum, log: log_commands, data: data_commands, snapshotting };
-    let turns = ServerLoop::new(core.clone(), lists, Inputs { peers, disk }, outputs, newest).run();
-    Ok(RunningServer { core, turns, clients, threads: vec![log.handle, data.handle] })
+
+    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+    let journal = DecisionLog::begin(config, status.clone(), data.commands.clone());
+    let parts = ProtocolLoopParts {
+        config: Config::clone(config),
+        clock,
+        protocol,
+        lists,
+        newest,
+        election_ports,
+        quorum_ports,
+        disk,
+        from_replica,
+        to_replica,
+        log: log.commands,
+        data: data.commands,
+        snapshotting: SnapshotTransfers::new(snapshots, restorer),
+        status,
+        journal: journal.clone(),
+        panic_watch: core.panic_watch.clone(),
+    };
+    let run = |parts: ProtocolLoopParts| parts.panic_watch.clone().task(protocol_loop::run(parts));
+    let protocol = if loops_have_own_threads(config.threads) {
+        SecondLoop::on_thread("zk-protocol".to_owned(), Box::new(move || Box::pin(run(parts)))).map_err(StartError::Thread)?
+    } else {
+        SecondLoop::of_task(&spawn_local(run(parts)))
+    };
+    let turns = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal).run(from_protocol);
+    Ok(RunningServer { core, turns, protocol, clients, threads: vec![log.handle, data.handle] })
 }
 
 /// Answers each request with a report of what the server is busy with.

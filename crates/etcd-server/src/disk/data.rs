@@ -2,7 +2,7 @@
 
 use super::super::error::FatalError;
 use super::super::metrics::Metrics;
-use super::{DiskEvent, failed};
+use super::{DataEvent, DiskEvent, failed};
 use etcd_member::DataFileId;
 use keyspace::Flush;
 use server::disk_thread::DiskThread;
@@ -69,7 +69,7 @@ fn write(
                 // Dropped first: the replica's thread would copy changes that are still shared before it frees them.
                 drop(flush.changes);
                 // A replica that is gone needs no answer.
-                let _ = events.send(DiskEvent::Flushed(file, durable));
+                let _ = events.send(DiskEvent::Data(DataEvent::Flushed(file, durable)));
                 if !flush.removed.is_empty() && data.has_space_to_release() {
                     release = Some((data, Instant::now() + RELEASE_AFTER));
                 }

@@ -2,7 +2,7 @@
 
 use super::super::error::FatalError;
 use super::super::metrics::Metrics;
-use super::{DiskEvent, failed};
+use super::{DataEvent, DiskEvent, failed};
 use consensus::{Births, Persist, Snapshot, Ticket};
 use server::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl LogWriter for LogWorker {
             LogCommand::Cut { upto, covered } => self.log.cut_below(upto, &covered),
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(self.log.install_data(*sealed)?);
-                let _ = self.events.send(DiskEvent::Installed { snapshot, machine });
+                let _ = self.events.send(DiskEvent::Data(DataEvent::Installed { snapshot, machine }));
                 Ok(())
             }
             LogCommand::Remember { file, births, done } => {
@@ -91,7 +91,7 @@ impl LogWriter for LogWorker {
 
 impl LogWorker {
     fn tell(&self, ticket: Ticket) {
-        // A replica that is gone needs no answer.
+        // A protocol that is gone needs no answer.
         let _ = self.events.send(DiskEvent::Persisted(ticket));
     }
 }

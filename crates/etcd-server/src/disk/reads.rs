@@ -4,7 +4,7 @@
 //! Each read has a bound in bytes, and nothing is written or synced here: no reader waits for a slow disk's writes.
 
 use super::super::error::FatalError;
-use super::{DiskEvent, failed};
+use super::{DataEvent, DiskEvent, failed};
 use consensus::Fetch;
 use etcd_member::DataFileId;
 use keyspace::PageRequest;
@@ -25,7 +25,7 @@ pub(crate) fn start(name: &str, log: LogReader, events: UnboundedSender<DiskEven
     let failed = failed(events.clone());
     DiskThread::start(format!("{name}-reads"), failed, move |commands| {
         for command in commands {
-            // A replica that is gone needs no answer.
+            // A protocol that is gone needs no answer.
             let _ = events.send(carry_out(&log, command)?);
         }
         Ok(())
@@ -37,6 +37,6 @@ fn carry_out(log: &LogReader, command: ReadCommand) -> Result<DiskEvent, FatalEr
         ReadCommand::Fetch(Fetch { reader, first, last, budget }) => {
             DiskEvent::Fetched { reader, entries: log.read(first, last, budget)? }
         }
-        ReadCommand::Page { file, reader, want } => DiskEvent::Page(file, reader.read(want)?),
+        ReadCommand::Page { file, reader, want } => DiskEvent::Data(DataEvent::Page(file, reader.read(want)?)),
     })
 }

@@ -28,7 +28,7 @@ pub(crate) struct SnapshotTransfers {
     file: Mutex<DataFile>,
     /// The one that is here whole and not yet in force.
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
-    /// One at a time arrives or waits for the replica: each takes a machine's memory and the disk's room.
+    /// One at a time arrives or waits for the protocol: each takes a machine's memory and the disk's room.
     arriving: Arc<Semaphore>,
     /// The term of that snapshot's sender, and a channel to signal that a newer leader is waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
@@ -111,7 +111,7 @@ impl SnapshotTransfers {
                     let _ = sealed.discard();
                     return Err(why);
                 }
-                // A snapshot that is still here was never announced to the replica: its request ended early and released the permit.
+                // A snapshot that is still here was never announced to the protocol: its request ended early and released the permit.
                 let earlier = arrived.lock().expect("nobody panics while holding it").replace((snapshot, sealed));
                 if let Some((_, earlier)) = earlier {
                     let _ = earlier.discard();
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(arrive(&snapshotting).await.unwrap_err(), "another one is arriving");
         assert!(snapshotting.take_arrived().is_some());
         drop(turn);
-        // This snapshot is never announced to the replica. It must not block the next one.
+        // This snapshot is never announced to the protocol. It must not block the next one.
         drop(arrive(&snapshotting).await.unwrap());
         let _turn = arrive(&snapshotting).await.unwrap();
         assert!(snapshotting.take_arrived().is_some());

@@ -155,7 +155,7 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
         read(shared, peer, kind, answer).await;
         Ok(())
     });
-    // The connection is driven from here, so that a frame's way from the socket to the replica wakes one task, not two. When it
+    // The connection is driven from here, so that a frame's way from the socket to the protocol wakes one task, not two. When it
     // ends, what it has read is still to be taken.
     tokio::select! {
         done = &mut reading => done,

@@ -1,4 +1,4 @@
-//! The only queue through which peers' messages reach the replica.
+//! The only queue through which peers' messages reach the protocol.
 
 use super::snapshot::SnapshotPermit;
 use consensus::{LinkLoss, NodeId};
@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-/// The most bytes of one peer's messages that wait for the replica. A reader that would exceed it stops reading, and TCP tells the
+/// The most bytes of one peer's messages that wait for the protocol. A reader that would exceed it stops reading, and TCP tells the
 /// sender.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
-/// An event from the transport to the replica.
+/// An event from the transport to the protocol.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     Received {
@@ -75,7 +75,7 @@ impl Inbox {
         InboxSpace { _permit: permit }
     }
 
-    /// Hands an event over. Whether the replica still runs is nothing that a connection could act on.
+    /// Hands an event over. Whether the protocol still runs is nothing that a connection could act on.
     pub(crate) fn put(&self, event: PeerEvent) {
         let _ = self.events.send(event);
     }

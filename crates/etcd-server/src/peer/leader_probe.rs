@@ -31,7 +31,7 @@ pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: Unboun
         }
     }
     if let Some(sight) = sight {
-        // A replica that is gone writes nothing down.
+        // A protocol that is gone writes nothing down.
         let _ = events.send(PeerEvent::Seen { peer, sight });
     }
 }

@@ -231,7 +231,7 @@ impl Link {
 }
 
 impl OpenStream {
-    /// Hands a message over to the replica; false if the link was lost meanwhile, and the stream with it.
+    /// Hands a message over to the protocol; false if the link was lost meanwhile, and the stream with it.
     pub(crate) async fn deliver(&self, envelope: Envelope) -> bool {
         let Envelope { from, message, .. } = envelope;
         let room = self.link.inbox.room(weight(&message)).await;
@@ -419,7 +419,7 @@ mod tests {
         let body = || raft::Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
         let envelope = || Envelope { from: PEER, to: NodeId(1), message: raft::Message { term: 1, body: body() } };
         let stream = link.stand(1);
-        // The replica is busy: what was posted waits for room.
+        // The protocol is busy: what was posted waits for room.
         let full = link.inbox.room(usize::MAX).await;
         let (to, message) = (link.clone(), envelope());
         let waiting = tokio::spawn(async move { to.deliver_posted(message, 1).await });

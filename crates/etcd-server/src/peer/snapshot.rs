@@ -56,7 +56,7 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) outdated: watch::Receiver<bool>,
 }
 
-/// The permit to receive a snapshot. No other snapshot is accepted until the replica has finished with this one.
+/// The permit to receive a snapshot. No other snapshot is accepted until the protocol has finished with this one.
 #[derive(Debug)]
 pub(crate) struct SnapshotPermit(
     #[expect(dead_code, reason = "held, and given back when dropped")] pub(crate) OwnedSemaphorePermit,
@@ -215,7 +215,7 @@ impl hyper::body::Body for ChannelBody {
     }
 }
 
-/// Takes the snapshot that a peer sends, and tells the replica that it is here.
+/// Takes the snapshot that a peer sends, and tells the protocol that it is here.
 pub(crate) async fn receive(
     request: Request<Incoming>,
     transport: &Transport,

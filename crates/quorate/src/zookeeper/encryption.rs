@@ -5,7 +5,7 @@ use super::keys;
 use super::sources::KeyValues;
 use std::path::{Path, PathBuf};
 use tls::{KeyPair, KeyStoreOptions, PasswordSource, ProtocolSettings, Settings, StoreKind};
-use zookeeper_server::{ClientTls, PeerTls, PeerTlsUse};
+use zookeeper_server::{ClientTls, PeerTls, PeerTlsOptions};
 
 /// The prefix of the TLS keys, for clients or between servers.
 #[derive(Clone, Copy)]
@@ -56,7 +56,7 @@ pub(super) fn peer_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Result<
     let mut settings = settings(given, SERVERS, wanted, warnings)?;
     settings.check_client_addresses = checks_hosts && (given.is(callers) || !given.is_given(callers));
     let calls = given.is("sslQuorum");
-    let how = PeerTlsUse { calls, is_optional: given.is("portUnification") || !calls, checks_hosts };
+    let how = PeerTlsOptions { calls, is_optional: given.is("portUnification") || !calls, checks_hosts };
     PeerTls::new(settings, how).map(Some).map_err(|error| Fault::Rule(error.to_string()))
 }
 

@@ -26,6 +26,8 @@ pub(crate) enum InputSummary {
     },
     /// A client's read.
     Read(ReadId),
+    /// The state machine has applied this.
+    Applied(Position),
     /// A snapshot has arrived completely.
     SnapshotArrived(Position),
     /// A snapshot is installed.
@@ -78,6 +80,7 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
         Input::Connected { peer, incarnation, .. } => {
             InputSummary::Connected { peer: member_index(*peer), incarnation: *incarnation }
         }
+        Input::Applied { position } => InputSummary::Applied(*position),
         Input::Read { id } => InputSummary::Read(*id),
         Input::SnapshotArrived { message: Message { body: Body::InstallSnapshot { snapshot }, .. }, .. } => {
             InputSummary::SnapshotArrived(snapshot.position)

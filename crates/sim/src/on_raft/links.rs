@@ -7,10 +7,9 @@ use crate::on_raft::snapshot_transfer::SnapshotTransfer;
 use crate::on_raft::{Raft, Stack};
 use crate::system_under_test;
 use crate::world::{SimEvent, World, id};
-use consensus::{Birth, Births, Instant, Link, LinkLoss};
+use consensus::{Birth, Births, Input, Instant, Link, LinkLoss};
 use etcd_member::{LinkRecord, LinkState};
 use raft::Message;
-use replica::Event;
 use std::time::Duration;
 
 /// The state of each end of each link.
@@ -165,7 +164,7 @@ impl<S: Stack> World<Raft<S>> {
                 self.links.end_mut(peer, at).link.connect(incarnation);
                 self.trace
                     .note(self.now, (at << 8 | peer << 16 | 12) as u64, || format!("m{} is linked to m{}", at + 1, peer + 1));
-                self.feed(at, Event::Connected { peer: id(peer), link: Link::Peer, incarnation });
+                self.step(at, Input::Connected { peer: id(peer), link: Link::Peer, incarnation });
                 return;
             }
             // The process is really down.
@@ -241,7 +240,7 @@ impl<S: Stack> World<Raft<S>> {
         }
         self.trace
             .note(self.now, (at << 8 | peer << 16 | 13) as u64, || format!("m{}: the link to m{} is {how:?}", at + 1, peer + 1));
-        self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Peer, how });
+        self.step(at, Input::Disconnected { peer: id(peer), link: Link::Peer, how });
     }
 
     /// A member that was refused is replaced by a copy: the link to the original is lost until it can be reached again.

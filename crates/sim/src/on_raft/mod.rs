@@ -424,6 +424,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         let held = found.promise.committed.min(found.last.index);
         (record.promise.committed, record.promise_synced.committed) = (held, held);
         let protocol = &mut record.protocol;
+        protocol.told_applied = found.applied.index;
         protocol.transfer_term = 0;
         protocol.round = None;
         protocol.before_snapshot = None;

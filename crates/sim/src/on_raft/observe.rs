@@ -23,6 +23,9 @@ impl<S: Stack> Checker<Raft<S>> {
             self.check_snapshot_taken(member, position, outputs, raft);
         }
         let record = &mut self.members[member];
+        if let InputSummary::Applied(position) | InputSummary::SnapshotInstalled(position) = input_record {
+            record.protocol.told_applied = record.protocol.told_applied.max(position.index);
+        }
         record.protocol.leads = if record.is_leader() { record.term } else { 0 };
         self.on_input(member, now, input_record);
         self.check_learner(member, input_record, outputs);
@@ -90,7 +93,11 @@ impl<S: Stack> Checker<Raft<S>> {
                 record.protocol.linked_incarnations[peer] = incarnation;
                 record.protocol.matched[peer] = 0;
             }
-            InputSummary::Connected { .. } | InputSummary::Read(_) | InputSummary::SnapshotArrived(_) | InputSummary::Other => {}
+            InputSummary::Connected { .. }
+            | InputSummary::Read(_)
+            | InputSummary::Applied(_)
+            | InputSummary::SnapshotArrived(_)
+            | InputSummary::Other => {}
         }
     }
 

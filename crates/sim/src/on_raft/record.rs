@@ -44,6 +44,8 @@ pub(crate) struct Settings {
 /// The record of a member.
 #[derive(Debug)]
 pub(crate) struct ProtocolMemberRecord {
+    /// The place up to which its protocol was told what the state machine has applied.
+    pub(super) told_applied: u64,
     /// The term that it led when this step began; 0 if none.
     pub(super) leads: u64,
     /// The terms of its votes that are not synced yet.
@@ -112,6 +114,12 @@ impl ProtocolRecord {
         &self.configurations[later.saturating_sub(2)].1
     }
 
+    /// The place of the first change after `place` that makes a difference.
+    pub(super) fn next_change(&self, place: u64) -> Option<u64> {
+        let present = self.configuration_at(place);
+        self.configurations.iter().find(|(from, configuration)| *from > place && configuration != present).map(|&(from, _)| from)
+    }
+
     /// The configuration after all committed changes, …
     pub(super) fn newest(&self) -> &Configuration {
         &self.configurations[self.configurations.len() - 1].1
@@ -136,6 +144,7 @@ impl ProtocolRecord {
 impl ProtocolMemberRecord {
     pub(super) fn new(members: usize) -> ProtocolMemberRecord {
         ProtocolMemberRecord {
+            told_applied: 0,
             leads: 0,
             open_votes: Vec::new(),
             last_heard: vec![Instant::ZERO; members],

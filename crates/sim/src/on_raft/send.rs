@@ -6,8 +6,8 @@ use crate::on_raft::describe::describe_message;
 use crate::on_raft::links::{LinkEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack};
 use crate::world::{Phase, SimEvent, World, id};
+use consensus::Input;
 use raft::{Body, Message};
-use replica::Event;
 use std::time::Duration;
 
 impl<S: Stack> World<Raft<S>> {
@@ -80,7 +80,7 @@ impl<S: Stack> World<Raft<S>> {
             format!("m{} hears m{}: {}", to + 1, from + 1, describe_message(&message))
         });
         self.checker.borrow_mut().members[to].protocol.heard_incarnations[from] = from_incarnation;
-        self.feed(to, Event::Receive { from: id(from), message });
+        self.step(to, Input::Receive { from: id(from), message });
     }
 
     /// Always false, except with a known bug.

@@ -5,9 +5,8 @@ use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
 use crate::on_raft::{Raft, Stack};
 use crate::world::{SimEvent, World, id};
 use bytes::Bytes;
-use consensus::Snapshot;
+use consensus::{Input, Snapshot};
 use raft::{Body, Message};
-use replica::Event;
 use std::fmt;
 use std::time::Duration;
 
@@ -96,7 +95,7 @@ impl<S: Stack> World<Raft<S>> {
             }
             Stage::Finished { delivered } => {
                 if self.is_running(from, from_incarnation) {
-                    self.feed(from, Event::SnapshotSent { to: id(to), delivered });
+                    self.step(from, Input::SnapshotSent { to: id(to), delivered });
                 }
             }
         }
@@ -134,7 +133,7 @@ impl<S: Stack> World<Raft<S>> {
         };
         self.process(to).arrived_snapshot = Some(sealed);
         let incarnation = self.members[to].incarnation;
-        self.feed(to, Event::SnapshotArrived { from: id(from), message });
+        self.step(to, Input::SnapshotArrived { from: id(from), message });
         if self.is_running(to, incarnation) {
             self.discard_arrived(to);
         }

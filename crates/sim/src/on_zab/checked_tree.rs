@@ -78,6 +78,10 @@ impl Stack for ZooKeeper {
         world.on_session_client(client);
     }
 
+    fn on_serving(world: &mut World<Zab<ZooKeeper>>, member: usize, serving: bool) {
+        world.on_serving(member, serving);
+    }
+
     fn before_event(world: &mut World<Zab<ZooKeeper>>, member: usize, event: &ReplicaEvent<Zab<ZooKeeper>>) {
         world.before_event(member, event);
     }

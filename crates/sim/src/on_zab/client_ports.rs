@@ -17,7 +17,7 @@ use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, SessionNote, SmallMap, WallTime};
-use replica::{Answer, Event, Token};
+use replica::{Answer, Event, ProtocolReport, Token};
 use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{Request, Response};
@@ -37,8 +37,6 @@ pub(super) struct ClientPort {
     clients: SmallMap<ConnectionId, (usize, SocketAddr)>,
     /// For each session: when something last arrived, by the member's clock, and the session's timeout.
     last_heard: SmallMap<i64, (Instant, Duration)>,
-    /// Whether clients were served at the last check.
-    was_serving: bool,
     /// The end of the turn is scheduled.
     turn_scheduled: bool,
     requests: QueuedReplicaRequests,
@@ -120,7 +118,6 @@ impl ClientPort {
             connections,
             clients: SmallMap::new(),
             last_heard: SmallMap::new(),
-            was_serving: false,
             turn_scheduled: false,
             requests: QueuedReplicaRequests::default(),
             after_close: Vec::new(),
@@ -228,6 +225,13 @@ impl World<Zab<ZooKeeper>> {
 
     /// Called before the replica handles an event.
     pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeper>>) {
+        // The server gives the replica the waiting requests before any report. It matters when that report ends the serving.
+        if matches!(event, Event::Report(ProtocolReport::Role { .. })) && self.members[member].process.is_some() {
+            for event in std::mem::take(&mut self.port(member).requests).into_events() {
+                self.run_replica(member, event);
+            }
+            self.port(member).after_close.clear();
+        }
         self.show_servers(member);
         let it = &self.members[member];
         let Some(process) = &it.process else { return };
@@ -236,7 +240,7 @@ impl World<Zab<ZooKeeper>> {
             self.port(member).count_relayed();
         }
         if let Some(note) = self.port(member).connections.before(event, role, now) {
-            self.feed(member, Event::TellOfSessions(note));
+            self.run_replica(member, Event::TellOfSessions(note));
         }
     }
 
@@ -259,6 +263,10 @@ impl World<Zab<ZooKeeper>> {
         }
     }
 
+    pub(super) fn on_serving(&mut self, member: usize, serving: bool) {
+        self.port(member).connections.on_serving(serving);
+    }
+
     pub(super) fn on_session(&mut self, member: usize, note: SessionNote) {
         self.port(member).connections.on_session(note);
     }
@@ -266,12 +274,9 @@ impl World<Zab<ZooKeeper>> {
     /// Called after an event: ends the turn at once, or after some more events.
     pub(super) fn after_event(&mut self, member: usize) {
         let Some(process) = &mut self.members[member].process else { return };
-        let (serving, expired) = (process.replica.serving(), process.replica.machine_mut().take_expired());
+        let expired = process.replica.machine_mut().take_expired();
         expired.into_iter().for_each(|session| self.check_expired(member, session));
         let port = self.port(member);
-        if std::mem::replace(&mut port.was_serving, serving) != serving {
-            port.connections.on_serving(serving);
-        }
         if port.turn_scheduled || port.connections.is_settled() {
             return;
         }
@@ -335,7 +340,7 @@ impl World<Zab<ZooKeeper>> {
         let it = &self.members[member];
         let Some(process) = &it.process else { return };
         let (replica, now) = (&process.replica, it.clock.read(self.now));
-        let view = ServerView::new(replica.machine().tree(), replica.consensus().core(), false, replica.serving(), now);
+        let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
         act(&mut self.clients.ports[member].connections, &view);
         self.send_output(member);
     }

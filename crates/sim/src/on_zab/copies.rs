@@ -2,8 +2,7 @@
 
 use crate::on_zab::{Stack, Zab};
 use crate::world::{World, id};
-use consensus::{Link, LinkLoss};
-use replica::Event;
+use consensus::{Input, Link, LinkLoss};
 
 impl<S: Stack> World<Zab<S>> {
     /// The server's rule (`Quorum::is_elsewhere`): the existing link stays. Without a link, a copy looks like a server that has
@@ -21,7 +20,7 @@ impl<S: Stack> World<Zab<S>> {
     pub(super) fn give_up_link(&mut self, at: usize, of: usize) {
         if let Some((conn, end)) = self.links.slot(at, of, Link::Quorum) {
             self.close(conn, end);
-            self.feed(at, Event::Disconnected { peer: id(of), link: Link::Quorum, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(of), link: Link::Quorum, how: LinkLoss::Lost });
         }
     }
 }

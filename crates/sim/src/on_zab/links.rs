@@ -5,8 +5,7 @@ use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::describe::describe_message;
 use crate::on_zab::{Stack, Zab};
 use crate::world::{Phase, SimEvent, World, id};
-use consensus::{Instant, Link, LinkLoss};
-use replica::Event;
+use consensus::{Input, Instant, Link, LinkLoss};
 use std::time::Duration;
 use zab::Message;
 
@@ -36,7 +35,7 @@ impl<S: Stack> World<Zab<S>> {
             )
         });
         let sender = self.members[from].process.as_ref();
-        let beside = sender.map(|process| process.replica.consensus().core().beside(&message)).unwrap_or_default();
+        let beside = sender.map(|process| process.protocol.consensus().core().beside(&message)).unwrap_or_default();
         match (message.link(), slot) {
             (Link::Election, Some((conn, end))) => {
                 self.links.outbox(from, to).last_sent = Some((message.clone(), beside.clone()));
@@ -73,7 +72,7 @@ impl<S: Stack> World<Zab<S>> {
             return self.dial_failed(at, peer, link, LinkLoss::Lost);
         }
         // The port for observers is open only while a follower serves them.
-        let core = |member: usize| self.members[member].process.as_ref().map(|process| process.replica.consensus().core());
+        let core = |member: usize| self.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
         let wants_master = link == Link::Quorum && core(at).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
         if core(peer).is_none_or(|zab| wants_master && !zab.is_observer_master()) {
             return self.dial_failed(at, peer, link, LinkLoss::Refused);
@@ -103,7 +102,7 @@ impl<S: Stack> World<Zab<S>> {
         self.trace.note(self.now, (at << 8 | peer << 16 | 13) as u64, || {
             format!("m{} cannot reach m{}'s {link:?} port: {how:?}", at + 1, peer + 1)
         });
-        self.feed(at, Event::Disconnected { peer: id(peer), link, how });
+        self.step(at, Input::Disconnected { peer: id(peer), link, how });
     }
 
     /// The server with the larger id opens the election connection. A request from the one with the smaller id shows that any
@@ -114,7 +113,7 @@ impl<S: Stack> World<Zab<S>> {
         }
         if let Some((conn, end)) = self.links.slot(at, peer, Link::Election) {
             self.close(conn, end);
-            self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Election, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(peer), link: Link::Election, how: LinkLoss::Lost });
         }
         let missing = self.is_running(at, incarnation) && self.links.slot(at, peer, Link::Election).is_none();
         if missing && !std::mem::replace(&mut self.links.outbox(at, peer).dialing, true) {
@@ -136,7 +135,7 @@ impl<S: Stack> World<Zab<S>> {
             self.transmit(conn, 0, Payload::Hello, Duration::ZERO);
             self.flush(at, peer, conn, 0);
         }
-        self.feed(at, Event::Connected { peer: id(peer), link, incarnation: 0 });
+        self.step(at, Input::Connected { peer: id(peer), link, incarnation: 0 });
     }
 
     /// Sends what waits for a new election connection. If nothing waits, sends the last message again.
@@ -176,10 +175,10 @@ impl<S: Stack> World<Zab<S>> {
             self.flush(at, peer, conn, end);
         }
         if replaced {
-            self.feed(at, Event::Disconnected { peer: id(peer), link, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(peer), link, how: LinkLoss::Lost });
         }
         if self.is_running(at, incarnation) {
-            self.feed(at, Event::Connected { peer: id(peer), link, incarnation: 0 });
+            self.step(at, Input::Connected { peer: id(peer), link, incarnation: 0 });
         }
     }
 
@@ -207,7 +206,7 @@ impl<S: Stack> World<Zab<S>> {
 
     pub(super) fn on_closed(&mut self, at: usize, peer: usize, incarnation: u64) {
         if self.is_running(at, incarnation) {
-            self.feed(at, Event::Disconnected { peer: id(peer), link: Link::Quorum, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(peer), link: Link::Quorum, how: LinkLoss::Lost });
         }
     }
 
@@ -281,9 +280,9 @@ impl<S: Stack> World<Zab<S>> {
                     self.hear_list(member, peer);
                 }
                 if let Some(process) = &mut self.members[member].process {
-                    process.replica.consensus_mut().core_mut().hear_beside(beside);
+                    process.protocol.consensus_mut().core_mut().hear_beside(beside);
                 }
-                self.feed(member, Event::Receive { from: id(peer), message });
+                self.step(member, Input::Receive { from: id(peer), message });
             }
             Payload::Snapshot { message, position, bytes } => self.take_snapshot(conn, end, member, message, position, &bytes),
         }
@@ -370,7 +369,7 @@ impl<S: Stack> World<Zab<S>> {
         self.trace.note(self.now, (at << 8 | peer << 16 | 13) as u64, || {
             format!("m{}: the {link:?} link to m{} is {how:?}", at + 1, peer + 1)
         });
-        self.feed(at, Event::Disconnected { peer: id(peer), link, how });
+        self.step(at, Input::Disconnected { peer: id(peer), link, how });
     }
 
     fn give_up_later(&mut self, conn: usize, end: usize, member: usize) {

@@ -156,19 +156,19 @@ impl<S: Stack> World<Zab<S>> {
     /// A notification tells the receiver the sender's lists.
     pub(super) fn hear_list(&mut self, member: usize, peer: usize) {
         let Some(sender) = &self.members[peer].process else { return };
-        let lists = of(sender.replica.consensus().core());
+        let lists = of(sender.protocol.consensus().core());
         self.hear_lists(member, peer, &lists);
     }
 
     pub(super) fn hear_lists(&mut self, member: usize, peer: usize, lists: &[Configuration]) {
         let Some(process) = &mut self.members[member].process else { return };
-        process.replica.consensus_mut().core_mut().hear_lists(id(peer), lists);
+        process.protocol.consensus_mut().core_mut().hear_lists(id(peer), lists);
     }
 
     /// Saves which earlier lists a server still needs.
     pub(super) fn save_earlier_lists(&mut self, member: usize) {
         let Some(process) = &self.members[member].process else { return };
-        let earlier = process.replica.consensus().core().earlier_lists();
+        let earlier = process.protocol.consensus().core().earlier_lists();
         let kept = &mut self.links.lists.members[member].earlier;
         if kept.as_slice() != earlier {
             *kept = earlier.to_vec();

@@ -21,6 +21,7 @@ mod snapshot_format;
 mod snapshot_transfer;
 mod store;
 
+use crate::checked_core::CheckedCore;
 use crate::checker::Checker;
 use crate::driver::ReplicaEvent;
 use crate::fault::Fault;
@@ -38,7 +39,7 @@ use connections::{LinkOrClientEvent, ServerConnections};
 use consensus::{Chance, Configuration, Entry, Input, Instant, Link, Position, Promise, SessionNote, SmallMap, Snapshot};
 use input_record::InputSummary;
 use record::{ProtocolMemberRecord, ProtocolRecord};
-use replica::Answer;
+use replica::{Answer, ProtocolEffects, ProtocolRunner};
 use snapshot_format::{TxnCodec, ZooKeeperFormat};
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -80,6 +81,8 @@ pub(crate) trait Stack: Sized + 'static {
     fn on_machine_events(_world: &mut World<Zab<Self>>, _member: usize, _position: Position, _events: &[EventOf<Zab<Self>>]) {}
     /// See [`SystemUnderTest::on_session_note`].
     fn on_session_note(_world: &mut World<Zab<Self>>, _member: usize, _note: SessionNote) {}
+    /// See [`SystemUnderTest::on_serving`].
+    fn on_serving(_world: &mut World<Zab<Self>>, _member: usize, _serving: bool) {}
     /// See [`SystemUnderTest::before_event`].
     fn before_event(_world: &mut World<Zab<Self>>, _member: usize, _event: &ReplicaEvent<Zab<Self>>) {}
     /// See [`SystemUnderTest::after_event`].
@@ -199,8 +202,21 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::on_session_note(world, member, note);
     }
 
+    fn on_serving(world: &mut World<Zab<S>>, member: usize, serving: bool) {
+        S::on_serving(world, member, serving);
+    }
+
     fn before_event(world: &mut World<Zab<S>>, member: usize, event: &ReplicaEvent<Zab<S>>) {
         S::before_event(world, member, event);
+    }
+
+    fn pass_to_protocol(
+        protocol: &mut ProtocolRunner<CheckedCore<Self>>,
+        now: Instant,
+        input: Input<zab::Message>,
+        effects: &mut ProtocolEffects<CheckedCore<Self>>,
+    ) {
+        zookeeper_member::turn::pass_to_protocol(protocol, now, input, effects);
     }
 
     fn check_counts(world: &World<Zab<S>>) -> SmallMap<&'static str, u64> {
@@ -356,9 +372,9 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         if world.plan.config.reconfigures { world.reconfigure() } else { world.change_lists() }
     }
 
-    fn is_intact(world: &mut World<Zab<S>>, member: usize) -> bool {
+    fn after_protocol(world: &mut World<Zab<S>>, member: usize) {
         world.save_memberships(member);
-        true
+        world.save_earlier_lists(member);
     }
 
     fn is_changing(world: &World<Zab<S>>) -> bool {
@@ -366,7 +382,6 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn after_event(world: &mut World<Zab<S>>, member: usize) {
-        world.save_earlier_lists(member);
         S::after_event(world, member);
     }
 

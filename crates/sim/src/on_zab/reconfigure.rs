@@ -34,7 +34,7 @@ impl<S: Stack> World<Zab<S>> {
     /// They are on the disk before anything that follows from them is done.
     pub(super) fn save_memberships(&mut self, member: usize) {
         let Some(process) = &self.members[member].process else { return };
-        let memberships = process.replica.consensus().core().memberships();
+        let memberships = process.protocol.consensus().core().memberships();
         let kept = &mut self.links.lists.members[member].memberships;
         if !memberships.clone().eq(kept.iter()) {
             *kept = memberships.cloned().collect();
@@ -60,7 +60,7 @@ impl<S: Stack> World<Zab<S>> {
     pub(super) fn reconfigure(&mut self) {
         let Some(leader) = self.leader() else { return };
         let Some(process) = &self.members[leader].process else { return };
-        let zab = process.replica.consensus().core();
+        let zab = process.protocol.consensus().core();
         if zab.established().is_none() || zab.memberships().count() > 1 || self.members[leader].paused {
             return;
         }

@@ -58,7 +58,7 @@ impl World<Zab<ZooKeeper>> {
     pub(super) fn show_servers(&mut self, member: usize) {
         let is_calm = self.phase != Phase::Chaos;
         let Some(process) = self.members[member].process.as_mut().filter(|_| self.plan.config.reconfigures) else { return };
-        let mut servers = servers(process.replica.consensus().core(), VOTERS_MIN);
+        let mut servers = servers(process.protocol.consensus().core(), VOTERS_MIN);
         if let Some(servers) = &mut servers {
             servers.is_changing |= is_calm;
         }

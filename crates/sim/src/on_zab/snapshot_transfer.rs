@@ -4,8 +4,7 @@ use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::{Stack, Zab};
 use crate::world::{SimEvent, World, id};
 use bytes::{Bytes, BytesMut};
-use consensus::{Link, Position};
-use replica::Event;
+use consensus::{Input, Link, Position};
 use std::time::Duration;
 use storage::zookeeper::SnapshotError;
 use zab::{Message, Packet};
@@ -47,7 +46,7 @@ impl<S: Stack> World<Zab<S>> {
         // The process does not wait for this after it has lost the link.
         if self.is_running(member, incarnation) && self.links.end(conn, end).state == EndState::Up {
             let to = self.links.end(conn, 1 - end).member;
-            self.feed(member, Event::SnapshotSent { to: id(to), delivered });
+            self.step(member, Input::SnapshotSent { to: id(to), delivered });
         }
     }
 
@@ -90,7 +89,7 @@ impl<S: Stack> World<Zab<S>> {
         let from = self.links.end(conn, 1 - end).member;
         self.trace
             .note(self.now, (from << 8 | member << 16 | 22) as u64, || format!("m{} has m{}'s snapshot", member + 1, from + 1));
-        self.feed(member, Event::SnapshotArrived { from: id(from), message });
+        self.step(member, Input::SnapshotArrived { from: id(from), message });
         self.deliver_arrived(conn, end, member);
     }
 

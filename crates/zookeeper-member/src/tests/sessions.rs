@@ -3,11 +3,10 @@
 use super::*;
 use crate::SessionTouch;
 use consensus::{Role, SessionNote};
-use zab::{Message, Packet};
 use zookeeper::session::password;
 
 /// An input to a replica.
-type ReplicaInput = replica::Event<Message, Tree, Request, znodes::Query>;
+type ReplicaInput = replica::Event<Tree, Request, znodes::Query>;
 
 #[test]
 fn a_new_session_gets_a_password_and_a_time_out_within_limits() {
@@ -109,8 +108,7 @@ fn a_leader_hears_of_its_clients_before_it_looks_who_has_expired_and_of_others_w
     let mut world = World::new();
     let id = world.client();
     let session = world.connections.session_of(id).expect("it is open");
-    let (time, ping) = (ReplicaInput::Timeout, Packet::Ping { last: Position::ZERO, touched: Vec::new() });
-    let asked = ReplicaInput::Receive { from: NodeId(2), message: Message::Packet(ping) };
+    let (time, asked) = (ReplicaInput::Timeout, ReplicaInput::Report(replica::ProtocolReport::Pinged));
     let (leads, follows) = (Role::Leader, Role::Follower { leader: Some(NodeId(2)) });
     world.now = world.now + Duration::from_secs(3);
     assert_eq!(world.connections.before(&time, follows, world.now), None);

@@ -2,7 +2,7 @@
 //! caller must authenticate, and needs all permissions on the root node.
 
 use super::super::clients::Clients;
-use super::super::turn::AdminRequest;
+use super::super::replica_loop::AdminRequest;
 use super::super::words::NOT_SERVING;
 use super::body::ResponseBody;
 use super::commands::page;
@@ -16,6 +16,7 @@ use server::task::spawn_local;
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -127,7 +128,7 @@ impl BackupCommand {
         let (core, restores) = (clients.core(), self == BackupCommand::Restore);
         let (last, interval) = (if restores { &last.restore } else { &last.snapshot }, core.config().admin_interval);
         let left = last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
-        let why = if restores && core.is_restoring.get() {
+        let why = if restores && core.shared.is_restoring.load(Ordering::Relaxed) {
             "another restore is under way".to_owned()
         } else if !left.is_zero() {
             let (name, seconds, interval) = (self.name(), left.as_secs() + 1, interval.as_millis());
@@ -136,7 +137,7 @@ impl BackupCommand {
             last.set(Some(Instant::now()));
             return Ok(());
         };
-        let metrics = &mut *core.metrics.borrow_mut();
+        let metrics = &mut *core.metrics();
         *(if restores { &mut metrics.restore_rate_limited_count } else { &mut metrics.snapshot_rate_limited_count }) += 1;
         Err((StatusCode::TOO_MANY_REQUESTS, why))
     }
@@ -168,7 +169,7 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Respons
     clients.core().order(AdminRequest::Snapshot(tell));
     let opened =
         told.await.map_err(|_| failed(NOT_SERVING)).and_then(|taken| Ok((taken.position(), taken.open().map_err(failed)?)));
-    let (position, file) = opened.inspect_err(|_| clients.core().metrics.borrow_mut().snapshot_error_count += 1)?;
+    let (position, file) = opened.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
     let headers = [("last_zxid", format!("0x{:x}", position.zxid())), ("snapshot_size", file.length().to_string())];
     let streaming = query.split('&').find_map(|pair| pair.strip_prefix("streaming="));
     let mut response = if streaming.is_none_or(|value| value.eq_ignore_ascii_case("true")) {
@@ -186,15 +187,15 @@ async fn snapshot(clients: &Rc<Clients>, query: &str) -> Result<Response<Respons
 
 async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last: &LastRuns) -> Result<Response<ResponseBody>, Refusal> {
     let (core, begun) = (clients.core(), Instant::now());
-    core.is_restoring.set(true);
+    core.shared.is_restoring.store(true, Ordering::Relaxed);
     let restored = restore::restore(core, body).await;
-    core.is_restoring.set(false);
+    core.shared.is_restoring.store(false, Ordering::Relaxed);
     let position = restored.inspect_err(|_| {
-        core.metrics.borrow_mut().restore_error_count += 1;
+        core.metrics().restore_error_count += 1;
         // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
         last.restore.set(None);
     })?;
-    core.metrics.borrow_mut().restore_time.add(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
+    core.metrics().restore_time.add(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
     let said = fields([("last_zxid", position.zxid().into())]);
     Ok(text_of(clients, StatusCode::OK, "application/json", page("restore", Ok(said))))
 }

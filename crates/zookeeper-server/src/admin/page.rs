@@ -23,6 +23,7 @@ pub(super) fn status(clients: &Clients) -> String {
     let status = core.status();
     let decisions: Vec<_> = core.decisions().iter().map(|told| json!({ "wall_ms": told.wall_ms, "text": told.text })).collect();
     let links: Vec<_> = core
+        .shared
         .links
         .all()
         .into_iter()
@@ -35,9 +36,9 @@ pub(super) fn status(clients: &Clients) -> String {
         "role": role(core),
         "term": status.epoch,
         "leader": status.leader.map(|NodeId(leader)| leader.to_string()),
-        "round": core.protocol().round(),
+        "round": core.protocol().round,
         "zxid": format!("0x{:x}", status.applied.zxid()),
-        "logged": format!("0x{:x}", core.protocol().last().zxid()),
+        "logged": format!("0x{:x}", core.protocol().last.zxid()),
         "committed": format!("0x{:x}", status.committed.zxid()),
         "links": links,
         "decisions": decisions,

@@ -2,7 +2,8 @@
 
 use super::super::disk::UploadedTree;
 use super::super::member::SharedServerState;
-use super::super::turn::{AdminRequest, PreparedRestore};
+use super::super::protocol_loop::PreparedRestore;
+use super::super::replica_loop::AdminRequest;
 use super::backup::{Refusal, failed, unavailable, until};
 use consensus::{Position, SmallSet};
 use http_body_util::BodyExt;
@@ -28,7 +29,7 @@ const TRANSFERS_MAX: usize = 10;
 
 /// Puts the tree that a snapshot's file holds in the place of the ensemble's, and tells the zxid that it has there.
 pub(super) async fn restore(core: &SharedServerState, body: &mut Incoming) -> Result<Position, Refusal> {
-    core.may_begin_restore().map_err(unavailable)?;
+    core.shared.may_begin_restore(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
     let (led, position) = match choose_zxid(core, upload.latest).await {
         Ok(place) => place,
@@ -89,7 +90,7 @@ fn bytes_max(core: &SharedServerState) -> (u64, &'static str) {
 
 /// Makes this server the leader. Tells of which epoch, and the zxid for a tree whose latest transaction is `latest`.
 async fn choose_zxid(core: &SharedServerState, latest: Position) -> Result<(u64, Position), Refusal> {
-    let accepted = core.protocol().accepted_epoch();
+    let accepted = core.protocol().accepted_epoch;
     if latest.epoch > accepted && latest.epoch > (accepted + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX) {
         return Err(failed(format!(
             "the snapshot tells of zxid 0x{:x}, and this ensemble cannot count on from there",
@@ -98,12 +99,15 @@ async fn choose_zxid(core: &SharedServerState, latest: Position) -> Result<(u64,
     }
     lead(core).await;
     // Observers come a moment after the voters.
-    until(core.config().sync_timeout(), || core.may_begin_restore().is_err() || core.may_restore().is_ok()).await;
-    core.may_restore().map_err(unavailable)?;
+    until(core.config().sync_timeout(), || {
+        core.shared.may_begin_restore(core.config().me()).is_err() || core.shared.may_restore(core.config().me()).is_ok()
+    })
+    .await;
+    core.shared.may_restore(core.config().me()).map_err(unavailable)?;
     let protocol = core.protocol();
-    let led = protocol.established();
+    let led = protocol.established;
     let led = led.ok_or_else(|| unavailable("this server did not become the leader: send the snapshot to the one that leads"))?;
-    let index = protocol.last().max(Position::new(led, 0)).index + ZXID_GAP;
+    let index = protocol.last.max(Position::new(led, 0)).index + ZXID_GAP;
     let own = Position::new(led, index.min(u64::from(u32::MAX) - 1));
     // A standalone server shares its epoch with no other. It continues from the snapshot's zxid, as Java does.
     Ok((led, if core.config().is_standalone() { own.max(latest) } else { own }))
@@ -111,7 +115,7 @@ async fn choose_zxid(core: &SharedServerState, latest: Position) -> Result<(u64,
 
 /// Asks for the leadership until this server leads, or `initLimit` has passed.
 async fn lead(core: &SharedServerState) {
-    let leads = || core.serving() && core.protocol().established().is_some();
+    let leads = || core.serving() && core.protocol().established.is_some();
     let (begun, mut asked) = (Instant::now(), SmallSet::new());
     while !leads() && asked.len() < TRANSFERS_MAX && begun.elapsed() < core.config().init_timeout() {
         if core.serving() {
@@ -139,10 +143,12 @@ async fn confirm(core: &SharedServerState, installs: u64) -> Result<(), Refusal>
     }
     // Operators go to the next server at once. One that takes longer serves nobody until it has the snapshot, too.
     // Observers that go to followers are never seen here.
-    let comes_here = |id| core.config().observer_master_port.is_none() || core.protocol().configuration().voters.contains(&id);
+    let comes_here = |id| core.config().observer_master_port.is_none() || core.protocol().voters.contains(&id);
     let has_come = |id| core.learners().iter().any(|it| it.id == id && it.synced);
-    let is_missed = |id| comes_here(id) && core.links.to(id) == LinkState::Up && !has_come(id);
-    until(core.config().sync_timeout(), || core.protocol().established().is_none() || !core.others().into_iter().any(is_missed))
-        .await;
+    let is_missed = |id| comes_here(id) && core.shared.links.to(id) == LinkState::Up && !has_come(id);
+    until(core.config().sync_timeout(), || {
+        core.protocol().established.is_none() || !core.shared.others(core.config().me()).into_iter().any(is_missed)
+    })
+    .await;
     Ok(())
 }

@@ -27,19 +27,19 @@ fn view(clients: &Clients) -> ClusterView {
     let (status, protocol, me) = (core.status(), core.protocol(), core.config().me());
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
     let leads = core.serving() && status.role == Role::Leader;
-    let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners().chain(protocol.observers()).collect();
+    let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners.iter().copied().collect();
     let own = Member {
         name: me.to_string(),
         role: page::role(core).to_owned(),
         era: Some(status.epoch),
-        numbers: [zxid(protocol.last()), zxid(status.applied)],
+        numbers: [zxid(protocol.last), zxid(status.applied)],
         follows: status.leader.filter(|&leader| leader != me).map(|leader| leader.to_string()),
         why: Some("this page shows what it knows".to_owned()),
         ..Member::default()
     };
     let (mut members, mut links) = (vec![own], Vec::new());
     for &id in core.servers().servers.keys().filter(|&&id| id != me) {
-        let (state, learner) = (core.links.to(id), learners.get(&id));
+        let (state, learner) = (core.shared.links.to(id), learners.get(&id));
         links.push(Link { between: [me.to_string(), id.to_string()], state, heard: core.heard(id) });
         members.push(Member {
             name: id.to_string(),

@@ -9,6 +9,7 @@ use super::super::member::SharedServerState;
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use server::second_loop::loops_have_own_threads;
 use server::task::spawn_local;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -46,7 +47,7 @@ pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
     let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok()).unwrap_or(CLIENTS_MAX);
-    let reserved = RESERVED + RESERVED_PER_THREAD * (threads.get() - 1);
+    let reserved = RESERVED + RESERVED_PER_THREAD * (threads.get() - 1 + usize::from(loops_have_own_threads(threads)));
     let possible = files.saturating_sub(reserved).clamp(CLIENTS_MIN, CLIENTS_MAX);
     if wanted == 0 { possible } else { possible.min(wanted) }
 }

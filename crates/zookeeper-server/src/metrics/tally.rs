@@ -4,7 +4,7 @@ use super::MemberCounters;
 use consensus::{Append, Instant, Persist, Position, Role};
 use std::time::Duration;
 
-/// The state kept between turns to compute these metrics.
+/// The state kept between turns to compute these metrics. Each loop has its own.
 #[derive(Default)]
 pub(crate) struct MetricsTransitionTracker {
     role: Option<Role>,
@@ -71,11 +71,11 @@ impl MetricsTransitionTracker {
     }
 
     /// The tree holds everything up to `applied`. Before it serves, a server only repeats what was committed earlier.
-    pub(crate) fn on_applied(&mut self, metrics: &mut MemberCounters, applied: Position) {
+    pub(crate) fn on_applied(&mut self, metrics: &mut MemberCounters, role: Role, applied: Position) {
         let before = std::mem::replace(&mut self.applied, applied);
         let from = if before.epoch == applied.epoch { before.index } else { 0 };
         let count = applied.index.saturating_sub(from);
-        match self.role.filter(|_| self.is_serving) {
+        match self.is_serving.then_some(role) {
             Some(Role::Leader) => metrics.commit_count += count,
             Some(Role::Follower { .. } | Role::Learner { .. }) => metrics.learner_commit_received_count += count,
             _ => {}
@@ -110,12 +110,11 @@ mod tests {
     #[test]
     fn what_is_applied_is_counted_once() {
         let (mut tally, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
-        tally.on_role(&mut metrics, Instant::ZERO, Role::Leader);
-        tally.on_applied(&mut metrics, Position::new(1, 3));
+        tally.on_applied(&mut metrics, Role::Leader, Position::new(1, 3));
         assert_eq!(metrics.commit_count, 0, "that was committed before the start");
         tally.on_serving(&mut metrics, Instant::ZERO, true);
         for (epoch, index) in [(1, 5), (1, 5), (1, 9), (2, 2)] {
-            tally.on_applied(&mut metrics, Position::new(epoch, index));
+            tally.on_applied(&mut metrics, Role::Leader, Position::new(epoch, index));
         }
         assert_eq!(metrics.commit_count, 8);
     }

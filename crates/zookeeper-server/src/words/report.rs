@@ -2,7 +2,7 @@
 //! queues instead.
 
 use super::super::clients::Clients;
-use super::super::member::LoggedDecision;
+use super::super::status::LoggedDecision;
 use super::{VERSION, mode_name};
 use consensus::{Instant, NodeId, Role};
 use server::clock::moment;
@@ -30,7 +30,7 @@ fn server(clients: &Clients) -> String {
     };
     let serves = if clients.serves_clients() { "serves clients" } else { "serves no clients" };
     let (id, mode, version) = (core.config().id, mode_name(core.mode()), VERSION.split(',').next().unwrap_or_default());
-    let (accepted, current, round) = (protocol.accepted_epoch(), protocol.current_epoch(), protocol.round());
+    let (accepted, current, round) = (protocol.accepted_epoch, protocol.current_epoch, protocol.round);
     format!("server {id}, {version}: {mode}{leader}, epoch {current}, accepted {accepted}, round {round}; {serves}\n")
 }
 
@@ -38,8 +38,8 @@ fn history(clients: &Clients) -> String {
     let core = clients.core();
     let (status, protocol) = (core.status(), core.protocol());
     let [last, synced, committed, applied] =
-        [protocol.last(), protocol.synced(), status.committed, status.applied].map(|position| position.zxid());
-    let disk = match protocol.writes_since() {
+        [protocol.last, protocol.synced, status.committed, status.applied].map(|position| position.zxid());
+    let disk = match protocol.writes_since {
         Some(since) => format!("the disk has been writing for {}", span(since, core.clock().now())),
         None => "the disk has nothing to write".to_owned(),
     };
@@ -51,15 +51,15 @@ fn learners(clients: &Clients) -> String {
     let protocol = core.protocol();
     let mut text = String::new();
     if core.status().role == Role::Leader {
-        text += &format!("proposals without a quorum: {}\n", protocol.outstanding());
+        text += &format!("proposals without a quorum: {}\n", protocol.outstanding(core.status().committed));
     }
-    for (id, LearnerStatus { observer, synced, acked, pending_syncs }) in protocol.learners().chain(protocol.observers()) {
+    for (id, LearnerStatus { observer, synced, acked, pending_syncs }) in protocol.learners.iter().copied() {
         let (kind, state) =
             (if observer { "observer" } else { "follower" }, if synced { "in step" } else { "is being brought up to date" });
         let acked = acked.zxid();
         text += &format!("  {kind} {id}: {state}, has acknowledged 0x{acked:x}, syncs that wait: {pending_syncs}\n");
     }
-    for (peer, bytes) in core.unread() {
+    for (peer, bytes) in protocol.traffic.iter().map(|link| (link.peer, link.unread)).filter(|&(_, bytes)| bytes > 0) {
         text += &format!("  to server {peer}: {bytes} bytes wait\n");
     }
     text

@@ -37,7 +37,7 @@ pub(crate) fn peer_state(mode: Mode) -> Option<&'static str> {
 
 /// Bytes of the proposals of this leader.
 pub(crate) fn proposal_sizes(clients: &Clients) -> PacketSizes {
-    clients.core().metrics.borrow().proposal_sizes
+    clients.core().metrics().proposal_sizes
 }
 
 /// Values of this moment (Java: `ZooKeeperServer.registerMetrics`, `LeaderZooKeeperServer.registerMetrics`).
@@ -78,9 +78,9 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     ];
     let mode = core.mode();
     if mode != Mode::Standalone {
-        gauges.push(("quorum_size", size(core.protocol().configuration().voters.len())));
+        gauges.push(("quorum_size", size(core.protocol().voters.len())));
     }
-    if core.protocol().is_observer_master() {
+    if core.protocol().is_observer_master {
         gauges.push(("synced_observers", size(core.learners().iter().filter(|observer| observer.synced).count())));
     }
     if let (Mode::Observer, Some(master)) = (mode, core.status().role.leader(core.config().me())) {
@@ -95,7 +95,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
             ("synced_followers", synced(false)),
             ("synced_non_voting_followers", GaugeValue::Whole(0)),
             ("synced_observers", synced(true)),
-            ("pending_syncs", size(core.protocol().learners().map(|(_, learner)| learner.pending_syncs).sum())),
+            ("pending_syncs", size(core.protocol().learners.iter().map(|(_, learner)| learner.pending_syncs).sum())),
             ("leader_uptime", whole(clients.served_for())),
             ("last_proposal_size", GaugeValue::Whole(last)),
             ("min_proposal_size", GaugeValue::Whole(least)),

@@ -15,8 +15,13 @@ const fn old(name: &'static str, kind: FlagKind, default: &'static str, why: &'s
 }
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("threads", FlagKind::Number(1024), "0", "Threads for clients and Raft. 0: one for each core, or 1 with two cores.")
-        .ours(),
+    flag(
+        "threads",
+        FlagKind::Number(1024),
+        "0",
+        "Threads for clients and Raft; with more than 1, another applies the log. 0: one for each core, or 1 with two cores.",
+    )
+    .ours(),
     flag("quota-backend-bytes", FlagKind::Signed, "0", "The bytes of history at which writes are refused; 0 or less: never."),
     flag("max-txn-ops", FlagKind::Number(u32::MAX as u64), "128", "How many operations a transaction may have on one level."),
     flag("max-request-bytes", FlagKind::Number(u32::MAX as u64), "1572864", "How large a client's request may be."),

@@ -68,13 +68,13 @@ impl<'a> ShellVariables<'a> {
     pub(super) fn read(&mut self, path: &Path, text: &str) -> Result<(), Fault> {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let mut reading =
-            ScriptParser { script: self, path, rest: text.chars().collect(), at: 0, line: 1, depth: 0, doubtful: false };
+            ShellVariableParser { script: self, path, rest: text.chars().collect(), at: 0, line: 1, depth: 0, doubtful: false };
         reading.run()
     }
 }
 
 /// The parser's state within a script.
-struct ScriptParser<'r, 'a> {
+struct ShellVariableParser<'r, 'a> {
     script: &'r mut ShellVariables<'a>,
     path: &'r Path,
     rest: Vec<char>,
@@ -86,7 +86,7 @@ struct ScriptParser<'r, 'a> {
     doubtful: bool,
 }
 
-impl ScriptParser<'_, '_> {
+impl ShellVariableParser<'_, '_> {
     fn run(&mut self) -> Result<(), Fault> {
         let mut command = Vec::new();
         while let Some(letter) = self.peek(0) {
@@ -321,7 +321,7 @@ impl ScriptParser<'_, '_> {
         };
         let rest = other.chars().collect();
         let (path, depth, doubtful) = (self.path, self.depth, self.doubtful);
-        ScriptParser { script: self.script, path, rest, at: 0, line, depth, doubtful }.word(true)
+        ShellVariableParser { script: self.script, path, rest, at: 0, line, depth, doubtful }.word(true)
     }
 }
 

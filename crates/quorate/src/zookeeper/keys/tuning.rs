@@ -13,7 +13,7 @@ const CLIENT_KEEP_ALIVE: &str = "clients ping their server, and connections that
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("threads", ValueKind::Number(0, 1024), "0")
-        .ours("threads for clients and Zab. 0: one for each core, or 1 with two cores"),
+        .ours("threads for clients and the tree; with more than 1, another runs Zab. 0: one for each core, or 1 with two cores"),
     key("serverCnxnFactory", ValueKind::Text, "").warned(THREADS),
     key("nio.*", ValueKind::Text, "").warned(THREADS),
     key("netty.*", ValueKind::Text, "").warned(THREADS),

@@ -394,6 +394,10 @@ impl StateMachine for CheckedKeyspace {
         self.inner.end_attend(query);
     }
 
+    fn stalled(&mut self, time: std::time::Duration) {
+        self.inner.stalled(time);
+    }
+
     fn lead(&mut self, now: Instant) {
         self.inner.lead(now);
         if let Some(what) = self.lease_audit.lead(now, &self.inner) {

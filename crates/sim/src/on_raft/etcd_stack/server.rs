@@ -198,7 +198,8 @@ impl EtcdWorld {
             let machine_storage = &process.store.machine_storage;
             (process.replica.machine().inner.revision(), machine_storage.file_number, machine_storage.applied_at_open)
         };
-        let installs = process.log_jobs.iter().any(|job| matches!(job, LogJob::Install(..)));
+        let is_told = || !process.queues.reports.iter().any(|report| matches!(report, replica::ProtocolReport::Installing));
+        let installs = process.log_jobs.iter().any(|job| matches!(job, LogJob::Install(..))) && is_told();
         if new {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
             self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);

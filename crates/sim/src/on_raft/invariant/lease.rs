@@ -68,7 +68,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(crate) fn check_leases(&mut self, leader: usize, term: u64) {
         for (other, it) in self.members.iter().enumerate().filter(|&(other, _)| other != leader) {
             let Some(process) = &it.process else { continue };
-            let raft = process.replica.consensus().core();
+            let raft = process.protocol.consensus().core();
             let holds = raft.lease_until().is_some_and(|until| until > it.clock.read(self.now));
             if holds && raft.term() < term && raft.role() == consensus::Role::Leader {
                 let what = format!(

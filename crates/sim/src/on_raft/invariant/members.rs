@@ -1,6 +1,7 @@
 //! 13 and 14: the quorums of all members that decide at the same time overlap, and learners only answer.
 //!
-//! The checker follows the committed changes by itself. A member counts by the configuration at the last entry that it has applied.
+//! The checker follows the committed changes by itself. A member counts by the configuration at the last entry that it has applied,
+//! from the moment when its protocol is told of that.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -13,7 +14,7 @@ use raft::{Body, Decision, Message};
 impl<S: Stack> Checker<Raft<S>> {
     /// The configuration by which a member decides.
     pub(crate) fn configuration_of(&self, member: usize) -> &Configuration {
-        self.protocol.configuration_at(self.members[member].applied)
+        self.protocol.configuration_at(self.members[member].protocol.told_applied)
     }
 
     /// Whether those are a quorum for a member, or were before the last change that it has applied: what it says may have waited for its disk.
@@ -22,7 +23,7 @@ impl<S: Stack> Checker<Raft<S>> {
     }
 
     fn configuration_before(&self, member: usize) -> &Configuration {
-        self.protocol.configuration_before(self.members[member].applied)
+        self.protocol.configuration_before(self.members[member].protocol.told_applied)
     }
 
     /// A member has decided something. Others may decide by the newest configuration: no quorum of it may do without those that this one asked.
@@ -42,6 +43,10 @@ impl<S: Stack> Checker<Raft<S>> {
 
     /// A member has applied a change. Those who vote from now on had no time to be heard.
     pub(crate) fn on_reconfigured(&mut self, member: usize, now: Instant) {
+        let record = &mut self.members[member];
+        if let Some(place) = self.protocol.next_change(record.protocol.told_applied).filter(|&place| place <= record.applied) {
+            record.protocol.told_applied = place;
+        }
         let before = &self.configuration_before(member).voters;
         let new: Vec<usize> =
             self.configuration_of(member).voters.difference(before).map(|&id| crate::world::member_index(id)).collect();

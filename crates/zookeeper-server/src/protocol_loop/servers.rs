@@ -1,18 +1,20 @@
 //! Server lists within a turn: learning which lists peers use, and keeping those that count.
 
 use super::super::error::FatalError;
-use super::ServerLoop;
+use super::super::replica_loop::MessageFromProtocol;
+use super::super::status::lock;
+use super::ProtocolLoop;
 use consensus::{Link, NodeId, Position};
-use server::page::wall_ms;
 use std::net::IpAddr;
+use std::sync::Arc;
 use tracing::warn;
 use zab::{Message, Packet, ReconfigInfo};
 use zookeeper::config::{Ensemble, list_of, membership};
 use zookeeper::quorum::PacketExtras;
 
-impl ServerLoop {
+impl ProtocolLoop {
     /// What goes with a message says which servers there are, or who leads next.
-    pub(super) fn hear_beside(&self, peer: NodeId, message: &mut Message, also: Option<PacketExtras>) {
+    pub(super) fn hear_beside(&mut self, peer: NodeId, message: &mut Message, also: Option<PacketExtras>) {
         if self.files.is_none() {
             // Without reconfigEnabled a change of the servers is ignored, whichever packet announces it.
             if let (Message::Packet(Packet::Inform { entry }), Some(PacketExtras::Successor(_))) = (&*message, also) {
@@ -22,7 +24,7 @@ impl ServerLoop {
         }
         let beside = match (&*message, also) {
             (Message::Notification(_), _) => {
-                let lists = self.theirs.get(&peer).map(Vec::as_slice).unwrap_or_default();
+                let lists = self.peer_lists.get(&peer).map(Vec::as_slice).unwrap_or_default();
                 let pending = lists.iter().skip(1).map(Ensemble::configuration).collect();
                 ReconfigInfo { membership: lists.first().map(membership), pending, successor: None }
             }
@@ -35,19 +37,18 @@ impl ServerLoop {
             }
             _ => return,
         };
-        self.core.replica.borrow_mut().consensus_mut().hear_beside(beside);
+        self.protocol.consensus_mut().hear_beside(beside);
     }
 
-    /// Keeps the lists of servers that count, before anything is done that follows from them.
-    pub(super) fn keep_memberships(&mut self) -> Result<(), FatalError> {
-        let Some(files) = &mut self.files else { return Ok(()) };
-        let protocol = self.core.protocol();
-        if protocol.memberships().map(|membership| membership.version).eq(self.kept.iter().copied()) {
-            return Ok(());
+    /// Keeps the lists of servers that count, before anything is done that follows from them. If they have changed: what the replica is to be told.
+    pub(super) fn keep_memberships(&mut self) -> Result<Option<MessageFromProtocol>, FatalError> {
+        let Some(files) = &mut self.files else { return Ok(None) };
+        let protocol = self.protocol.consensus();
+        if protocol.memberships().map(|membership| membership.version).eq(self.stored_versions.iter().copied()) {
+            return Ok(None);
         }
-        self.kept = protocol.memberships().map(|membership| membership.version).collect();
+        self.stored_versions = protocol.memberships().map(|membership| membership.version).collect();
         let lists: Result<Vec<Ensemble>, String> = protocol.memberships().map(list_of).collect();
-        drop(protocol);
         let mut pending = lists.map_err(FatalError::Data)?;
         let present = pending.remove(0);
         files.keep(&present, pending.last()).map_err(|error| {
@@ -55,39 +56,27 @@ impl ServerLoop {
                 "reconfigEnabled=true, and the list of servers cannot be written beside zoo.cfg: {error}"
             ))
         })?;
-        let config = self.core.config();
+        let (config, mut has_moved) = (&self.config, false);
         if let (Some(new), Some(old)) = (present.servers.get(&config.me()), config.ensemble.servers.get(&config.me())) {
             // The client's port may be named in zoo.cfg as well.
             let port = config.client_address.map(|address| address.port());
-            self.has_moved |= new.addresses != old.addresses || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
+            has_moved = new.addresses != old.addresses || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
         }
-        self.core.change_servers(present.clone());
+        let moved_by = has_moved.then(|| Position::from_zxid(present.version));
+        *lock(&self.status.servers) = Arc::new(present.clone());
         self.lists.follow_log(present, pending).map_err(|error| FatalError::Data(error.to_string()))?;
-        self.outputs.election.learn(&self.lists);
-        self.outputs.quorum.learn(&self.lists);
-        self.show_list();
-        Ok(())
-    }
-
-    /// `/zookeeper/config` has the list in force. Where no transaction says so, each server writes it by itself (`QuorumPeer.processReconfig`).
-    pub(super) fn show_list(&self) {
-        let list = self.core.servers().clone();
-        let version = Position::from_zxid(list.version);
-        let applied = self.core.status().applied;
-        let mut replica = self.core.replica.borrow_mut();
-        let tree = replica.machine_mut();
-        if (version.index == 0 || version <= applied) && tree.configuration_version() < list.version as i64 {
-            tree.set_configuration(list.to_string().as_bytes(), list.version as i64, wall_ms() as i64);
-        }
+        self.election.learn(&self.lists);
+        self.quorum.learn(&self.lists);
+        Ok(Some(MessageFromProtocol::ListChanged { moved_by }))
     }
 
     /// Whose word counts depends on the lists that the others go by, and where they are found may have changed.
     pub(super) fn hear_lists(&mut self, peer: NodeId, lists: &[Ensemble], from: Option<IpAddr>) {
         let Some(list) = lists.first() else { return };
         if let (Some(server), Some(from)) = (list.servers.get(&peer), from) {
-            self.outputs.quorum.learn_place(peer, from, server);
+            self.quorum.learn_place(peer, from, server);
         }
-        let ours = self.core.servers().version;
+        let ours = self.status.servers().version;
         if self.files.is_none() && list.version > ours {
             warn!(
                 %peer,
@@ -100,16 +89,16 @@ impl ServerLoop {
             return;
         }
         if self.files.is_some() {
-            self.theirs.insert(peer, lists.to_vec());
+            self.peer_lists.insert(peer, lists.to_vec());
         }
         // What a stranger goes by says nothing of where a leader may be found.
         let is_listed = self.lists.servers().any(|(id, _)| id == peer);
         if is_listed && (self.lists.hear(lists) | self.lists.hear_present(peer, list)) {
-            self.outputs.election.learn(&self.lists);
-            self.outputs.quorum.learn(&self.lists);
+            self.election.learn(&self.lists);
+            self.quorum.learn(&self.lists);
         }
         let configurations: Vec<_> = lists.iter().map(Ensemble::configuration).collect();
-        self.core.replica.borrow_mut().consensus_mut().hear_lists(peer, &configurations);
+        self.protocol.consensus_mut().hear_lists(peer, &configurations);
         self.keep_lists();
     }
 
@@ -118,14 +107,14 @@ impl ServerLoop {
         if self.files.is_some() {
             return;
         }
-        let kept = self.lists.keep(self.core.protocol().earlier_lists());
+        let kept = self.lists.keep(self.protocol.consensus().earlier_lists());
         if let Ok(false) = kept {
             return;
         }
         if let Err(error) = kept {
             warn!(%error, "could not write down which lists of servers still count: a restart may forget one");
         }
-        self.outputs.election.learn(&self.lists);
-        self.outputs.quorum.learn(&self.lists);
+        self.election.learn(&self.lists);
+        self.quorum.learn(&self.lists);
     }
 }

@@ -15,20 +15,18 @@
 use super::super::assemble;
 use super::super::config::Config;
 use super::super::disk::{DataCommand, DiskEvent, LogCommand, ReceivedSnapshot};
-use super::super::engine::{Event, Tree};
+use super::super::engine::{Replica, Tree};
 use super::super::error::FatalError;
-use super::ServerLoop;
-use consensus::{Link, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
-use replica::Token;
+use super::super::replica_loop::MessageFromProtocol;
+use super::ProtocolLoop;
+use consensus::{Input, Link, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
+use std::sync::atomic::Ordering;
 use storage::zookeeper::Recovered;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 use zab::{Message, Notification, State, Vote};
 use zookeeper::config::Ensemble;
-
-/// Nobody waits for the answer. Clients' tokens count from below, the server's own from above.
-const NO_REPLY: Token = Token(u64::MAX / 2);
 
 /// An operator's snapshot that is ready to be installed.
 pub(crate) struct PreparedRestore {
@@ -41,15 +39,30 @@ pub(crate) struct PreparedRestore {
     pub(crate) tell: oneshot::Sender<Result<(), String>>,
 }
 
-impl ServerLoop {
+impl PreparedRestore {
+    /// Changes nothing, and tells the operator why.
+    pub(crate) fn refuse(self, why: String) {
+        spawn_blocking(move || {
+            let _ = self.snapshot.sealed.discard();
+            let _ = self.tell.send(Err(why));
+        });
+    }
+
+    /// The reason if the ensemble is not as it was when the snapshot got its zxid.
+    pub(crate) fn outdated() -> String {
+        "the leader or the list of servers changed while the snapshot was written: send it again".to_owned()
+    }
+}
+
+impl ProtocolLoop {
     /// Tells the leader that this server wants its place: as a follower that names itself, which no other notification does. The vote beats all
     /// that come of this epoch. That is safe whatever this server has: a quorum's logs are compared with its own before it leads (DESIGN 14).
     pub(super) fn ask_to_lead(&self) {
-        let protocol = self.core.protocol();
+        let protocol = self.protocol.consensus();
         let Some(leader) = protocol.leader().filter(|&leader| leader != protocol.id()) else { return };
         let end = Position::new(protocol.current_epoch(), u32::MAX.into());
         let vote = Vote { epoch: end.epoch as i64, zxid: end.zxid() as i64, leader: protocol.id().0 as i64 };
-        self.outputs.election.send(leader.0 as i64, &Notification { state: State::Following, vote, round: protocol.round() });
+        self.election.send(leader.0 as i64, &Notification { state: State::Following, vote, round: protocol.round() });
     }
 
     /// True if a message says that. It is granted by the leader of the epoch that it names, unless that one is busy with a restore itself.
@@ -58,47 +71,45 @@ impl ServerLoop {
         if vote.leader != peer.0 as i64 {
             return false;
         }
-        let leads = self.core.protocol().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
-        if leads && !self.core.is_restoring.get() {
-            self.write_down(format!("makes way for {peer}, which is to restore a snapshot"));
-            self.handle(Event::TransferLeadership { token: NO_REPLY, to: Some(peer) });
-            let notification = Notification { state: State::Looking, vote, round: self.core.protocol().round() };
-            self.handle(Event::Receive { from: peer, message: Message::Notification(notification) });
+        let leads = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
+        if leads && !self.status.is_restoring.load(Ordering::Relaxed) {
+            self.journal.write(format!("makes way for {peer}, which is to restore a snapshot"));
+            self.handle(Input::TransferLeadership { to: Some(peer) });
+            let notification = Notification { state: State::Looking, vote, round: self.protocol.consensus().round() };
+            self.handle(Input::Receive { from: peer, message: Message::Notification(notification) });
         }
         true
     }
 
     /// Ends the replica, if all is still as it was when the snapshot got its zxid.
-    pub(super) fn begin_restore(&mut self, replacement: PreparedRestore) {
-        if let Err(why) = self.fits(&replacement) {
-            let PreparedRestore { snapshot, tell, .. } = replacement;
-            spawn_blocking(move || {
-                let _ = snapshot.sealed.discard();
-                let _ = tell.send(Err(why));
-            });
-            return;
+    pub(super) fn begin_restore(&mut self, restore: PreparedRestore, list_version: i64) {
+        match self.fits(&restore, list_version) {
+            Ok(()) => {
+                self.for_replica.push(MessageFromProtocol::Restoring);
+                self.restore = Some(restore);
+            }
+            Err(why) => restore.refuse(why),
         }
-        self.core.replica.borrow_mut().end(&mut self.effects);
-        self.serving.push((self.effects.len(), false));
-        self.orders.replacement = Some(replacement);
     }
 
-    fn fits(&self, PreparedRestore { snapshot, led, .. }: &PreparedRestore) -> Result<(), String> {
-        self.core.may_restore()?;
-        let replica = self.core.replica.borrow();
-        let protocol = replica.consensus();
+    fn fits(&self, PreparedRestore { snapshot, led, .. }: &PreparedRestore, list_version: i64) -> Result<(), String> {
+        self.status.may_restore(self.config.me())?;
+        let protocol = self.protocol.consensus();
         let owns_zxid = protocol.established() == Some(*led) && protocol.last() < snapshot.sealed.position();
-        if replica.serving() && owns_zxid && replica.machine().config_node() == snapshot.tree.config_node() {
-            return Ok(());
-        }
-        Err("the leader or the list of servers changed while the snapshot was written: send it again".to_owned())
+        // A reconfig may have been committed since the replica compared the snapshot's list with its own.
+        let has_list = self.files.is_none() || self.status.servers().version as i64 <= list_version;
+        if self.protocol.state().serving && owns_zxid && has_list { Ok(()) } else { Err(PreparedRestore::outdated()) }
     }
 
     /// Comes between two turns. Until it is done the followers hear nothing, and wait: if they were let go before, they would elect one of
     /// themselves.
-    pub(super) async fn finish_restore(&mut self) -> Result<(), FatalError> {
-        let Some(PreparedRestore { snapshot, beyond, tell, .. }) = self.orders.replacement.take() else { return Ok(()) };
-        let (accepted, current) = (self.core.protocol().accepted_epoch(), self.core.protocol().current_epoch());
+    pub(super) async fn finish_restore(
+        &mut self,
+        restore: PreparedRestore,
+        disk: &mut mpsc::UnboundedReceiver<DiskEvent>,
+    ) -> Result<(), FatalError> {
+        let PreparedRestore { snapshot, beyond, tell, .. } = restore;
+        let (accepted, current) = (self.protocol.consensus().accepted_epoch(), self.protocol.consensus().current_epoch());
         // This is durable before the snapshot is. A server that gets the snapshot has accepted an even later epoch, so every leader of this
         // tree has too.
         let promise = Promise { epoch: accepted.max(beyond), current, ..Promise::default() };
@@ -106,7 +117,7 @@ impl ServerLoop {
         self.tell_data(DataCommand::Replace(snapshot));
         // It goes through both threads, so whatever they had to say to the old replica comes before.
         let (position, tree) = loop {
-            match self.inputs.disk.recv().await.ok_or(FatalError::Panicked)? {
+            match disk.recv().await.ok_or(FatalError::Panicked)? {
                 DiskEvent::Installed { position, tree } => break (position, tree),
                 DiskEvent::Failed(stop) => return Err(stop),
                 _ => {}
@@ -114,36 +125,38 @@ impl ServerLoop {
         };
         let text = format!("put an operator's snapshot in the place of its data, as zxid 0x{:x}", position.zxid());
         warn!("{text}");
-        self.write_down(text);
-        self.restart_replica(promise, position, *tree);
-        let _ = tell.send(Ok(()));
+        self.journal.write(text);
+        let replica = Box::new(self.restart(promise, position, *tree));
+        self.publish();
+        self.for_replica.push(MessageFromProtocol::Restored { replica, tell });
+        self.send_to_replica();
         Ok(())
     }
 
-    /// Goes on with the replica that a start would make of the folder now.
-    fn restart_replica(&mut self, promise: Promise, at: Position, tree: Tree) {
+    /// Goes on with the protocol that a start would make of the folder now, and returns its replica.
+    fn restart(&mut self, promise: Promise, at: Position, tree: Tree) -> Replica {
         let recovered =
             Recovered { promise, last: at, snapshot: at, base: at, before: at, tail: Vec::new(), trusted: true, goes_on: false };
         // The log may have changed the list since the start.
-        let mut config = Config { ensemble: self.core.servers().clone(), ..Config::clone(self.core.config()) };
+        let mut config = Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
         if let Some(reconfig) = &mut config.reconfig {
             reconfig.pending = None;
         }
-        let old = self.core.replica.replace(assemble::replica(&config, &self.lists, recovered, tree, self.core.clock()));
-        spawn_blocking(move || drop(old));
-        self.orders.lost();
+        let (protocol, replica) = assemble::member(&config, &self.lists, recovered, tree, self.clock);
+        (self.protocol, self.drops_old_commands) = (protocol, true);
         self.fetches.clear();
         for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {
             if link == Link::Quorum {
-                self.void.insert(peer, self.outputs.quorum.newest());
-                self.outputs.quorum.close(peer);
+                self.closed_through.insert(peer, self.quorum.newest());
+                self.quorum.close(peer);
                 self.connections.remove(&(peer, link));
-                self.core.links.is_gone(peer, link, LinkLoss::Lost);
+                self.status.links.is_gone(peer, link, LinkLoss::Lost);
             } else {
                 // Over a connection that stands they are said once.
-                let lists: Vec<_> = self.core.peer_infos.lists_of(peer).iter().map(Ensemble::configuration).collect();
-                self.core.replica.borrow_mut().consensus_mut().hear_lists(peer, &lists);
+                let lists: Vec<_> = self.status.peer_infos.lists_of(peer).iter().map(Ensemble::configuration).collect();
+                self.protocol.consensus_mut().hear_lists(peer, &lists);
             }
         }
+        replica
     }
 }

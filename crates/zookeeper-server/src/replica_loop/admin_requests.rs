@@ -1,8 +1,8 @@
 //! Operator requests for this server's data: take a snapshot, or restore another tree.
 
 use super::super::engine::Event;
-use super::ServerLoop;
-use super::restore::PreparedRestore;
+use super::super::protocol_loop::{MessageFromReplica, PreparedRestore};
+use super::ReplicaLoop;
 use storage::zookeeper::DurableSnapshot;
 use tokio::sync::oneshot;
 
@@ -24,8 +24,6 @@ pub(super) struct AdminRequests {
     waiting: Vec<oneshot::Sender<DurableSnapshot>>,
     /// For the snapshot that is being taken.
     begun: Vec<oneshot::Sender<DurableSnapshot>>,
-    /// To be put into force when this turn is over.
-    pub(super) replacement: Option<PreparedRestore>,
 }
 
 impl AdminRequests {
@@ -47,13 +45,13 @@ impl AdminRequests {
     }
 }
 
-impl ServerLoop {
+impl ReplicaLoop {
     /// Runs last in a turn, after all other inputs to the replica.
     pub(super) fn on_admin_requests(&mut self) {
         for order in std::mem::take(&mut self.orders.new) {
             match order {
                 AdminRequest::Snapshot(tell) => self.orders.waiting.push(tell),
-                AdminRequest::Lead => self.ask_to_lead(),
+                AdminRequest::Lead => self.tell_protocol(MessageFromReplica::Lead),
                 AdminRequest::Replace(replacement) => self.begin_restore(replacement),
             }
         }
@@ -65,6 +63,19 @@ impl ServerLoop {
         if self.core.replica.borrow().serving() {
             self.orders.begun = waiting;
             self.handle(Event::TakeSnapshot);
+        }
+    }
+
+    /// Passes a snapshot on to the protocol, which checks the rest, if it has this tree's list of servers.
+    fn begin_restore(&self, restore: PreparedRestore) {
+        let tree = self.core.tree();
+        if tree.config_node() == restore.snapshot.tree.config_node() {
+            self.tell_protocol(MessageFromReplica::Restore {
+                restore: Box::new(restore),
+                list_version: tree.configuration_version(),
+            });
+        } else {
+            restore.refuse(PreparedRestore::outdated());
         }
     }
 }

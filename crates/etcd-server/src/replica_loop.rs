@@ -1,0 +1,446 @@
+//! The replica's event loop: the state machine, and the clients' requests that wait for it. With more than one thread it has its own, apart
+//! from the [protocol](super::protocol_loop).
+//!
+//! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
+
+use super::assemble::StoredCluster;
+use super::auth::Authenticator;
+use super::decision_log::DecisionLog;
+use super::disk::{DataCommand, DataEvent, DiskEvent, ReadCommand, SnapshotTransfers};
+use super::engine::{Effect, Event, Machine, Replica};
+use super::error::FatalError;
+use super::handle::{Operation, ReplicaRequest};
+use super::metrics::Metrics;
+use super::protocol_loop::MessageFromReplica;
+use super::quota::Quota;
+use super::status::StatusBoard;
+use super::step_budget::StepBudget;
+use super::unread::UnreadAnswers;
+use super::views::PublishedView;
+use super::waiting::{AnswerSource, PendingRequests};
+use super::watch::{StreamMessage, Streams};
+use super::workers::Workers;
+use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
+use etcd_member::{Driver, Housekeeping, HousekeepingTask, PeerKinds, Publisher};
+use keyspace::{Answer, MembersAnswer, Privilege, Query};
+use replica::{ProtocolReport, Refusal, Token};
+use server::clock::{Clock, wall};
+use server::panic_watch::PanicWatch;
+use server::task::{gather, spawn};
+use server::timer::LoopTimer;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::Sender;
+use std::task::Poll;
+use std::time::Duration;
+use storage::{DataValues, DurablePosition};
+use tokio::sync::mpsc;
+use tracing::{error, info};
+
+/// An idle replica takes a turn so often. It notices then what other threads have found: a fault of the data file, or its new size.
+const IDLE_TURN: Duration = Duration::from_millis(200);
+
+/// A message from the protocol's loop to the replica's.
+pub(crate) enum MessageFromProtocol {
+    /// See [`ProtocolReport`].
+    Report(ProtocolReport),
+    /// See [`DataEvent`].
+    Data(DataEvent),
+    /// A link to a peer stands. See [`PeerKinds::on_connected`].
+    Connected { peer: NodeId, incarnation: u64 },
+}
+
+/// The inputs of the replica's loop.
+pub(crate) struct ReplicaInputs {
+    pub(crate) protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
+    pub(crate) asks: mpsc::UnboundedReceiver<ReplicaRequest>,
+}
+
+/// The outputs of the replica's loop.
+pub(crate) struct ReplicaOutputs {
+    pub(crate) me: NodeId,
+    pub(crate) protocol: mpsc::UnboundedSender<MessageFromReplica>,
+    pub(crate) data: Sender<DataCommand>,
+    pub(crate) reads: Sender<ReadCommand>,
+    pub(crate) snapshotting: Arc<SnapshotTransfers>,
+    /// For what this loop starts itself and hears of later.
+    pub(crate) disk: mpsc::UnboundedSender<DiskEvent>,
+    pub(crate) panic_watch: PanicWatch,
+    pub(crate) workers: Arc<Workers>,
+    pub(crate) views: Arc<PublishedView>,
+    pub(crate) board: StatusBoard,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) quota: Arc<Quota>,
+    pub(crate) unsent: UnreadAnswers,
+    pub(crate) logins: Arc<Authenticator>,
+    pub(crate) journal: DecisionLog,
+}
+
+/// The loop that runs the replica.
+pub(crate) struct ReplicaLoop {
+    replica: Replica,
+    housekeeping: Housekeeping<DurablePosition>,
+    publisher: Publisher,
+    clock: Clock,
+    /// When this turn began.
+    now: Instant,
+    wall: WallTime,
+    outputs: ReplicaOutputs,
+    peer_kinds: PeerKinds,
+    streams: Streams,
+    waiting: PendingRequests,
+    step_budget: StepBudget,
+    /// What the protocol's loop was told last.
+    data_file_lags: bool,
+    effects: Vec<Effect>,
+}
+
+/// The events collected in one turn.
+#[derive(Default)]
+struct ReplicaBatch {
+    protocol: Vec<MessageFromProtocol>,
+    asks: Vec<ReplicaRequest>,
+    timeout: bool,
+}
+
+impl ReplicaLoop {
+    pub(crate) fn new(
+        mut replica: Replica,
+        housekeeping: Housekeeping<DurablePosition>,
+        publisher: Publisher,
+        clock: Clock,
+        streams: Streams,
+        outputs: ReplicaOutputs,
+    ) -> ReplicaLoop {
+        let configuration = replica.standing().configuration;
+        let members = configuration.voters.into_iter().chain(configuration.learners);
+        let peer_kinds = PeerKinds::new(members.filter(|&member| member != outputs.me));
+        replica.machine_mut().keep_lease_checkpoints(peer_kinds.are_all_ours());
+        let it = ReplicaLoop {
+            replica,
+            housekeeping,
+            publisher,
+            now: clock.now(),
+            wall: wall(),
+            clock,
+            peer_kinds,
+            streams,
+            waiting: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
+            outputs,
+            step_budget: StepBudget::new(),
+            data_file_lags: false,
+            effects: Vec::new(),
+        };
+        // Before any client is served: a member that joins must not pass for a voter.
+        it.note_status();
+        it
+    }
+
+    /// Runs until the data file fails or the log holds what cannot be understood.
+    pub(crate) async fn run(mut self, mut inputs: ReplicaInputs) -> FatalError {
+        self.note_members();
+        self.publish();
+        let (mut timer, mut idle_turn) = (LoopTimer::new(self.clock), self.now);
+        let mut batch = ReplicaBatch::default();
+        loop {
+            if idle_turn <= self.now {
+                idle_turn = self.now + IDLE_TURN;
+            }
+            let deadline = self.replica.deadline().min(self.housekeeping.deadline()).min(idle_turn);
+            if deadline == Instant::ZERO {
+                // It goes on at once, but other tasks of this thread come first: they take answers, and bring what peers sent.
+                tokio::task::yield_now().await;
+            }
+            timer.set(deadline);
+            poll_fn(|cx| {
+                let protocol = gather(&mut inputs.protocol, cx, &mut batch.protocol);
+                let asks = gather(&mut inputs.asks, cx, &mut batch.asks);
+                let watches = self.streams.poll(cx);
+                batch.timeout = timer.has_rung(cx);
+                if protocol || asks || watches || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
+            })
+            .await;
+            if let Err(stop) = self.turn(&mut batch) {
+                self.outputs.views.withdraw();
+                error!(%stop, "stopping");
+                return stop;
+            }
+        }
+    }
+
+    fn turn(&mut self, batch: &mut ReplicaBatch) -> Result<(), FatalError> {
+        // All that was gathered happens at once.
+        (self.now, self.wall) = (self.clock.now(), wall());
+        if self.publisher.withdraws(self.now, self.outputs.views.take_wanted()) {
+            self.outputs.views.withdraw();
+        }
+        let applied = self.replica.status().applied;
+        let asked = !batch.asks.is_empty();
+        self.replica.shed_queries(self.outputs.unsent.is_full());
+        // What the protocol says before what clients want: it may decide where that goes.
+        for message in batch.protocol.drain(..) {
+            self.on_protocol(message)?;
+        }
+        self.on_asks(&mut batch.asks);
+        if batch.timeout && self.replica.deadline() <= self.now {
+            self.handle(Event::Timeout);
+        }
+        let busy = asked || self.replica.status().applied != applied;
+        if self.replica.status().applied != applied {
+            self.outputs.metrics.applied(self.clock.now().since(self.now));
+        }
+        self.look_for_fault()?;
+        // Record logins before sending any answer: a client that has logged in may use its token at once.
+        let machine = self.replica.machine_mut();
+        let news = machine.take_login_news();
+        self.outputs.logins.note(machine.auth(), news);
+        self.outputs.logins.note_alarms(machine.is_alarmed());
+        if self.publisher.publishes_before_answers() {
+            self.publish();
+        }
+        self.carry_out()?;
+        // Before answers and watch events leave: a client on another thread goes on at once, and must find a status that is no older.
+        self.note_status();
+        self.waiting.release();
+        self.keep_house(busy)?;
+        self.outputs.quota.note(self.replica.machine().bytes());
+        self.publish();
+        self.waiting.release();
+        if self.data_file_lags != self.housekeeping.is_deaf(self.replica.machine()) {
+            self.data_file_lags = !self.data_file_lags;
+            self.tell_protocol(MessageFromReplica::DataFileLags(self.data_file_lags));
+        }
+        Ok(())
+    }
+
+    fn publish(&self) {
+        self.outputs.views.publish(self.replica.machine().read_view());
+    }
+
+    /// All that comes after the replica's turn.
+    fn keep_house(&mut self, busy: bool) -> Result<(), FatalError> {
+        self.streams.pass_on(&mut self.housekeeping);
+        let mut hands = HousekeepingDriver {
+            outputs: &self.outputs,
+            streams: &self.streams,
+            waiting: &mut self.waiting,
+            step_budget: &mut self.step_budget,
+        };
+        let kept = self.housekeeping.turn(self.clock.now(), busy, &mut self.replica, &mut hands);
+        if kept.is_err() {
+            self.look_for_fault()?;
+        }
+        self.streams.settle();
+        let watches = self.housekeeping.watches();
+        self.outputs.metrics.watches.note(watches.streams(), watches.watchers(), watches.behind());
+        Ok(())
+    }
+
+    /// What was answered from a data file that cannot be read must not leave this member.
+    fn look_for_fault(&mut self) -> Result<(), FatalError> {
+        match self.replica.machine_mut().values_mut().take_fault() {
+            Some(fault) => Err(fault.into()),
+            None => Ok(()),
+        }
+    }
+
+    fn handle(&mut self, event: Event) {
+        self.replica.handle(self.now, self.wall, event, &mut self.effects);
+    }
+
+    fn on_protocol(&mut self, message: MessageFromProtocol) -> Result<(), FatalError> {
+        match message {
+            MessageFromProtocol::Report(report) => {
+                if matches!(report, ProtocolReport::Installing) {
+                    self.housekeeping.on_install();
+                }
+                self.handle(Event::Report(report));
+            }
+            MessageFromProtocol::Data(event) => self.on_data(event)?,
+            MessageFromProtocol::Connected { peer, incarnation } => {
+                self.peer_kinds.on_connected(peer, incarnation);
+                self.replica.machine_mut().keep_lease_checkpoints(self.peer_kinds.are_all_ours());
+            }
+        }
+        Ok(())
+    }
+
+    fn on_data(&mut self, event: DataEvent) -> Result<(), FatalError> {
+        match event {
+            DataEvent::Flushed(file, durable) => {
+                let machine = self.replica.machine_mut();
+                if let Some(standing) = self.housekeeping.on_flushed(file, durable.position(), durable, machine) {
+                    self.tell_protocol(MessageFromReplica::Flushed(self.housekeeping.newest()));
+                    self.handle(Event::Durable(standing));
+                }
+            }
+            DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),
+            DataEvent::Hashed(file, job, hash) => self.housekeeping.on_hashed(file, *job, hash, self.replica.machine_mut()),
+            DataEvent::Installed { snapshot, mut machine } => {
+                // The machine that goes may have answered something in this very turn.
+                self.look_for_fault()?;
+                info!(index = snapshot.position.index, "a peer's snapshot is in force");
+                self.housekeeping.on_installed(snapshot.position);
+                self.outputs.snapshotting.set_file(machine.values().file().clone());
+                machine.succeed(self.replica.machine());
+                self.outputs.logins.forget_all();
+                self.handle(Event::Installed { snapshot, machine });
+                self.note_members();
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes that arrived together are proposed together, reads are confirmed together.
+    fn on_asks(&mut self, asks: &mut Vec<ReplicaRequest>) {
+        let (mut writes, mut reads) = (Vec::new(), Vec::new());
+        let refusing = self.housekeeping.refuses_writes(self.replica.machine());
+        for ReplicaRequest { what, answer, held, place } in asks.drain(..) {
+            drop(place);
+            let wait = |by| self.waiting.add(answer, held, by);
+            match what {
+                Operation::Write(_) if refusing => {
+                    let token = wait(AnswerSource::Log);
+                    self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
+                }
+                Operation::Write(command) => writes.push((wait(AnswerSource::Log), command)),
+                Operation::Read(query) => reads.push((wait(AnswerSource::Quorum), query)),
+                Operation::Confirm(is_taken) => {
+                    is_taken.store(true, Ordering::SeqCst);
+                    reads.push((wait(AnswerSource::Quorum), Query::May(Privilege::LoggedIn)));
+                }
+                Operation::ReadHere(query) => {
+                    let token = wait(AnswerSource::Member);
+                    self.handle(Event::LocalQuery(token, query));
+                }
+                Operation::Transfer(to) => {
+                    let token = wait(AnswerSource::Log);
+                    if let Some(to) = to {
+                        self.outputs.journal.tell(format!("was asked to hand leadership to {to}"));
+                    }
+                    self.handle(Event::TransferLeadership { token, to });
+                }
+                Operation::Settle => {
+                    let token = wait(AnswerSource::Member);
+                    self.housekeeping.settle(self.replica.machine().applied().index, token);
+                }
+                Operation::Swept => self.housekeeping.sweep_all(wait(AnswerSource::Member)),
+                Operation::Checksum(of) => {
+                    let token = wait(AnswerSource::Checksum(std::time::Instant::now()));
+                    if !self.housekeeping.checksum(of, token) {
+                        self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
+                    }
+                }
+            }
+        }
+        if !writes.is_empty() {
+            self.handle(Event::Requests(writes));
+        }
+        if !reads.is_empty() {
+            self.handle(Event::Queries(reads));
+        }
+    }
+
+    fn carry_out(&mut self) -> Result<(), FatalError> {
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Command(command) => self.tell_protocol(MessageFromReplica::Command(command)),
+                Effect::Answer { token, answer } => self.waiting.answer(token, answer),
+                Effect::Happened { .. } | Effect::HeardOfSession(_) => unreachable!("the keyspace emits neither"),
+                Effect::Reconfigured(_) => self.note_members(),
+                // A Raft member always serves.
+                Effect::Serving(_) => {}
+                Effect::Stop(why) => return Err(FatalError::Log(why)),
+            }
+        }
+        self.effects = effects;
+        Ok(())
+    }
+
+    /// Tells the transport who the members are by now.
+    fn note_members(&mut self) {
+        let machine = self.replica.machine();
+        let Ok(Answer::Members(MembersAnswer { members, removed })) = machine.read(Query::Members) else { return };
+        if members.is_empty() {
+            // Nothing was applied yet: what is known comes from the start.
+            return;
+        }
+        let me = self.outputs.me;
+        let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
+        let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
+        self.tell_protocol(MessageFromReplica::Members {
+            cluster: StoredCluster::of(members),
+            removed,
+            index: machine.applied().index,
+        });
+        self.peer_kinds.set_members(others);
+        self.replica.machine_mut().keep_lease_checkpoints(self.peer_kinds.are_all_ours());
+    }
+
+    fn note_status(&self) {
+        let revision = self.replica.machine().revision();
+        self.outputs.quota.note(self.replica.machine().bytes());
+        let mut status = self.replica.status();
+        if let Role::Follower { leader } = status.role
+            && !self.replica.configuration().voters.contains(&self.outputs.me)
+        {
+            // It joins, and has not read of itself in the log yet.
+            status.role = Role::Learner { leader };
+        }
+        if self.outputs.board.note(status, revision) {
+            self.outputs.metrics.leader_changed();
+        }
+    }
+
+    // A loop that is gone has said why, or is about to.
+    fn tell_protocol(&self, message: MessageFromReplica) {
+        let _ = self.outputs.protocol.send(message);
+    }
+}
+
+/// Carries out housekeeping tasks.
+struct HousekeepingDriver<'a> {
+    outputs: &'a ReplicaOutputs,
+    streams: &'a Streams,
+    waiting: &'a mut PendingRequests,
+    step_budget: &'a mut StepBudget,
+}
+
+impl Driver<DataValues> for HousekeepingDriver<'_> {
+    fn carry_out(&mut self, machine: &Machine, task: HousekeepingTask) {
+        // A disk thread that is gone has said why, or is about to.
+        match task {
+            HousekeepingTask::Reply(stream, response) => self.streams.tell(stream, StreamMessage::Answer(response)),
+            HousekeepingTask::Tell(stream, response) => self.streams.tell(stream, StreamMessage::News(response)),
+            HousekeepingTask::Answer(token, answer) => self.waiting.answer(token, answer),
+            HousekeepingTask::Read(file, want) => {
+                let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().pages(), want });
+            }
+            HousekeepingTask::Hash(file, mut job) => {
+                let (view, events) = (machine.read_view(), self.outputs.disk.clone());
+                let hashed = self.outputs.workers.background.run(move || {
+                    let hash = job.run(&view);
+                    let _ = events.send(DiskEvent::Data(DataEvent::Hashed(file, Box::new(job), hash)));
+                });
+                spawn(self.outputs.panic_watch.task(hashed));
+            }
+            HousekeepingTask::Flush(file, flush) => {
+                let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush });
+            }
+        }
+    }
+
+    fn budget(&mut self, busy: bool) -> usize {
+        self.step_budget.steps(busy)
+    }
+
+    fn spent(&mut self, steps: usize) {
+        self.step_budget.on_steps(steps);
+    }
+
+    fn is_waited_for(&self, token: Token) -> bool {
+        self.waiting.is_there(token)
+    }
+}

@@ -1,0 +1,65 @@
+//! Watches whether a leader's replica still takes its messages.
+//!
+//! Heartbeats go on without the replica, so nobody else would notice that it stands still. The protocol's half sends it a probe now and then.
+//!
+//! - A probe that arrives late tells the replica that it has heard no client meanwhile. Leases and sessions get that time back.
+//! - If a probe has no answer for much longer, the leader hands over: no write gets past a replica that hangs.
+
+use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
+use consensus::{Instant, StateMachine};
+use core::time::Duration;
+
+/// So many probes are sent in the time that counts as a stall.
+const PROBES_PER_STALL: u32 = 2;
+/// A replica hangs if it stands still for so many times that time.
+const STALLS_PER_HANG: u32 = 20;
+
+/// The protocol's record of its probes.
+#[derive(Default)]
+pub(crate) struct ReplicaProbes {
+    /// When the last probe was sent.
+    sent: Instant,
+    /// While it has no answer: when the leader hands over.
+    hangs_at: Option<Instant>,
+}
+
+/// What a leader has to do about its replica.
+pub(crate) enum ProbeAction {
+    /// Send a probe.
+    Send,
+    /// Hand over: the replica has not answered for this long.
+    HandOver(Duration),
+}
+
+impl ReplicaProbes {
+    /// Called after each step of a leader.
+    pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<ProbeAction> {
+        let action = match self.hangs_at {
+            None if now.since(self.sent) >= stall / PROBES_PER_STALL => {
+                self.sent = now;
+                ProbeAction::Send
+            }
+            Some(at) if at <= now => ProbeAction::HandOver(now.since(self.sent)),
+            _ => return None,
+        };
+        self.hangs_at = Some(now + stall * STALLS_PER_HANG);
+        Some(action)
+    }
+
+    pub(crate) fn on_answer(&mut self) {
+        self.hangs_at = None;
+    }
+}
+
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    pub(crate) fn on_probe(&mut self, sent: Instant, effects: &mut Effects<M>) {
+        let late = self.now.since(sent);
+        if self.leading && late >= self.options.stall_timeout / PROBES_PER_STALL {
+            // It may have stood still since just after the probe before.
+            self.machine.stalled(late + self.options.stall_timeout / PROBES_PER_STALL);
+            // After a long command the other members are late, too, with news of their clients.
+            self.timers_rest_until = self.now + self.options.stall_timeout;
+        }
+        effects.push(Effect::Command(ProtocolCommand::ProbeAnswer));
+    }
+}

@@ -1,0 +1,100 @@
+//! The protocol and the replica on a thread each: one goes on while the other is busy.
+
+use crate::harness::{Cluster, ids, is_applied};
+use consensus::{Instant, Role};
+use replica::{Event, Options, Token};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+#[test]
+fn a_leader_stays_while_all_machines_are_busy_for_five_election_timeouts() {
+    let mut cluster = Cluster::new(&Options::default());
+    let leader = cluster.leader();
+    cluster.advance(Duration::from_millis(500));
+    let epoch = cluster.members[&leader].protocol.state().epoch;
+    let token = cluster.write(leader, "slow");
+    ids().into_iter().for_each(|id| cluster.member(id).is_busy = true);
+    cluster.advance(Duration::from_secs(5));
+    assert_eq!(cluster.answer(leader, token), None);
+    assert_eq!(cluster.members[&leader].protocol.role(), Role::Leader);
+    for id in ids() {
+        assert_eq!(cluster.members[&id].protocol.state().epoch, epoch);
+        cluster.member(id).is_busy = false;
+        cluster.run(id, VecDeque::new());
+        assert_eq!(cluster.items(id), ["slow"]);
+    }
+    assert!(is_applied(cluster.answer(leader, token)));
+}
+
+#[test]
+fn what_a_replica_proposes_too_late_goes_to_the_next_leader_or_is_refused() {
+    for (missed, is_done) in [(Duration::ZERO, true), (Duration::from_millis(500), false)] {
+        let mut cluster = Cluster::new(&Options::default());
+        let (old, new) = (cluster.leader(), cluster.follower());
+        cluster.advance(Duration::from_millis(500));
+        cluster.member(old).is_busy = true;
+        cluster.step(old, consensus::Input::TransferLeadership { to: Some(new) });
+        if !missed.is_zero() {
+            cluster.advance(missed);
+        }
+        let now = cluster.now;
+        assert_eq!(cluster.members[&old].replica.status().role, Role::Leader, "it believes so");
+        cluster.member(old).run_replica(now, Event::Requests(vec![(Token(2000), "late".into())]));
+        cluster.member(old).is_busy = false;
+        cluster.run(old, VecDeque::new());
+        cluster.advance(Duration::from_millis(500));
+        assert_eq!(cluster.leader(), new);
+        assert_eq!(is_applied(Some(cluster.answer(old, Token(2000)).expect("an answer"))), is_done);
+        assert_eq!(cluster.items(new).len(), usize::from(is_done));
+    }
+}
+
+#[test]
+fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
+    let mut cluster = Cluster::new(&Options::default());
+    let leader = cluster.leader();
+    cluster.advance(Duration::from_millis(500));
+    cluster.set_alarm(leader, Duration::from_secs(1));
+    cluster.member(leader).is_busy = true;
+    cluster.advance(Duration::from_secs(3));
+    cluster.member(leader).is_busy = false;
+    cluster.run(leader, VecDeque::new());
+    cluster.advance(Duration::from_millis(900));
+    assert_ne!(cluster.members[&leader].replica.machine().rings, Instant::NEVER);
+    cluster.advance(Duration::from_millis(500));
+    assert_eq!(cluster.items(leader), ["ring"]);
+    let stalled = cluster.members[&leader].replica.machine().stalled;
+    assert!((2900..=3500).contains(&stalled.as_millis()), "the machine is told of {stalled:?}");
+}
+
+#[test]
+fn a_leader_whose_replica_hangs_hands_over() {
+    let mut cluster = Cluster::new(&Options::default());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.member(leader).is_busy = true;
+    cluster.advance(Duration::from_secs(19));
+    assert_eq!(cluster.members[&leader].protocol.role(), Role::Leader);
+    cluster.advance(Duration::from_secs(2));
+    assert_ne!(cluster.members[&leader].protocol.role(), Role::Leader);
+    let token = cluster.write(follower, "again");
+    cluster.advance(Duration::from_millis(200));
+    assert!(is_applied(cluster.answer(follower, token)));
+}
+
+#[test]
+fn peers_are_not_heard_while_too_much_waits_for_a_busy_machine() {
+    let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.advance(Duration::from_millis(500));
+    cluster.member(follower).is_busy = true;
+    for written in 0..6 {
+        assert_eq!(cluster.members[&follower].protocol.is_full(), written > 3, "after {written} writes");
+        cluster.write(leader, vec![0; 900 << 10]);
+        cluster.advance(Duration::from_millis(200));
+    }
+    cluster.member(follower).is_busy = false;
+    cluster.run(follower, VecDeque::new());
+    cluster.advance(Duration::from_millis(200));
+    assert!(!cluster.members[&follower].protocol.is_full());
+    assert_eq!(cluster.items(follower).len(), 6);
+}

@@ -1,0 +1,467 @@
+//! The protocol's event loop: the log, the links to other servers, pings and votes. It never waits for the [replica](super::replica_loop).
+//! With more than one thread it has its own.
+//!
+//! Everything that is ready is handled before anything is carried out, so that what goes to one server, and what goes to the log,
+//! goes together.
+
+mod peers;
+mod restore;
+mod servers;
+
+pub(crate) use restore::PreparedRestore;
+
+use super::config::Config;
+use super::disk::{DataCommand, DiskEvent, LogCommand, SnapshotTransfers};
+use super::election::ElectionTransport;
+use super::engine::{ProtocolEffect, ProtocolRunner};
+use super::error::FatalError;
+use super::inbox::{ConnectionId, Inbox, PeerEvent};
+use super::journal::DecisionLog;
+use super::lists::ServerLists;
+use super::metrics::MetricsTransitionTracker;
+use super::quorum::QuorumTransport;
+use super::reconfig::DynamicConfigFiles;
+use super::replica_loop::MessageFromProtocol;
+use super::status::{SharedStatus, lock};
+use bytes::Bytes;
+use consensus::{Input, Instant, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet};
+use replica::ProtocolCommand;
+use server::clock::{Clock, ClockJumpDetector, wall};
+use server::panic_watch::PanicWatch;
+use server::task::gather;
+use server::timer::LoopTimer;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::mpsc::Sender;
+use std::task::Poll;
+use storage::zookeeper::DurableSnapshot;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tracing::{error, info};
+use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
+use zookeeper::config::{Ensemble, servers};
+use zookeeper::quorum::SenderInfo;
+use zookeeper_member::turn::pass_to_protocol;
+
+/// A message from the replica's loop to the protocol's.
+pub(crate) enum MessageFromReplica {
+    /// See [`ProtocolCommand`].
+    Command(ProtocolCommand),
+    /// An operator wants this server to lead.
+    Lead,
+    /// An operator's snapshot is to replace all that this leader has. The tree's list of servers has this version.
+    Restore { restore: Box<PreparedRestore>, list_version: i64 },
+    /// The commands after this one are those of the replica that came with [`MessageFromProtocol::Restored`].
+    Replaced,
+}
+
+/// What the protocol's loop is made of. It can be sent to another thread.
+pub(crate) struct ProtocolLoopParts {
+    pub(crate) config: Config,
+    pub(crate) clock: Clock,
+    pub(crate) protocol: ProtocolRunner,
+    pub(crate) lists: ServerLists,
+    pub(crate) newest: Option<DurableSnapshot>,
+    pub(crate) election_ports: Vec<std::net::TcpListener>,
+    pub(crate) quorum_ports: Vec<std::net::TcpListener>,
+    pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
+    pub(crate) from_replica: mpsc::UnboundedReceiver<MessageFromReplica>,
+    pub(crate) to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
+    pub(crate) log: Sender<LogCommand>,
+    pub(crate) data: Sender<DataCommand>,
+    pub(crate) snapshotting: SnapshotTransfers,
+    pub(crate) status: Arc<SharedStatus>,
+    pub(crate) journal: DecisionLog,
+    pub(crate) panic_watch: PanicWatch,
+}
+
+/// The protocol's event loop.
+struct ProtocolLoop {
+    config: Config,
+    clock: Clock,
+    /// When this turn began.
+    now: Instant,
+    protocol: ProtocolRunner,
+    lists: ServerLists,
+    election: Rc<ElectionTransport>,
+    quorum: Rc<QuorumTransport>,
+    log: Sender<LogCommand>,
+    data: Sender<DataCommand>,
+    snapshotting: SnapshotTransfers,
+    status: Arc<SharedStatus>,
+    journal: DecisionLog,
+    to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
+    /// What the replica is told at the end of this turn.
+    for_replica: Vec<MessageFromProtocol>,
+    /// The newest snapshot of this server.
+    newest: Option<DurableSnapshot>,
+    /// The connections that are believed in. Nothing is heard of any other.
+    connections: SmallMap<(NodeId, Link), ConnectionId>,
+    /// The last connection that there was when the link to a peer was last closed: what is still to be heard of it is void.
+    closed_through: SmallMap<NodeId, ConnectionId>,
+    /// What peers want to be read, once they have taken what was read before.
+    fetches: SmallMap<NodeId, consensus::Fetch>,
+    /// Whom this server heard no more when it led. Whether it hears them look for another leader shows which way its network is closed.
+    unheard: SmallSet<NodeId>,
+    effects: Vec<ProtocolEffect>,
+    tally: MetricsTransitionTracker,
+    /// The files for the list of servers, if the log may change it.
+    files: Option<DynamicConfigFiles>,
+    /// The versions of the lists in those files.
+    stored_versions: Vec<Position>,
+    /// The lists that each peer has sent over its current connection for elections.
+    peer_lists: SmallMap<NodeId, Vec<Ensemble>>,
+    /// To be put into force when this turn is over.
+    restore: Option<PreparedRestore>,
+    /// The commands that arrive are those of a replica that was replaced.
+    drops_old_commands: bool,
+}
+
+/// The inputs collected for one turn.
+#[derive(Default)]
+struct ProtocolBatch {
+    peers: Vec<PeerEvent>,
+    disk: Vec<DiskEvent>,
+    replica: Vec<MessageFromReplica>,
+    timeout: bool,
+}
+
+/// Opens the ports for other servers on this thread, and runs until the disk fails.
+pub(crate) async fn run(parts: ProtocolLoopParts) {
+    let ProtocolLoopParts { config, clock, lists, snapshotting, mut disk, mut from_replica, panic_watch, .. } = parts;
+    let (peer_events, mut peers) = mpsc::unbounded_channel();
+    let inbox = Inbox::new(peer_events);
+    let speaker = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
+    let election = ElectionTransport::new(&config, &lists, inbox.clone(), panic_watch.clone());
+    let quorum = QuorumTransport::new(&config, &lists, speaker, snapshotting.receiver(), inbox, panic_watch);
+    let watch = |ports: Vec<_>| ports.into_iter().map(TcpListener::from_std).collect::<Result<Vec<_>, _>>();
+    let opened = watch(parts.election_ports).and_then(|ports| {
+        election.open(ports);
+        watch(parts.quorum_ports).map(|ports| quorum.open(ports))
+    });
+    let mut it = ProtocolLoop {
+        files: DynamicConfigFiles::new(&config),
+        config,
+        clock,
+        now: clock.now(),
+        protocol: parts.protocol,
+        lists,
+        election,
+        quorum,
+        log: parts.log,
+        data: parts.data,
+        snapshotting,
+        status: parts.status,
+        journal: parts.journal,
+        to_replica: parts.to_replica,
+        for_replica: Vec::new(),
+        newest: parts.newest,
+        connections: SmallMap::new(),
+        closed_through: SmallMap::new(),
+        fetches: SmallMap::new(),
+        unheard: SmallSet::new(),
+        effects: Vec::new(),
+        tally: MetricsTransitionTracker::default(),
+        stored_versions: Vec::new(),
+        peer_lists: SmallMap::new(),
+        restore: None,
+        drops_old_commands: false,
+    };
+    let stop = match opened {
+        Ok(()) => it.run(&mut peers, &mut disk, &mut from_replica).await,
+        Err(error) => FatalError::Setting(format!("the ports for other servers cannot be watched: {error}")),
+    };
+    // The replica's loop may be busy: it says the same when it ends the server.
+    error!(%stop, "the protocol stops");
+    let _ = it.to_replica.send(MessageFromProtocol::Stopped(stop));
+}
+
+impl ProtocolLoop {
+    async fn run(
+        &mut self,
+        peers: &mut mpsc::UnboundedReceiver<PeerEvent>,
+        disk: &mut mpsc::UnboundedReceiver<DiskEvent>,
+        replica: &mut mpsc::UnboundedReceiver<MessageFromReplica>,
+    ) -> FatalError {
+        let (mut timer, mut wall_watch) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
+        let mut batch = ProtocolBatch::default();
+        loop {
+            timer.set(self.protocol.deadline());
+            // What other servers send waits outside while the replica lags too far behind: it would end up in memory.
+            let listens = !self.protocol.is_full();
+            poll_fn(|cx| {
+                let peers = listens && gather(peers, cx, &mut batch.peers);
+                let disk = gather(disk, cx, &mut batch.disk);
+                let replica = gather(replica, cx, &mut batch.replica);
+                batch.timeout = timer.has_rung(cx);
+                if peers || disk || replica || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
+            })
+            .await;
+            // All that was gathered happens at once.
+            self.now = self.clock.now();
+            if let Some(jump) = wall_watch.look(self.now, wall()) {
+                info!("{jump}");
+                self.journal.write(jump);
+            }
+            if let Err(stop) = self.turn(&mut batch) {
+                return stop;
+            }
+            if let Some(restore) = self.restore.take()
+                && let Err(stop) = self.finish_restore(restore, disk).await
+            {
+                return stop;
+            }
+        }
+    }
+
+    fn turn(&mut self, batch: &mut ProtocolBatch) -> Result<(), FatalError> {
+        // What the disk says first: it releases what was withheld. What other servers say before what clients want: it may decide
+        // where that goes.
+        for event in batch.disk.drain(..) {
+            self.on_disk(event)?;
+        }
+        for event in batch.peers.drain(..) {
+            self.on_peer(event);
+        }
+        let mut restore = None;
+        for message in batch.replica.drain(..) {
+            match message {
+                MessageFromReplica::Replaced => self.drops_old_commands = false,
+                MessageFromReplica::Command(_) if self.drops_old_commands => {}
+                MessageFromReplica::Command(command) => self.protocol.on_command(self.now, command, &mut self.effects),
+                MessageFromReplica::Lead => self.ask_to_lead(),
+                MessageFromReplica::Restore { restore: prepared, list_version } => restore = Some((*prepared, list_version)),
+            }
+        }
+        if batch.timeout && self.protocol.deadline() <= self.now {
+            self.handle(Input::Timeout);
+        }
+        while !self.effects.is_empty() {
+            self.carry_out()?;
+        }
+        self.quorum.flush();
+        self.quorum.serve_observers(self.protocol.consensus().is_observer_master());
+        self.keep_lists();
+        self.publish();
+        // Last of all: nothing may be proposed between the check and the restore.
+        if let Some((restore, list_version)) = restore {
+            self.begin_restore(restore, list_version);
+        }
+        self.send_to_replica();
+        Ok(())
+    }
+
+    /// Shows the protocol's status to the replica's loop.
+    fn publish(&self) {
+        let protocol = self.protocol.consensus();
+        let mut status = lock(&self.status.protocol);
+        status.update(protocol);
+        self.quorum.traffic(&mut status.traffic);
+        drop(status);
+        if let Some(reconfig) = &self.config.reconfig {
+            *lock(&self.status.ensemble) = servers(protocol, reconfig.voters_min);
+        }
+    }
+
+    fn send_to_replica(&mut self) {
+        for message in self.for_replica.drain(..) {
+            // A loop that is gone has said why.
+            let _ = self.to_replica.send(message);
+        }
+    }
+
+    fn handle(&mut self, input: Input<Message>) {
+        pass_to_protocol(&mut self.protocol, self.now, input, &mut self.effects);
+    }
+
+    /// What is for the replica goes this way, so that it comes after the reports of earlier turns.
+    fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
+        match event {
+            DiskEvent::Persisted { ticket, took, count } => {
+                self.tally.on_synced(&mut lock(&self.status.metrics), took, count);
+                self.handle(Input::Persisted { ticket });
+            }
+            DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
+            DiskEvent::ChunkWritten => self.for_replica.push(MessageFromProtocol::ChunkWritten),
+            DiskEvent::Saved(durable) => {
+                self.tally.on_saved(&mut lock(&self.status.metrics), self.now);
+                self.newest = Some(durable.clone());
+                self.for_replica.push(MessageFromProtocol::Saved(durable));
+            }
+            DiskEvent::Installed { position, tree } => self.for_replica.push(MessageFromProtocol::Installed { position, tree }),
+            DiskEvent::Failed(stop) => return Err(stop),
+        }
+        Ok(())
+    }
+
+    fn carry_out(&mut self) -> Result<(), FatalError> {
+        let list_news = self.keep_memberships()?;
+        let mut persists = Vec::new();
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            self.carry_out_one(effect, &mut persists)?;
+        }
+        if self.effects.is_empty() {
+            self.effects = effects;
+        }
+        self.persist(&mut persists);
+        self.for_replica.extend(list_news);
+        Ok(())
+    }
+
+    fn carry_out_one(&mut self, effect: ProtocolEffect, persists: &mut Vec<Persist>) -> Result<(), FatalError> {
+        match effect {
+            ProtocolEffect::Report(report) => self.for_replica.push(MessageFromProtocol::Report(report)),
+            ProtocolEffect::Persist(persist) => {
+                self.tally.on_persist(&mut lock(&self.status.metrics), &persist);
+                persists.push(persist);
+            }
+            ProtocolEffect::Send { to, message: Message::Notification(notification) } => {
+                self.election.send(to.0 as i64, &notification);
+            }
+            ProtocolEffect::Send { to, message: Message::Packet(packet) } if self.files.is_none() => {
+                self.quorum.send(to, &packet)
+            }
+            ProtocolEffect::Send { to, message } => {
+                let beside = self.protocol.consensus().beside(&message);
+                if let Message::Packet(packet) = message {
+                    self.quorum.send_with(to, &packet, &beside);
+                }
+            }
+            ProtocolEffect::Fetch(fetch) => self.fetch(fetch),
+            ProtocolEffect::Connect { peer, link: Link::Quorum } => {
+                // Whatever this peer was before, it is the leader now.
+                self.connections.remove(&(peer, Link::Quorum));
+                self.closed_through.insert(peer, self.quorum.newest());
+                if self.protocol.consensus().observer_master() == Some(peer) {
+                    self.quorum.connect_to_master(peer);
+                } else {
+                    self.quorum.connect(peer);
+                }
+            }
+            // The election's connections are opened when there is something to say.
+            ProtocolEffect::Connect { .. } => {}
+            ProtocolEffect::Disconnect { peer, link: Link::Quorum } => {
+                self.closed_through.insert(peer, self.quorum.newest());
+                self.quorum.close(peer);
+                self.forget(peer, Link::Quorum, LinkLoss::Lost);
+            }
+            ProtocolEffect::Disconnect { .. } => {}
+            ProtocolEffect::WriteSnapshot { snapshot, chunk } => {
+                self.tally.on_snapshot(self.now);
+                self.tell_data(DataCommand::Write { position: snapshot.position, chunk });
+            }
+            ProtocolEffect::FinishSnapshot(snapshot) => self.tell_data(DataCommand::Finish(snapshot.position)),
+            ProtocolEffect::CutLog { .. } => {
+                if let Some(covered) = self.newest.clone() {
+                    self.persist(persists);
+                    self.tell_log(LogCommand::Cut(covered));
+                }
+            }
+            ProtocolEffect::SendSnapshot { to, message } => {
+                lock(&self.status.metrics).snap_count += 1;
+                self.send_snapshot(to, &message);
+            }
+            ProtocolEffect::InstallSnapshot { snapshot, entries } => {
+                self.persist(persists);
+                let arrived = self.snapshotting.take_arrived();
+                // The protocol asks once for each that arrived, and a later one arrives only after that.
+                let arrived = arrived.filter(|arrived| arrived.sealed.position() == snapshot.position).ok_or_else(|| {
+                    FatalError::Data(format!("the snapshot of {} that was to be put into force is gone", snapshot.position))
+                })?;
+                self.tell_data(DataCommand::Merge { arrived, entries });
+            }
+            ProtocolEffect::DiscardSnapshot => {
+                if let Some(arrived) = self.snapshotting.take_arrived() {
+                    arrived.sealed.discard()?;
+                }
+            }
+            ProtocolEffect::ChangeRole { epoch, role } => {
+                // An observer's role names its master.
+                let master = self.protocol.consensus().observer_master().filter(|&it| role == Role::Learner { leader: Some(it) });
+                let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
+                let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
+                let took = self.tally.on_role(&mut lock(&self.status.metrics), self.now, role);
+                // Java's words, by which people search their logs.
+                let state = match role {
+                    Role::Leader => "LEADING",
+                    Role::Follower { .. } => "FOLLOWING",
+                    Role::Learner { .. } => "OBSERVING",
+                    Role::PreCandidate | Role::Candidate => "LOOKING",
+                };
+                match took {
+                    Some(took) => info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {took} MS"),
+                    None => info!(epoch, leader, master, "{state}"),
+                }
+            }
+            ProtocolEffect::ReplicaHangs(silence) => {
+                let text = format!("tries to hand leadership over: its tree has not answered for {} s", silence.as_secs());
+                error!("{text}");
+                self.journal.write(text);
+            }
+            ProtocolEffect::Explain(decision) => {
+                self.explain(&decision);
+                self.unheard = match decision {
+                    Decision::StoppedLeading { because: StepDownReason::QuorumLost { .. }, .. } => {
+                        self.lists.servers().map(|(id, _)| id).collect()
+                    }
+                    Decision::Leads { .. } | Decision::Serves { .. } => SmallSet::new(),
+                    _ => std::mem::take(&mut self.unheard),
+                };
+            }
+        }
+        Ok(())
+    }
+
+    fn persist(&self, persists: &mut Vec<Persist>) {
+        if !persists.is_empty() {
+            self.tell_log(LogCommand::Persist(std::mem::take(persists)));
+        }
+    }
+
+    /// What a learner catches up on is read as fast as the learner takes it.
+    fn fetch(&mut self, fetch: consensus::Fetch) {
+        match fetch.reader {
+            Reader::Peer(peer) if !self.quorum.is_drained(peer) => {
+                self.fetches.insert(peer, fetch);
+            }
+            _ => self.tell_data(DataCommand::Fetch(fetch)),
+        }
+    }
+
+    fn send_snapshot(&mut self, to: NodeId, message: &Message) {
+        let Message::Packet(packet @ Packet::Snapshot { position }) = message else {
+            unreachable!("a snapshot goes with the packet that names it");
+        };
+        let leaving = self.snapshotting.send(*position);
+        self.quorum.send_snapshot(to, packet, leaving);
+    }
+
+    fn explain(&self, decision: &Decision) {
+        let text = decision.to_string();
+        info!("{text}");
+        // Without these nobody can say later who led, however often that changed.
+        let tells_who_leads = matches!(
+            decision,
+            Decision::Leads { .. } | Decision::Serves { .. } | Decision::StoppedLeading { epoch: Some(_), .. }
+        );
+        if tells_who_leads {
+            self.journal.write(text);
+        } else {
+            self.journal.write_now_and_then(&text);
+        }
+        if let Decision::Left { leader, because: LeaveReason::Silence { .. } } = *decision {
+            self.quorum.look(leader);
+        }
+    }
+
+    // A disk thread that is gone has said why, or is about to.
+    fn tell_log(&self, command: LogCommand) {
+        let _ = self.log.send(command);
+    }
+
+    fn tell_data(&self, command: DataCommand) {
+        let _ = self.data.send(command);
+    }
+}

@@ -1,0 +1,118 @@
+//! Events from other servers. Only the latest connection of each link is believed.
+
+use super::super::disk::DataCommand;
+use super::super::inbox::{ConnectionId, PeerEvent};
+use super::ProtocolLoop;
+use consensus::{Input, Link, LinkLoss, NodeId, Position};
+use tracing::info;
+use zab::{Message, Notification, Packet};
+
+impl ProtocolLoop {
+    pub(super) fn on_peer(&mut self, event: PeerEvent) {
+        match event {
+            PeerEvent::Connected { peer, link: Link::Quorum, connection } if self.is_void(peer, connection) => {}
+            PeerEvent::Connected { peer, link, connection } => {
+                self.forget(peer, link, LinkLoss::Lost);
+                info!(%peer, ?link, "connected");
+                self.connections.insert((peer, link), connection);
+                self.status.links.stands(peer, link);
+                self.handle(Input::Connected { peer, link, incarnation: 0 });
+            }
+            PeerEvent::Ended { peer, link, connection, how } => {
+                if self.believes(peer, link, connection) {
+                    info!(%peer, ?link, ?how, "disconnected");
+                    self.forget(peer, link, how);
+                }
+            }
+            // By now another attempt may be on its way.
+            PeerEvent::Unreachable { peer, link: Link::Quorum, .. } if self.quorum.is_dialing(peer) => {}
+            PeerEvent::Unreachable { peer, link, how } => {
+                self.status.links.is_gone(peer, link, how);
+                self.handle(Input::Disconnected { peer, link, how });
+            }
+            PeerEvent::Said { peer, link, connection, messages, also, room } => {
+                drop(room);
+                if link == Link::Election && self.unheard.remove(&peer) {
+                    self.journal.write(format!("hears {peer} at its election port"));
+                }
+                let mut also = also.into_iter().peekable();
+                for (place, mut message) in messages.into_iter().enumerate() {
+                    let also = also.next_if(|&(at, _)| at == place).map(|(_, also)| also);
+                    // What it has said may have been its last word.
+                    if self.believes(peer, link, connection) && !self.on_transfer_request(peer, &message) {
+                        self.hear_beside(peer, &mut message, also);
+                        self.handle(Input::Receive { from: peer, message });
+                    }
+                }
+            }
+            PeerEvent::SnapshotComes { peer, connection } => {
+                // It may take longer than silence may last. A PING, which nobody answers at that stage, says that its leader lives.
+                if self.believes(peer, Link::Quorum, connection) {
+                    let alive = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
+                    self.handle(Input::Receive { from: peer, message: Message::Packet(alive) });
+                }
+            }
+            PeerEvent::SnapshotArrived { peer, connection, message } => {
+                if self.believes(peer, Link::Quorum, connection) {
+                    self.handle(Input::SnapshotArrived { from: peer, message });
+                }
+            }
+            PeerEvent::SnapshotSent { to, connection, delivered } => {
+                if self.believes(to, Link::Quorum, connection) {
+                    self.handle(Input::SnapshotSent { to, delivered });
+                }
+            }
+            PeerEvent::Drained { peer, connection } => {
+                if self.believes(peer, Link::Quorum, connection)
+                    && let Some(fetch) = self.fetches.remove(&peer)
+                {
+                    self.tell_data(DataCommand::Fetch(fetch));
+                }
+            }
+            PeerEvent::GoesBy { peer, lists, from, is_quorate } => {
+                self.hear_lists(peer, &lists, from);
+                if self.connections.contains_key(&(peer, Link::Election)) {
+                    self.status.peer_infos.hear(peer, is_quorate, lists);
+                }
+            }
+            PeerEvent::Seen { peer, sight } => {
+                let text = format!("looked for {peer}: {sight}");
+                info!("{text}");
+                self.journal.write_now_and_then(&text);
+            }
+            PeerEvent::Stranger { sid, room } => {
+                drop(room);
+                let notification = {
+                    let protocol = self.protocol.consensus();
+                    Notification { state: protocol.state(), vote: protocol.vote(), round: protocol.round() }
+                };
+                self.election.send(sid, &notification);
+            }
+        }
+    }
+
+    /// Whether a link was closed before this server heard of it.
+    fn is_void(&self, peer: NodeId, connection: ConnectionId) -> bool {
+        self.closed_through.get(&peer).is_some_and(|&void| connection <= void)
+    }
+
+    fn believes(&self, peer: NodeId, link: Link, connection: ConnectionId) -> bool {
+        self.connections.get(&(peer, link)) == Some(&connection)
+    }
+
+    /// A connection is believed in no more.
+    pub(super) fn forget(&mut self, peer: NodeId, link: Link, how: LinkLoss) {
+        if self.connections.remove(&(peer, link)).is_some() {
+            self.status.links.is_gone(peer, link, how);
+            if link == Link::Election {
+                self.peer_lists.remove(&peer);
+            }
+            let fetch = if link == Link::Quorum { self.fetches.remove(&peer) } else { None };
+            self.handle(Input::Disconnected { peer, link, how });
+            // What was not read yet is answered all the same: until then nothing more is asked for this peer, come back or not.
+            if let Some(consensus::Fetch { reader, .. }) = fetch {
+                self.handle(Input::Fetched { reader, entries: Vec::new() });
+            }
+        }
+    }
+}

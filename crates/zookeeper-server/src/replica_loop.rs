@@ -1,0 +1,310 @@
+//! The replica's event loop: the tree, and the clients' requests that wait for it. It shares its thread with the clients' sessions and watches,
+//! and with the [protocol](super::protocol_loop) a queue in each direction, the [status](super::status) and the journal.
+//!
+//! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
+
+mod admin_requests;
+
+pub(crate) use admin_requests::AdminRequest;
+
+use super::clients::Clients;
+use super::engine::{Effect, Event, Replica, Tree};
+use super::error::FatalError;
+use super::extended::TtlNodeCheck;
+use super::journal::DecisionLog;
+use super::member::{CommandsFromClients, SharedServerState};
+use super::metrics::MetricsTransitionTracker;
+use super::protocol_loop::MessageFromReplica;
+use super::status::lock;
+use admin_requests::AdminRequests;
+use consensus::{Instant, NodeId, Position, SmallMap, Snapshot, StateMachine, WallTime};
+use replica::{ProtocolReport, Token};
+use server::clock::wall;
+use server::page::wall_ms;
+use server::task::gather;
+use server::timer::LoopTimer;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+use storage::zookeeper::DurableSnapshot;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{spawn_blocking, yield_now};
+use tracing::{error, info};
+use zookeeper_member::Outcome;
+use zookeeper_member::turn::wants_signs_of_life;
+
+/// When an expiry is overdue, the clients' threads get that much time to read their sockets, up to this limit.
+const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+
+/// A message from the protocol's loop to the replica's.
+pub(crate) enum MessageFromProtocol {
+    /// See [`ProtocolReport`].
+    Report(ProtocolReport),
+    /// A piece of the snapshot was written; the next may follow.
+    ChunkWritten,
+    /// The snapshot being taken is durable.
+    Saved(DurableSnapshot),
+    /// The leader's snapshot is in force, and this is the tree that it holds.
+    Installed { position: Position, tree: Box<Tree> },
+    /// The list of servers has changed. If this server is to be found elsewhere now: by which transaction.
+    ListChanged { moved_by: Option<Position> },
+    /// An operator's snapshot is about to replace everything: the replica serves no more.
+    Restoring,
+    /// The operator's snapshot is in force, and this new replica holds it. The operator waits at `tell`.
+    Restored { replica: Box<Replica>, tell: oneshot::Sender<Result<(), String>> },
+    /// The protocol's loop has ended for this reason.
+    Stopped(FatalError),
+}
+
+/// The replica's event loop.
+pub(crate) struct ReplicaLoop {
+    core: Rc<SharedServerState>,
+    clients: Rc<Clients>,
+    protocol: mpsc::UnboundedSender<MessageFromReplica>,
+    journal: DecisionLog,
+    handing_over: SmallMap<Token, oneshot::Sender<Outcome>>,
+    orders: AdminRequests,
+    /// When this turn began.
+    now: Instant,
+    wall: WallTime,
+    effects: Vec<Effect>,
+    was_ready: bool,
+    extended_types: TtlNodeCheck,
+    tally: MetricsTransitionTracker,
+    /// See [`MessageFromProtocol::ListChanged`].
+    moved_by: Option<Position>,
+}
+
+/// The inputs collected for one turn.
+#[derive(Default)]
+struct ReplicaBatch {
+    protocol: Vec<MessageFromProtocol>,
+    asked: CommandsFromClients,
+    timeout: bool,
+}
+
+impl ReplicaLoop {
+    pub(crate) fn new(
+        core: Rc<SharedServerState>,
+        clients: Rc<Clients>,
+        protocol: mpsc::UnboundedSender<MessageFromReplica>,
+        journal: DecisionLog,
+    ) -> ReplicaLoop {
+        ReplicaLoop {
+            now: core.clock().now(),
+            core,
+            clients,
+            protocol,
+            journal,
+            handing_over: SmallMap::new(),
+            orders: AdminRequests::default(),
+            wall: wall(),
+            effects: Vec::new(),
+            was_ready: false,
+            extended_types: TtlNodeCheck::default(),
+            tally: MetricsTransitionTracker::default(),
+            moved_by: None,
+        }
+    }
+
+    /// Runs until the disk fails or the log holds what cannot be understood.
+    pub(crate) async fn run(mut self, mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>) -> FatalError {
+        let mut timer = LoopTimer::new(self.core.clock());
+        let mut batch = ReplicaBatch::default();
+        // True once the sockets were read for the expiry that is due.
+        let mut has_listened = false;
+        loop {
+            let deadline = self.core.replica.borrow().deadline();
+            if deadline == Instant::ZERO {
+                // It goes on at once, but the other tasks of this thread come first.
+                yield_now().await;
+            }
+            timer.set(deadline);
+            poll_fn(|cx| {
+                let reported = gather(&mut protocol, cx, &mut batch.protocol);
+                let asked = self.core.poll_asked(cx).map(|asked| batch.asked = asked).is_ready();
+                batch.timeout = timer.has_rung(cx);
+                if reported || asked || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
+            })
+            .await;
+            (self.now, self.wall) = (self.core.clock().now(), wall());
+            // What clients and followers have said in time may lie in their sockets yet, above all after this process stood still.
+            let listens_first = batch.timeout && !has_listened && self.core.tree().deadline() <= self.now;
+            if batch.timeout {
+                (has_listened, batch.timeout) = (listens_first, !listens_first);
+            }
+            if let Err(stop) = self.turn(&mut batch) {
+                error!(%stop, "stopping");
+                self.journal.write(format!("stopped by itself: {stop}"));
+                self.clients.turn_away();
+                return stop;
+            }
+            if listens_first {
+                let late = self.core.clock().now().since(self.core.tree().deadline());
+                self.clients.catch_up(late.min(CATCH_UP_MAX)).await;
+                yield_now().await;
+            }
+        }
+    }
+
+    fn turn(&mut self, batch: &mut ReplicaBatch) -> Result<(), FatalError> {
+        // In the order of `zookeeper_member::turn`.
+        self.on_asked(std::mem::take(&mut batch.asked));
+        for message in batch.protocol.drain(..) {
+            self.on_protocol(message)?;
+        }
+        if batch.timeout && self.core.replica.borrow().deadline() <= self.now {
+            self.handle(Event::Timeout);
+        }
+        for (session, timeout) in self.core.replica.borrow_mut().machine_mut().take_expired() {
+            info!("Expiring session 0x{session:x}, timeout of {timeout}ms exceeded");
+        }
+        self.on_admin_requests();
+        self.carry_out()?;
+        let status = self.core.replica.borrow().status();
+        self.tally.on_applied(&mut self.core.metrics(), status.role, status.applied);
+        if self.core.serving() {
+            self.extended_types.look(&self.core.tree())?;
+        }
+        self.clients.settle();
+        // The client that asked for the move is answered first.
+        let has_moved = self.moved_by.is_some_and(|reconfig| reconfig <= status.applied || !self.core.serving());
+        if has_moved { Err(FatalError::Moved) } else { Ok(()) }
+    }
+
+    fn on_protocol(&mut self, message: MessageFromProtocol) -> Result<(), FatalError> {
+        match message {
+            MessageFromProtocol::Report(report) => self.handle(Event::Report(report)),
+            MessageFromProtocol::ChunkWritten => self.handle(Event::SnapshotChunkWritten),
+            MessageFromProtocol::Saved(durable) => {
+                self.orders.done(&durable);
+                self.handle(Event::SnapshotSaved(self.snapshot(durable.position())));
+            }
+            MessageFromProtocol::Installed { position, tree } => {
+                info!(zxid = format_args!("{:x}", position.zxid()), "the leader's snapshot is in force");
+                self.orders.lost();
+                self.core.installs.update(|installs| installs + 1);
+                self.handle(Event::Installed { snapshot: self.snapshot(position), machine: tree });
+            }
+            MessageFromProtocol::ListChanged { moved_by } => {
+                self.moved_by = self.moved_by.or(moved_by);
+                self.show_list();
+            }
+            MessageFromProtocol::Restoring => self.core.replica.borrow_mut().end(&mut self.effects),
+            MessageFromProtocol::Restored { replica, tell } => {
+                // The old replica's clients are let go while its tree is still there.
+                self.carry_out()?;
+                self.clients.settle();
+                let old = self.core.replica.replace(*replica);
+                spawn_blocking(move || drop(old));
+                self.orders.lost();
+                self.tell_protocol(MessageFromReplica::Replaced);
+                let _ = tell.send(Ok(()));
+            }
+            MessageFromProtocol::Stopped(stop) => return Err(stop),
+        }
+        Ok(())
+    }
+
+    /// Gives the replica an event, and before it what the leader is to hear of clients first.
+    fn handle(&mut self, event: Event) {
+        let role = self.core.replica.borrow().status().role;
+        if wants_signs_of_life(&event, role) {
+            self.clients.count_relayed();
+            if let Some(note) = self.clients.tell(|connections| connections.before(&event, role, self.now)) {
+                self.step(Event::TellOfSessions(note));
+            }
+        }
+        self.step(event);
+    }
+
+    fn step(&mut self, event: Event) {
+        let mut replica = self.core.replica.borrow_mut();
+        if self.core.config().reconfig.is_some() {
+            replica.machine_mut().show_servers(lock(&self.core.shared.ensemble).clone());
+        }
+        replica.handle(self.now, self.wall, event, &mut self.effects);
+    }
+
+    fn snapshot(&self, position: Position) -> Snapshot {
+        // As the replica names the one that it takes: it knows nothing of `reconfig`.
+        Snapshot { position, ..self.core.replica.borrow().standing() }
+    }
+
+    fn on_asked(&mut self, asked: CommandsFromClients) {
+        let CommandsFromClients { requests, hand_over, orders, news } = asked;
+        self.orders.add(orders);
+        for text in news {
+            info!("{text}");
+            self.journal.write(text.to_owned());
+        }
+        for event in requests.into_events() {
+            self.handle(event);
+        }
+        for (token, tell) in hand_over {
+            self.handing_over.insert(token, tell);
+            self.handle(Event::TransferLeadership { token, to: None });
+        }
+    }
+
+    fn carry_out(&mut self) -> Result<(), FatalError> {
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Command(command) => self.tell_protocol(MessageFromReplica::Command(command)),
+                Effect::Answer { token, answer } => match self.handing_over.remove(&token) {
+                    Some(tell) => drop(tell.send(answer)),
+                    None => self.clients.tell(|connections| connections.on_answer(token, answer)),
+                },
+                Effect::Happened { position, events } => {
+                    self.clients.tell(|connections| connections.on_happened(position, events))
+                }
+                Effect::HeardOfSession(note) => self.clients.tell(|connections| connections.on_session(note)),
+                Effect::Serving(serving) => self.serve(serving)?,
+                // The protocol reads the list of servers from the log itself.
+                Effect::Reconfigured(_) => {}
+                Effect::Stop(why) => return Err(FatalError::Data(why)),
+            }
+        }
+        self.effects = effects;
+        Ok(())
+    }
+
+    fn serve(&mut self, serving: bool) -> Result<(), FatalError> {
+        if serving {
+            if self.core.config().reconfig.is_some() {
+                self.show_list();
+            }
+            self.extended_types.look(&self.core.tree())?;
+        }
+        self.core.serving.set(serving);
+        let status = self.core.status();
+        let leader = status.leader.filter(|_| serving).map(|NodeId(leader)| leader.to_string());
+        self.core.reigns.borrow_mut().note(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
+        self.tally.on_serving(&mut self.core.metrics(), self.core.clock().now(), serving);
+        if serving && !self.was_ready {
+            self.was_ready = true;
+            info!("ready to serve client requests");
+        }
+        self.clients.on_serving(serving);
+        Ok(())
+    }
+
+    /// `/zookeeper/config` has the list in force. Where no transaction says so, each server writes it by itself (`QuorumPeer.processReconfig`).
+    fn show_list(&self) {
+        let list = self.core.servers();
+        let version = Position::from_zxid(list.version);
+        let applied = self.core.status().applied;
+        let mut replica = self.core.replica.borrow_mut();
+        let tree = replica.machine_mut();
+        if (version.index == 0 || version <= applied) && tree.configuration_version() < list.version as i64 {
+            tree.set_configuration(list.to_string().as_bytes(), list.version as i64, wall_ms() as i64);
+        }
+    }
+
+    // A loop that is gone has said why, or is about to.
+    fn tell_protocol(&self, message: MessageFromReplica) {
+        let _ = self.protocol.send(message);
+    }
+}
