@@ -104,6 +104,12 @@ fn the_same_seed_tells_the_same_story() {
 }
 
 #[test]
+fn the_checker_sees_a_leader_commit_the_snapshot_that_it_started_from() {
+    let outcome = run(&SimOptions { protocol: SimTarget::Zab, ..SimOptions::new(921) });
+    assert!(outcome.violation.is_none(), "{:?}", outcome.violation);
+}
+
+#[test]
 fn a_search_that_has_no_time_left_still_ends_its_first_seed() {
     let options = SimOptions { give_up_at: Some(std::time::Instant::now()), ..short(1) };
     assert_eq!(search(1..=4, &options, 2, |_| true).seeds, 1);

@@ -10,6 +10,8 @@ impl<S: Stack> Checker<Zab<S>> {
     pub(crate) fn on_leader_elected(&mut self, member: usize, epoch: u64) {
         let record = &mut self.members[member];
         record.protocol.established_epoch = epoch;
+        // It may have started from a snapshot that was not committed then. Now it is, though the member's own position does not move.
+        record.commit = record.commit.min(self.committed.len() as u64);
         let (id, incarnation, last) = (record.id, record.incarnation, record.last());
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&epoch) {
