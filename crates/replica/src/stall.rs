@@ -13,6 +13,8 @@ use core::time::Duration;
 const PROBES_PER_STALL: u32 = 2;
 /// A replica hangs if it stands still for so many times that time.
 const STALLS_PER_HANG: u32 = 20;
+/// But no sooner than this: short timeouts make no command quicker.
+const HANG_MIN: Duration = Duration::from_secs(20);
 
 /// The protocol's record of its probes.
 #[derive(Default)]
@@ -42,7 +44,7 @@ impl ReplicaProbes {
             Some(at) if at <= now => ProbeAction::HandOver(now.since(self.sent)),
             _ => return None,
         };
-        self.hangs_at = Some(now + stall * STALLS_PER_HANG);
+        self.hangs_at = Some(now + (stall * STALLS_PER_HANG).max(HANG_MIN));
         Some(action)
     }
 

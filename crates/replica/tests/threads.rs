@@ -68,8 +68,8 @@ fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
 }
 
 #[test]
-fn a_leader_whose_replica_hangs_hands_over() {
-    let mut cluster = Cluster::new(&Options::default());
+fn a_leader_whose_replica_hangs_hands_over_but_no_sooner_because_timeouts_are_short() {
+    let mut cluster = Cluster::new(&Options { stall_timeout: Duration::from_millis(50), ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.member(leader).is_busy = true;
     cluster.advance(Duration::from_secs(19));
