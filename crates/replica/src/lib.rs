@@ -168,6 +168,8 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     check_asked_at: Option<Instant>,
     /// After a stall the machine's timers do not run out before this time.
     timers_rest_until: Instant,
+    /// When a probe last came late.
+    late_probe_at: Option<Instant>,
     changes: PendingMemberChanges<M::Request>,
     waiting: PendingWrites,
     reads: PendingReads<M::Query>,
@@ -218,6 +220,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             due: TimerCommands::new(),
             check_asked_at: None,
             timers_rest_until: Instant::ZERO,
+            late_probe_at: None,
             waiting: PendingWrites::default(),
             reads: PendingReads::default(),
             transfer: None,
@@ -381,7 +384,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             ProtocolReport::Installing => self.on_install(),
             ProtocolReport::TimersChecked => self.on_timers_checked(),
             ProtocolReport::Probe(sent) => self.on_probe(sent, effects),
-            // Requests are handed over after each event, so those before it are.
+            // The requests before it are proposed by now. Known gap: while the log is full they wait, and it passes them.
             ProtocolReport::Barrier => effects.push(Effect::Command(ProtocolCommand::BarrierPassed)),
             ProtocolReport::Pinged => {}
         }

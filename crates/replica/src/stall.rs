@@ -2,7 +2,7 @@
 //!
 //! Heartbeats go on without the replica, so nobody else would notice that it stands still. The protocol's half sends it a probe now and then.
 //!
-//! - A probe that arrives late tells the replica that it has heard no client meanwhile. Leases and sessions get that time back.
+//! - A probe that arrives late tells the replica that it has heard no client meanwhile. Nothing expires for a moment, and leases get that time back.
 //! - If a probe has no answer for much longer, the leader hands over: no write gets past a replica that hangs.
 
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
@@ -11,6 +11,10 @@ use core::time::Duration;
 
 /// So many probes are sent in the time that counts as a stall.
 const PROBES_PER_STALL: u32 = 2;
+/// A leader that takes no step for so many times that time was paused.
+const STALLS_PER_PAUSE: u32 = 4;
+/// A late probe is a new stall only if none was late for so many times that time. Otherwise nothing would expire under a lasting load.
+const STALLS_APART: u32 = 2;
 /// A replica hangs if it stands still for so many times that time.
 const STALLS_PER_HANG: u32 = 20;
 /// But no sooner than this: short timeouts make no command quicker.
@@ -21,6 +25,8 @@ const HANG_MIN: Duration = Duration::from_secs(20);
 pub(crate) struct ReplicaProbes {
     /// When the last probe was sent.
     sent: Instant,
+    /// When the leader last took a step.
+    looked: Instant,
     /// While it has no answer: when the leader hands over.
     hangs_at: Option<Instant>,
 }
@@ -36,6 +42,11 @@ pub(crate) enum ProbeAction {
 impl ReplicaProbes {
     /// Called after each step of a leader.
     pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<ProbeAction> {
+        let gap = now.since(core::mem::replace(&mut self.looked, now));
+        if gap > stall * STALLS_PER_PAUSE {
+            // The whole process stood still: that says nothing about the replica.
+            self.hangs_at = self.hangs_at.map(|at| at + gap);
+        }
         let action = match self.hangs_at {
             None if now.since(self.sent) >= stall / PROBES_PER_STALL => {
                 self.sent = now;
@@ -55,12 +66,15 @@ impl ReplicaProbes {
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     pub(crate) fn on_probe(&mut self, sent: Instant, effects: &mut Effects<M>) {
-        let late = self.now.since(sent);
-        if self.leading && late >= self.options.stall_timeout / PROBES_PER_STALL {
-            // It may have stood still since just after the probe before.
-            self.machine.stalled(late + self.options.stall_timeout / PROBES_PER_STALL);
-            // After a long command the other members are late, too, with news of their clients.
-            self.timers_rest_until = self.now + self.options.stall_timeout;
+        let (late, stall) = (self.now.since(sent), self.options.stall_timeout);
+        if self.leading && late >= stall / PROBES_PER_STALL {
+            let was_late = self.late_probe_at.replace(self.now);
+            if was_late.is_none_or(|at| at + stall * STALLS_APART <= sent) {
+                // It may have stood still since just after the probe before.
+                self.machine.stalled(late + stall / PROBES_PER_STALL);
+                // After a long command the other members are late, too, with news of their clients.
+                self.timers_rest_until = self.now + stall;
+            }
         }
         effects.push(Effect::Command(ProtocolCommand::ProbeAnswer));
     }

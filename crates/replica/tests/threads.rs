@@ -68,6 +68,33 @@ fn after_a_stall_clients_can_call_again_before_anything_runs_out() {
 }
 
 #[test]
+fn timers_run_out_though_the_replica_is_always_late() {
+    let mut cluster = Cluster::new(&Options::default());
+    let leader = cluster.leader();
+    cluster.advance(Duration::from_millis(500));
+    cluster.set_alarm(leader, Duration::from_secs(1));
+    for _ in 0..10 {
+        cluster.member(leader).is_busy = true;
+        cluster.advance(Duration::from_millis(700));
+        cluster.member(leader).is_busy = false;
+        cluster.tell(leader, Event::Timeout);
+    }
+    assert_eq!(cluster.items(leader), ["ring"]);
+    assert!(cluster.members[&leader].replica.machine().stalled < Duration::from_secs(2));
+}
+
+#[test]
+fn a_pause_of_all_is_no_reason_to_hand_over() {
+    let mut cluster = Cluster::new(&Options::default());
+    let leader = cluster.leader();
+    cluster.member(leader).is_busy = true;
+    cluster.advance(Duration::from_secs(1));
+    cluster.now = cluster.now + Duration::from_secs(60);
+    cluster.advance(Duration::from_secs(2));
+    assert_eq!(cluster.members[&leader].protocol.role(), Role::Leader);
+}
+
+#[test]
 fn a_leader_whose_replica_hangs_hands_over_but_no_sooner_because_timeouts_are_short() {
     let mut cluster = Cluster::new(&Options { stall_timeout: Duration::from_millis(50), ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());

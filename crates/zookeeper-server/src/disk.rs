@@ -19,7 +19,7 @@ pub(crate) use data::DataCommand;
 pub(crate) use log::LogCommand;
 pub(crate) use restore::TreeLoader;
 pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
-pub(crate) use upload::{UploadReader, UploadedTree};
+pub(crate) use upload::{UploadedSnapshotImporter, UploadedTree};
 
 use super::engine::Tree;
 use super::error::FatalError;

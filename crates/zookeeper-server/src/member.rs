@@ -13,7 +13,7 @@
 //! What was left during one go of the runtime makes one turn: its writes are proposed together, its questions confirmed together.
 
 use super::config::Config;
-use super::disk::UploadReader;
+use super::disk::UploadedSnapshotImporter;
 use super::engine::{Replica, Tree};
 use super::metrics::MemberCounters;
 use super::replica_loop::AdminRequest;
@@ -49,7 +49,7 @@ pub(crate) struct SharedServerState {
     /// Who led in the last minutes.
     pub(crate) reigns: RefCell<LeaderHistory>,
     /// Snapshots that operators bring.
-    pub(crate) uploads: UploadReader,
+    pub(crate) uploads: UploadedSnapshotImporter,
     /// How often a leader's snapshot took the place of this server's data.
     pub(crate) installs: Cell<u64>,
 }
@@ -104,7 +104,7 @@ impl SharedServerState {
         clock: Clock,
         replica: Replica,
         shared: Arc<SharedStatus>,
-        uploads: UploadReader,
+        uploads: UploadedSnapshotImporter,
     ) -> Rc<SharedServerState> {
         Rc::new(SharedServerState {
             config,

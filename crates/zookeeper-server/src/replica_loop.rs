@@ -169,7 +169,8 @@ impl ReplicaLoop {
         }
         self.clients.settle();
         // The client that asked for the move is answered first.
-        let has_moved = self.moved_by.is_some_and(|reconfig| reconfig <= status.applied || !self.core.serving());
+        let has_moved =
+            self.moved_by.is_some_and(|reconfig| reconfig.index == 0 || reconfig <= status.applied || !self.core.serving());
         if has_moved { Err(FatalError::Moved) } else { Ok(()) }
     }
 

@@ -10,7 +10,7 @@ use super::address::{ReservedPort, listen, take_in_time};
 use super::assemble::{self, layout, settings};
 use super::clients::{ClientPorts, Clients};
 use super::config::Config;
-use super::disk::{self, SnapshotTransfers, TreeLoader, UploadReader};
+use super::disk::{self, SnapshotTransfers, TreeLoader, UploadedSnapshotImporter};
 use super::error::{FatalError, StartError, StartOrFatalError};
 use super::journal::DecisionLog;
 use super::lists::ServerLists;
@@ -193,7 +193,7 @@ fn assemble(
         clock,
         replica,
         status.clone(),
-        UploadReader::new(snapshots.clone(), restorer.clone()),
+        UploadedSnapshotImporter::new(snapshots.clone(), restorer.clone()),
     );
 
     let (disk_events, disk) = mpsc::unbounded_channel();

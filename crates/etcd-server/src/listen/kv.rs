@@ -4,7 +4,7 @@ use super::super::handle::Operation;
 use super::super::quota;
 use super::caller::CallContext;
 use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, refused};
-use super::long_range::{FirstPiece, LongRange, first_piece};
+use super::long_range::{FirstPiece, RangeResponseInPieces, first_piece};
 use super::metered::{AnswerPermit, is_large, is_large_txn};
 use super::range_stream;
 use crate::workers::make;
@@ -32,7 +32,7 @@ pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 /// The answer to a range.
 pub(super) enum RangeReply {
     Whole(Response<pb::RangeResponse>),
-    Long(Box<LongRange>),
+    Long(Box<RangeResponseInPieces>),
 }
 
 /// `KV.Range`. `in_pieces`: the caller can send an answer that is not there as a whole.
@@ -57,7 +57,7 @@ pub(super) async fn range(
             FirstPiece { answer, held, rest: None } => (answer, held),
             FirstPiece { answer, held, rest: Some(rest) } => {
                 drop(turn);
-                return Ok(RangeReply::Long(Box::new(Box::pin(LongRange::measure(port, answer, held, rest)).await?)));
+                return Ok(RangeReply::Long(Box::new(Box::pin(RangeResponseInPieces::measure(port, answer, held, rest)).await?)));
             }
         }
     } else {

@@ -44,7 +44,7 @@ pub(super) struct FirstPiece {
 }
 
 /// An answer whose length is known.
-pub(super) struct LongRange {
+pub(super) struct RangeResponseInPieces {
     view: Option<Arc<ReadView>>,
     cursor: RangeCursor,
     /// Counts the cursor's memory.
@@ -75,14 +75,14 @@ pub(super) async fn first_piece(port: &CallContext, request: RangeRequest) -> Re
     Ok(first)
 }
 
-impl LongRange {
+impl RangeResponseInPieces {
     /// Measures the rest of an answer.
     pub(super) async fn measure(
         port: &ClientServiceContext,
         first: RangeAnswer,
         held: AnswerReservation,
         (view, cursor): (Arc<ReadView>, RangeCursor),
-    ) -> Result<LongRange, Status> {
+    ) -> Result<RangeResponseInPieces, Status> {
         let _cursor_size = AnswerReservation::of(&port.meter.unsent, cursor.bytes());
         let (mut unmeasured, mut rest) = (cursor.clone(), 0);
         while !unmeasured.is_done() {
@@ -106,7 +106,14 @@ impl LongRange {
             Ok::<_, Status>((Bytes::from(piece), held))
         });
         let piece = encoded.await?;
-        Ok(LongRange { view: Some(view), cursor, _cursor_size, bytes: piece.0.len() + behind, piece, end: end.into() })
+        Ok(RangeResponseInPieces {
+            view: Some(view),
+            cursor,
+            _cursor_size,
+            bytes: piece.0.len() + behind,
+            piece,
+            end: end.into(),
+        })
     }
 
     /// Sends the message. After an error it is incomplete.

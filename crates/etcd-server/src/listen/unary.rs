@@ -6,7 +6,7 @@ use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
 use super::grpc::{LEASE, Services};
 use super::kv::{self, RangeReply};
-use super::long_range::{LongRange, too_long};
+use super::long_range::{RangeResponseInPieces, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
 use super::router::{Router, is_grpc};
 use super::rpcs::MethodMetrics;
@@ -42,7 +42,7 @@ pub(super) struct FastPathCall<'a> {
 enum Reply {
     /// A message, and what counts it if it is large.
     Whole(Vec<u8>, Option<Arc<BudgetShare>>),
-    Long(Box<LongRange>),
+    Long(Box<RangeResponseInPieces>),
 }
 
 /// Whether a call takes the short way. Nothing of it is read here.

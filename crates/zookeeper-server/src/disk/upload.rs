@@ -15,7 +15,7 @@ use znodes::ConfigNode;
 const PIECE: usize = 1 << 20;
 
 /// Builds trees from uploaded files, and snapshots from those trees.
-pub(crate) struct UploadReader {
+pub(crate) struct UploadedSnapshotImporter {
     snapshots: Snapshots,
     restorer: TreeLoader,
 }
@@ -27,9 +27,9 @@ pub(crate) struct UploadedTree {
     pub(crate) latest: Position,
 }
 
-impl UploadReader {
-    pub(crate) fn new(snapshots: Snapshots, restorer: TreeLoader) -> UploadReader {
-        UploadReader { snapshots, restorer }
+impl UploadedSnapshotImporter {
+    pub(crate) fn new(snapshots: Snapshots, restorer: TreeLoader) -> UploadedSnapshotImporter {
+        UploadedSnapshotImporter { snapshots, restorer }
     }
 
     /// Reads a file whose bytes arrive as `pieces`, or says what is wrong with it. It is kept on the disk until it was read.

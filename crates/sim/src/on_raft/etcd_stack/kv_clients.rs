@@ -31,7 +31,7 @@ const HISTORY_MAX: i64 = 1_000;
 const HISTORY_KEPT: i64 = 500;
 
 /// What the next request depends on.
-struct KnownRevisionsAndLeases {
+struct NextRequestInputs {
     seen: i64,
     /// The newest revision of all.
     head: i64,
@@ -58,7 +58,7 @@ impl EtcdWorld {
             let model = &self.clients.keyspace_checker.borrow().model;
             let leases = model.leases.keys().copied().collect();
             let RevisionRange { revision: head, compacted } = model.now;
-            KnownRevisionsAndLeases { seen: self.clients.kv_clients[client].seen, head, compacted, leases }
+            NextRequestInputs { seen: self.clients.kv_clients[client].seen, head, compacted, leases }
         };
         let operation = operation(&mut self.clients.chance, &known);
         let since = self.now;
@@ -98,8 +98,8 @@ fn revision(answer: &Answer) -> i64 {
     }
 }
 
-fn operation(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> KvOperation {
-    let KnownRevisionsAndLeases { seen, head, compacted, ref leases } = *known;
+fn operation(chance: &mut Chance, known: &NextRequestInputs) -> KvOperation {
+    let NextRequestInputs { seen, head, compacted, ref leases } = *known;
     if head - compacted > HISTORY_MAX {
         return KvOperation::Write(Command::Compact(CompactRequest { revision: head - HISTORY_KEPT, physical: false }));
     }
@@ -152,7 +152,7 @@ fn put(chance: &mut Chance, key: Bytes, leases: &[i64]) -> PutRequest {
     PutRequest { key, value: value.freeze(), lease, prev_kv: chance.one_in(1, 2), ..PutRequest::default() }
 }
 
-fn range(chance: &mut Chance, &KnownRevisionsAndLeases { seen, compacted, .. }: &KnownRevisionsAndLeases) -> RangeRequest {
+fn range(chance: &mut Chance, &NextRequestInputs { seen, compacted, .. }: &NextRequestInputs) -> RangeRequest {
     let (key, range_end) = if chance.one_in(1, 4) {
         // All registers, and the keys next to them.
         (Bytes::from_static(b"r"), Bytes::from_static(b"t"))
@@ -177,12 +177,12 @@ fn range(chance: &mut Chance, &KnownRevisionsAndLeases { seen, compacted, .. }: 
     }
 }
 
-fn txn(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> TxnRequest {
+fn txn(chance: &mut Chance, known: &NextRequestInputs) -> TxnRequest {
     let compare = (0..chance.below(3)).map(|_| compare(chance, known)).collect();
     TxnRequest { compare, success: steps(chance, known), failure: steps(chance, known) }
 }
 
-fn compare(chance: &mut Chance, &KnownRevisionsAndLeases { seen, ref leases, .. }: &KnownRevisionsAndLeases) -> Compare {
+fn compare(chance: &mut Chance, &NextRequestInputs { seen, ref leases, .. }: &NextRequestInputs) -> Compare {
     let operand = match chance.below(5) {
         0 => Operand::Version(chance.below(4) as i64),
         1 => Operand::Create((seen - chance.below(20) as i64).max(0)),
@@ -195,7 +195,7 @@ fn compare(chance: &mut Chance, &KnownRevisionsAndLeases { seen, ref leases, .. 
 }
 
 /// Operations of a transaction. No two write the same key: etcd rejects such transactions before they reach the log.
-fn steps(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> Vec<Op> {
+fn steps(chance: &mut Chance, known: &NextRequestInputs) -> Vec<Op> {
     let first = chance.below(KEYS);
     (0..chance.below(4))
         .map(|step| {
