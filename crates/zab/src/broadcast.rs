@@ -113,23 +113,22 @@ impl Zab {
         let RoleState::Leading(leading) = &mut self.is else { return };
         for entry in self.history.between(self.committed, reached) {
             let position = entry.position;
-            for (&to, learner) in leading.learners.iter().filter(|(_, learner)| learner.stage.is_forwarding()) {
+            for (&to, learner) in leading.learners.iter_mut().filter(|(_, learner)| learner.stage.is_forwarding()) {
                 let packet = match learner.counts {
                     true if change == Some(position) => Packet::Activate { position },
                     true => Packet::Commit { position },
                     false => Packet::Inform { entry: entry.clone() },
                 };
                 self.outbox.push(packet_to(to, packet));
+                // SYNC tells a learner that everything proposed before is committed. It comes before the next COMMIT (`Leader.tryToCommit`): a Java
+                // learner answers its clients in this order.
+                while learner.syncs.front().is_some_and(|&target| target <= position) {
+                    learner.syncs.pop_front();
+                    self.outbox.push(packet_to(to, Packet::Sync));
+                }
             }
         }
         self.committed = reached;
-        // SYNC tells a learner that everything proposed before is committed (`Leader.tryToCommit`).
-        for (&to, learner) in &mut leading.learners {
-            while learner.syncs.front().is_some_and(|&target| target <= reached) {
-                learner.syncs.pop_front();
-                self.outbox.push(packet_to(to, Packet::Sync));
-            }
-        }
     }
 
     /// Once this leader serves, lets every learner serve that has acknowledged NEWLEADER.
