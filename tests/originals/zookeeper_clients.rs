@@ -86,17 +86,15 @@ fn command_line(ensemble: &Ensemble) -> String {
     let output = typed(command, COMMANDS);
     let mut printed = succeeded("zkCli", &output);
     let masks = [
+        // Another thread prints each event in two parts, at any moment: also in the middle of a line.
+        (r"\nWATCHER::\n", ""),
+        (r"\nWatchedEvent.*\n", ""),
         (r"0x[0-9a-f]+", "HEX"),
         (r"(?m)^([cm]time) = .*$", "$1 = TIME"),
         (r"127\.0\.0\.1:\d+(:\d+)?", "ADDRESS"),
         // Sets, printed in the order of their hashes.
         (r"(?m)^\[.*\]$", "LIST"),
         (r"(?m)^server\.\d.*$", "SERVER"),
-        // An event may come before or after the answer to what caused it.
-        (r"(?m)^\n?WATCHER::\n\nWatchedEvent.*\n", ""),
-        // Or in the midst of it: another thread prints it.
-        (r"(?m)^\n?WATCHER::\n", ""),
-        (r"(?m)^\n?WatchedEvent.*\n", ""),
     ];
     for (pattern, replacement) in masks {
         printed = Regex::new(pattern).expect("a good pattern").replace_all(&printed, replacement).into_owned();
