@@ -41,6 +41,27 @@ fn a_rolling_replacement_and_back_keeps_all() {
     assert_equal_trees(&ensemble);
 }
 
+/// Java 3.8.0 fails if a proposal comes before NEWLEADER and its COMMIT after it (ZOOKEEPER-4394).
+#[test]
+fn an_old_java_server_joins_our_leader_under_load_at_the_first_try() {
+    if !peers() {
+        return;
+    }
+    let mut ensemble = Ensemble::prepare(&[Kind::Quorate, Kind::Quorate, Kind::Java380], &Setup::default());
+    ensemble.servers[..2].iter_mut().for_each(Server::spawn);
+    ensemble.wait_serving();
+    let mut load = Load::start(&ensemble);
+    for _ in 0..3 {
+        ensemble.servers[2].spawn();
+        ensemble.wait_serving();
+        load.wait_progress();
+        ensemble.servers[2].kill();
+    }
+    load.finish();
+    assert!(!ensemble.servers[2].failed_at_an_open_proposal());
+    assert_equal_trees(&ensemble);
+}
+
 /// Two Java servers and a Quorate follower; when the other Java follower dies, Quorate's acknowledgement makes the quorum.
 #[test]
 fn a_quorate_follower_makes_the_quorum() {

@@ -13,7 +13,8 @@
 //! ```
 //!
 //! What is committed goes as PROPOSAL and COMMIT. Before the epoch is established that is all of H: its leader has not committed everything in it,
-//! but the learners' acknowledgements of NEWLEADER commit it. A follower does the same for its observers: see `master`.
+//! but the learners' acknowledgements of NEWLEADER commit it. What is not committed follows NEWLEADER, like any later proposal.
+//! A follower does the same for its observers: see `master`.
 
 use crate::apply::READ_BYTES_LIMIT;
 use crate::learner::Stage;
@@ -121,7 +122,7 @@ impl Zab {
     }
 
     /// Sends a learner what it lacks: from the disk a piece at a time (the driver answers the next Fetch when the link has
-    /// taken the last), from memory the rest, and then NEWLEADER.
+    /// taken the last), from memory the rest, then NEWLEADER and the open proposals.
     fn feed(&mut self, to: NodeId) {
         self.feed_up_to(to, self.config.fetch_bytes_max);
     }
@@ -154,10 +155,11 @@ impl Zab {
         let upto = if learner.counts { self.history.last() } else { committed };
         let open: Vec<Entry> = self.history.between(sent.max(committed), upto).cloned().collect();
         self.send_pairs(to, pairs);
+        self.send(to, Packet::NewLeader { epoch });
+        // Java's leader sends these before NEWLEADER. Java 3.8.0 then fails at their COMMIT (ZOOKEEPER-4394), and logs them twice when it comes back.
         for entry in open {
             self.send(to, Packet::Proposal { entry });
         }
-        self.send(to, Packet::NewLeader { epoch });
         self.set_stage(to, Stage::Synchronized);
     }
 

@@ -272,8 +272,8 @@ fn who_comes_late_gets_what_is_committed_as_such_and_what_is_open_if_it_votes() 
         single.hear(peer, Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) });
         let mut expected = vec![Packet::LeaderInfo { epoch: 5 }, Packet::Diff { upto: at(5, 1) }];
         expected.extend(pair(5, 1, "x"));
-        expected.extend((!observer).then(|| Packet::Proposal { entry: entry(5, 2, "y") }));
         expected.push(Packet::NewLeader { epoch: 5 });
+        expected.extend((!observer).then(|| Packet::Proposal { entry: entry(5, 2, "y") }));
         assert_eq!(single.packets(peer), expected);
         single.hear(peer, Packet::Ack { position: at(5, 0) });
         assert_eq!(single.packets(peer), [Packet::UpToDate]);

@@ -208,6 +208,11 @@ impl Server {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
+    /// Whether this Java server has met ZOOKEEPER-4394: a proposal came before NEWLEADER, and its COMMIT after it.
+    pub fn failed_at_an_open_proposal(&self) -> bool {
+        self.log().contains(r#"because "pif" is null"#)
+    }
+
     /// Whether the first of its transaction logs is still there.
     pub fn has_first_log(&self) -> bool {
         self.dir.join("version-2/log.100000001").exists()
