@@ -302,6 +302,19 @@ fn a_healthy_client_costs_no_entry_of_the_log() {
 }
 
 #[test]
+fn a_lease_gets_back_the_time_in_which_its_leader_was_stalled() {
+    let mut cluster = Cluster::new();
+    cluster.settle();
+    cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id: 1, ttl: 10 }));
+    cluster.settle();
+    cluster.machines[cluster.leader].stalled(Duration::from_secs(8));
+    cluster.pass(Duration::from_secs(17), true);
+    assert!(matches!(cluster.renew(1), Some(Renewal::Renewed { ttl: 10, .. })));
+    cluster.pass(Duration::from_secs(11), true);
+    assert!(!matches!(cluster.renew(1), Some(Renewal::Renewed { .. })), "only once");
+}
+
+#[test]
 fn a_renewal_clears_the_checkpoint_before_it_is_answered() {
     let mut cluster = Cluster::new();
     cluster.settle();

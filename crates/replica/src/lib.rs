@@ -53,6 +53,9 @@ use respond::PendingWrites;
 use snapshot::SnapshotInProgress;
 use transfer::LeaderTransfer;
 
+/// The replica tells the protocol what it has taken of the backlog in so many steps, not after each report.
+const TAKEN_NOTES_PER_BACKLOG: usize = 256;
+
 /// Settings of both halves.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -62,7 +65,7 @@ pub struct Options {
     pub lost_link_timeout: Duration,
     /// Bytes of requests that may wait for an answer; above, they are refused.
     pub waiting_bytes_max: usize,
-    /// Bytes of entries and forwarded requests that may wait for the replica; above, peers' messages are not read.
+    /// Bytes of entries and peers' messages that may wait for the replica; above, peers' messages are not read.
     pub backlog_bytes_max: usize,
     /// A leader probes its replica twice in this time. After a probe that is half this late, nothing expires for this long. After 20 times
     /// this without an answer, and at least 20 s, the leader hands over.
@@ -161,7 +164,7 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     given_back_in: Option<u64>,
     /// What this member gave back in this epoch. Go's members send it again as long as they take this one for the leader.
     given_back: BTreeSet<RequestId>,
-    /// Bytes of forwarded requests that were taken, and that the protocol's half has not been told of.
+    /// Bytes of backlog that were taken, and that the protocol's half has not been told of.
     taken_bytes: usize,
     due: TimerCommands<M::Request>,
     /// When the machine's timers ran out, while the protocol checks its own.
@@ -272,6 +275,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.hand_over(effects);
         }
         self.refuse_overdue(effects);
+        self.pass_barriers(effects);
     }
 
     /// When to handle `Event::Timeout`.
@@ -361,6 +365,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     fn on_report(&mut self, report: ProtocolReport, effects: &mut Effects<M>) {
+        self.taken_bytes += report.backlog_bytes();
+        if self.taken_bytes > self.options.backlog_bytes_max / TAKEN_NOTES_PER_BACKLOG {
+            effects.push(Effect::Command(ProtocolCommand::TookReports(core::mem::take(&mut self.taken_bytes))));
+        }
         match report {
             ProtocolReport::State(state) => self.on_state(state, effects),
             ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
@@ -384,8 +392,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             ProtocolReport::Installing => self.on_install(),
             ProtocolReport::TimersChecked => self.on_timers_checked(),
             ProtocolReport::Probe(sent) => self.on_probe(sent, effects),
-            // The requests before it are proposed by now. Known gap: while the log is full they wait, and it passes them.
-            ProtocolReport::Barrier => effects.push(Effect::Command(ProtocolCommand::BarrierPassed)),
+            ProtocolReport::Barrier => self.unsent.push_barrier(),
             ProtocolReport::Pinged => {}
         }
     }

@@ -6,6 +6,7 @@
 //! never proposed or sent.
 
 use crate::RequestId;
+use crate::request::{BOOKKEEPING_BYTES, weight};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
@@ -76,8 +77,8 @@ pub enum ProtocolCommand {
     ProbeAnswer,
     /// The answer to [`ProtocolReport::Barrier`].
     BarrierPassed,
-    /// The replica has taken so many more bytes of forwarded requests out of its queue.
-    TookForwarded(usize),
+    /// The replica has taken reports out of its queue that counted as so many bytes of backlog.
+    TookReports(usize),
 }
 
 /// A message from the protocol to the replica.
@@ -127,6 +128,20 @@ pub enum ProtocolReport {
     Barrier,
     /// The leader has asked which sessions were heard from. ZooKeeper only: see `zookeeper_member::turn`.
     Pinged,
+}
+
+impl ProtocolReport {
+    /// The memory that it takes while it waits, if peers can cause any number of its kind. Otherwise 0.
+    pub(crate) fn backlog_bytes(&self) -> usize {
+        match self {
+            ProtocolReport::Told(_, SideMessage::Request(requests)) => requests.iter().map(|(_, encoded)| weight(encoded)).sum(),
+            ProtocolReport::Told(_, SideMessage::Sessions(SessionNote::Touched(sessions))) => {
+                BOOKKEEPING_BYTES + size_of_val(sessions.as_slice())
+            }
+            ProtocolReport::Told(..) | ProtocolReport::Link { .. } | ProtocolReport::Pinged => BOOKKEEPING_BYTES,
+            _ => 0,
+        }
+    }
 }
 
 /// What the replica knows of the protocol.

@@ -1,6 +1,6 @@
 //! The protocol's half of a member: log, links, heartbeats and votes. It never waits for the state machine.
 
-use crate::request::weight;
+use crate::request::{BOOKKEEPING_BYTES, weight};
 use crate::stall::{ProbeAction, ReplicaProbes};
 use crate::{
     EncodedRequest, Options, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolState, RequestId,
@@ -9,7 +9,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Consensus, DropReason, Dropped, Entry, Input, Instant, Link, NodeId, Output, Persist, Role, SideMessage, SmallSet,
+    Consensus, DropReason, Dropped, Entry, Input, Instant, Link, NodeId, Output, Persist, Position, Role, SideMessage, SmallSet,
 };
 
 /// A command of the replica that waits for room in the log, or behind one that does.
@@ -42,11 +42,11 @@ pub struct ProtocolRunner<C: Consensus> {
     /// A peer's snapshot is on its way into force. What the replica says of its own snapshots is out of date.
     installing: bool,
 
-    /// The replica has entries that it has not applied yet.
-    is_applying: bool,
+    /// While the replica has entries that it has not applied yet: the last of them.
+    applying: Option<Position>,
     /// Bytes that were logged while the replica was busy, and not yet sent to it.
     undelivered_bytes: usize,
-    /// Bytes of forwarded requests that the replica has not taken yet.
+    /// The [`ProtocolReport::backlog_bytes`] of the reports that the replica has not taken yet.
     untaken_bytes: usize,
 }
 
@@ -69,7 +69,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             probes: ReplicaProbes::default(),
             refusal: None,
             installing: false,
-            is_applying: false,
+            applying: None,
             undelivered_bytes: 0,
             untaken_bytes: 0,
         }
@@ -90,8 +90,12 @@ impl<C: Consensus> ProtocolRunner<C> {
     /// are proposed, so the message waits for them.
     pub fn receive_in_order(&mut self, from: NodeId, message: C::Message, effects: &mut ProtocolEffects<C>) {
         self.deferred.push_back(Some((from, message)));
-        self.untaken_bytes += weight(&Bytes::new());
         effects.push(ProtocolEffect::Report(ProtocolReport::Barrier));
+    }
+
+    /// Tells the replica that the leader has asked for its sessions. ZooKeeper only.
+    pub fn report_ping(&mut self, effects: &mut ProtocolEffects<C>) {
+        effects.push(self.counted(ProtocolReport::Pinged));
     }
 
     /// Takes a message from the replica.
@@ -113,7 +117,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::Read(id) => self.step(now, Input::Read { id }, effects),
             ProtocolCommand::TransferLeadership(to) => self.step(now, Input::TransferLeadership { to }, effects),
             ProtocolCommand::Applied(position) => {
-                self.is_applying = false;
+                self.applying = self.applying.filter(|&last| position < last);
                 self.step(now, Input::Applied { position }, effects);
             }
             ProtocolCommand::MembersChanged(configuration) => {
@@ -131,7 +135,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.step(now, Input::SnapshotTaken { snapshot, cut }, effects);
             }
             ProtocolCommand::Installed(snapshot) => {
-                (self.installing, self.is_applying) = (false, false);
+                (self.installing, self.applying) = (false, None);
                 self.step(now, Input::Installed { snapshot }, effects);
             }
             ProtocolCommand::CheckTimers => {
@@ -139,11 +143,8 @@ impl<C: Consensus> ProtocolRunner<C> {
                 return effects.push(ProtocolEffect::Report(ProtocolReport::TimersChecked));
             }
             ProtocolCommand::ProbeAnswer => self.probes.on_answer(),
-            ProtocolCommand::BarrierPassed => {
-                self.untaken_bytes -= weight(&Bytes::new());
-                self.held.push_back(HeldCommand::Barrier);
-            }
-            ProtocolCommand::TookForwarded(bytes) => self.untaken_bytes -= bytes,
+            ProtocolCommand::BarrierPassed => self.held.push_back(HeldCommand::Barrier),
+            ProtocolCommand::TookReports(bytes) => self.untaken_bytes -= bytes,
         }
         self.settle(now, effects);
     }
@@ -155,8 +156,9 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     /// Whether so much waits for the replica that peers' messages are not to be read: what they send would end up in memory.
     pub fn is_full(&self) -> bool {
-        let unapplied = if self.is_applying { self.undelivered_bytes } else { 0 };
-        unapplied + self.untaken_bytes > self.options.backlog_bytes_max
+        let unapplied = if self.applying.is_some() { self.undelivered_bytes } else { 0 };
+        let deferred = self.deferred.len() * BOOKKEEPING_BYTES;
+        unapplied + self.untaken_bytes + deferred > self.options.backlog_bytes_max
     }
 
     /// This member's role.
@@ -179,6 +181,12 @@ impl<C: Consensus> ProtocolRunner<C> {
         &mut self.consensus
     }
 
+    /// A report that a peer has caused counts as backlog until the replica has taken it.
+    fn counted(&mut self, report: ProtocolReport) -> ProtocolEffect<C::Message, C::Decision> {
+        self.untaken_bytes += report.backlog_bytes();
+        ProtocolEffect::Report(report)
+    }
+
     fn is_current(&self, leadership: u64) -> bool {
         #[cfg(feature = "mutants")]
         if self.options.mutant == Some(crate::Mutant::IgnoresLeadership) {
@@ -198,7 +206,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         } else {
             self.linked.remove(&peer);
         }
-        effects.push(ProtocolEffect::Report(ProtocolReport::Link { peer, is_up }));
+        effects.push(self.counted(ProtocolReport::Link { peer, is_up }));
     }
 
     fn forward(&mut self, now: Instant, leadership: u64, requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
@@ -304,7 +312,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 }
                 Output::Send { to, message } => ProtocolEffect::Send { to, message },
                 Output::Apply { entries } => {
-                    self.is_applying = true;
+                    self.applying = entries.last().map(|entry| entry.position);
                     self.undelivered_bytes = self.undelivered_bytes.saturating_sub(bytes_of(&entries));
                     report(ProtocolReport::Apply(entries))
                 }
@@ -329,12 +337,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                     effects.push(report(ProtocolReport::Installing));
                     ProtocolEffect::InstallSnapshot { snapshot, entries }
                 }
-                Output::Told { from, note } => {
-                    if let SideMessage::Request(requests) = &note {
-                        self.untaken_bytes += requests.iter().map(|(_, encoded)| weight(encoded)).sum::<usize>();
-                    }
-                    report(ProtocolReport::Told(from, note))
-                }
+                Output::Told { from, note } => self.counted(ProtocolReport::Told(from, note)),
                 Output::ChangeRole { epoch, role } => {
                     self.on_role(epoch, role, effects);
                     ProtocolEffect::ChangeRole { epoch, role }
@@ -347,7 +350,7 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     fn on_persist(&mut self, persist: &Persist) {
-        if !self.is_applying {
+        if self.applying.is_none() {
             self.undelivered_bytes = 0;
         }
         self.undelivered_bytes += persist.append.as_ref().map_or(0, |append| bytes_of(&append.entries));

@@ -10,20 +10,23 @@ use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionNote, SideMes
 /// How many requests a member gives back in an epoch. Members hear of another leader long before.
 const GIVEN_BACK_MAX: usize = 100_000;
 
-/// The protocol's half is told after so many bytes of forwarded requests that they were taken.
-const TAKEN_BYTES_TOLD: usize = 1 << 20;
+/// About what it costs to keep account of a request or a message.
+pub(crate) const BOOKKEEPING_BYTES: usize = 256;
 
 /// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
 /// may wait for the next leader.
 pub(crate) struct UnsentRequests<R> {
     queue: VecDeque<WriteRequest<R>>,
     bytes: usize,
+    /// How many have left the queue so far.
+    popped: usize,
+    /// For each [`ProtocolReport::Barrier`](crate::ProtocolReport::Barrier) that waits: it passes when so many have left.
+    barriers: VecDeque<usize>,
 }
 
 /// The memory that a waiting request takes: its bytes, and about what it costs to keep account of it.
 pub(crate) fn weight(encoded: &Bytes) -> usize {
-    const ACCOUNT: usize = 256;
-    encoded.len() + ACCOUNT
+    encoded.len() + BOOKKEEPING_BYTES
 }
 
 /// A write request in progress.
@@ -42,7 +45,7 @@ pub(crate) struct WriteRequest<R> {
 
 impl<R> Default for UnsentRequests<R> {
     fn default() -> Self {
-        UnsentRequests { queue: VecDeque::new(), bytes: 0 }
+        UnsentRequests { queue: VecDeque::new(), bytes: 0, popped: 0, barriers: VecDeque::new() }
     }
 }
 
@@ -79,7 +82,17 @@ impl<R> UnsentRequests<R> {
     pub(crate) fn pop(&mut self) -> Option<WriteRequest<R>> {
         let request = self.queue.pop_front()?;
         self.bytes -= weight(&request.encoded);
+        self.popped += 1;
         Some(request)
+    }
+
+    /// Puts a barrier behind the requests that wait now.
+    pub(crate) fn push_barrier(&mut self) {
+        self.barriers.push_back(self.popped + self.queue.len());
+    }
+
+    fn is_at_barrier(&self) -> bool {
+        self.barriers.front().is_some_and(|&after| after <= self.popped)
     }
 
     pub(crate) fn pop_overdue(&mut self, now: Instant) -> Option<WriteRequest<R>> {
@@ -116,10 +129,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             SideMessage::Request(proposals) => proposals,
             SideMessage::Sessions(note) => return self.hear_of_sessions(from, note, effects),
         };
-        self.taken_bytes += proposals.iter().map(|(_, data)| weight(data)).sum::<usize>();
-        if self.taken_bytes >= TAKEN_BYTES_TOLD {
-            effects.push(Effect::Command(ProtocolCommand::TookForwarded(core::mem::take(&mut self.taken_bytes))));
-        }
         for (kind, data) in proposals {
             // What cannot be understood is refused by silence: its sender's own deadline answers the client.
             let Ok((id, request)) = self.codec.decode_request(kind, &data) else { continue };
@@ -209,6 +218,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         if self.role != Role::Leader && !self.forwards_due() {
             self.give_back_foreign(effects);
         }
+        self.pass_barriers(effects);
         while !self.due.is_empty() || self.unsent.len() > 0 {
             match (self.next(), self.leader()) {
                 (Some(next), _) => self.propose(next, effects),
@@ -216,8 +226,16 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
                 (None, Some(leader)) if self.takes_forwarded(leader) => self.forward(leader, effects),
                 _ => break,
             }
+            self.pass_barriers(effects);
         }
         self.hand_over_change(effects);
+    }
+
+    /// Lets the barriers pass that no request is ahead of. Those of a leadership that has ended wait for nothing.
+    pub(crate) fn pass_barriers(&mut self, effects: &mut Effects<M>) {
+        while (self.role != Role::Leader || self.unsent.is_at_barrier()) && self.unsent.barriers.pop_front().is_some() {
+            effects.push(Effect::Command(ProtocolCommand::BarrierPassed));
+        }
     }
 
     /// Whether what is forwarded to this leader now may reach it while it leads.
@@ -249,7 +267,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     fn propose(&mut self, next: Position, effects: &mut Effects<M>) {
         let (mut commands, mut requests) = (Vec::new(), Vec::new());
         let mut bytes = 0;
-        while bytes < self.options.batch_bytes_max {
+        while bytes < self.options.batch_bytes_max && !self.unsent.is_at_barrier() {
             let Some(request) = self.next_for_log() else { break };
             if request.kind == EntryKind::Configuration {
                 self.changes.waiting.push(request);

@@ -1,8 +1,8 @@
 //! The protocol and the replica on a thread each: one goes on while the other is busy.
 
 use crate::harness::{Cluster, ids, is_applied};
-use consensus::{Instant, Role};
-use replica::{Event, Options, Token};
+use consensus::{Input, Instant, Link, Role};
+use replica::{Event, Options, ProtocolCommand, ProtocolReport, ProtocolState, Token};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ fn what_a_replica_proposes_too_late_goes_to_the_next_leader_or_is_refused() {
         let (old, new) = (cluster.leader(), cluster.follower());
         cluster.advance(Duration::from_millis(500));
         cluster.member(old).is_busy = true;
-        cluster.step(old, consensus::Input::TransferLeadership { to: Some(new) });
+        cluster.step(old, Input::TransferLeadership { to: Some(new) });
         if !missed.is_zero() {
             cluster.advance(missed);
         }
@@ -124,4 +124,61 @@ fn peers_are_not_heard_while_too_much_waits_for_a_busy_machine() {
     cluster.advance(Duration::from_millis(200));
     assert!(!cluster.members[&follower].protocol.is_full());
     assert_eq!(cluster.items(follower).len(), 6);
+}
+
+#[test]
+fn entries_count_as_backlog_while_a_command_is_applied_in_parts() {
+    let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.advance(Duration::from_millis(500));
+    cluster.member(follower).is_busy = true;
+    cluster.write(leader, "long");
+    cluster.advance(Duration::from_millis(200));
+    let (now, member) = (cluster.now, cluster.member(follower));
+    while let Some(event) = member.events.pop_front() {
+        member.run_replica(now, event);
+    }
+    assert!(member.replica.machine().long.is_some());
+    for _ in 0..3 {
+        cluster.write(leader, vec![0; 900 << 10]);
+        cluster.advance(Duration::from_millis(200));
+    }
+    assert!(cluster.members[&follower].protocol.is_full());
+}
+
+#[test]
+fn news_of_links_counts_as_backlog_until_it_is_taken() {
+    let mut cluster = Cluster::new(&Options { backlog_bytes_max: 64 << 10, ..Options::default() });
+    let (peer, follower) = (cluster.leader(), cluster.follower());
+    cluster.member(follower).is_busy = true;
+    for _ in 0..300 {
+        cluster.step(follower, Input::Connected { peer, link: Link::Peer, incarnation: 1 });
+    }
+    assert!(cluster.members[&follower].protocol.is_full());
+    cluster.member(follower).is_busy = false;
+    cluster.run(follower, VecDeque::new());
+    assert!(!cluster.members[&follower].protocol.is_full());
+}
+
+#[test]
+fn a_barrier_keeps_its_place_among_requests_that_wait_for_room_in_the_log() {
+    let mut cluster = Cluster::new(&Options::default());
+    let leader = cluster.leader();
+    cluster.advance(Duration::from_millis(500));
+    let (now, member) = (cluster.now, cluster.member(leader));
+    let open = member.protocol.state();
+    let events = [
+        Event::Report(ProtocolReport::State(ProtocolState { accepts_from: None, ..open })),
+        Event::Requests(vec![(Token(1), "a".into()), (Token(2), "b".into())]),
+        Event::Report(ProtocolReport::Barrier),
+        Event::Requests(vec![(Token(3), "c".into())]),
+    ];
+    events.into_iter().for_each(|event| member.run_replica(now, event));
+    assert!(member.commands.is_empty(), "{:?}", member.commands);
+    member.run_replica(now, Event::Report(ProtocolReport::State(open)));
+    let describe = |command: &ProtocolCommand| match command {
+        ProtocolCommand::Propose { commands, .. } => format!("{} proposals", commands.len()),
+        other => format!("{other:?}"),
+    };
+    assert_eq!(member.commands.iter().map(describe).collect::<Vec<_>>(), ["2 proposals", "BarrierPassed", "1 proposals"]);
 }

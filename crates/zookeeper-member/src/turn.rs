@@ -18,7 +18,7 @@
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
 use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
-use replica::{Event, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolRunner, Token};
+use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, Token};
 use zab::{Message, Packet};
 
 /// Room for so much news is kept from turn to turn.
@@ -47,7 +47,7 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
         }
         Input::Receive { message: Message::Packet(Packet::Ping { .. }), .. } if !leads => {
             protocol.handle(now, input, effects);
-            effects.push(ProtocolEffect::Report(ProtocolReport::Pinged));
+            protocol.report_ping(effects);
         }
         _ => protocol.handle(now, input, effects),
     }
