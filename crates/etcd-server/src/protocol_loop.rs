@@ -20,12 +20,11 @@ use consensus::{Input, Instant, Link, LinkLoss, NodeId, Role, Snapshot};
 use raft::{CampaignReason, Decision};
 use replica::ProtocolCommand;
 use server::clock::{Clock, ClockJumpDetector, wall};
-use server::task::{gather, spawn};
+use server::protocol_queues::{ProtocolBatch, ProtocolQueues};
+use server::task::spawn;
 use server::timer::LoopTimer;
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::task::Poll;
 use std::time::Duration;
 use storage::DurablePosition;
 use tokio::sync::mpsc;
@@ -48,11 +47,7 @@ pub(crate) enum MessageFromReplica {
 }
 
 /// The inputs of the protocol's loop.
-pub(crate) struct ProtocolInputs {
-    pub(crate) peers: mpsc::UnboundedReceiver<PeerEvent>,
-    pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
-    pub(crate) replica: mpsc::UnboundedReceiver<MessageFromReplica>,
-}
+pub(crate) type ProtocolInputs = ProtocolQueues<PeerEvent, DiskEvent, MessageFromReplica>;
 
 /// The outputs of the protocol's loop.
 pub(crate) struct ProtocolOutputs {
@@ -86,15 +81,6 @@ pub(crate) struct ProtocolLoop {
     effects: Vec<ProtocolEffect>,
 }
 
-/// The inputs collected in one turn.
-#[derive(Default)]
-struct ProtocolBatch {
-    peers: Vec<PeerEvent>,
-    disk: Vec<DiskEvent>,
-    replica: Vec<MessageFromReplica>,
-    timeout: bool,
-}
-
 impl ProtocolLoop {
     pub(crate) fn new(protocol: ProtocolRunner, clock: Clock, outputs: ProtocolOutputs) -> ProtocolLoop {
         let now = clock.now();
@@ -119,14 +105,7 @@ impl ProtocolLoop {
             timer.set(self.protocol.deadline());
             // What peers send waits outside while the machine or its file lags too far behind: it would end up in memory.
             let listens = !self.data_file_lags && !self.protocol.is_full();
-            poll_fn(|cx| {
-                let peers = listens && gather(&mut inputs.peers, cx, &mut batch.peers);
-                let disk = gather(&mut inputs.disk, cx, &mut batch.disk);
-                let replica = gather(&mut inputs.replica, cx, &mut batch.replica);
-                batch.timeout = timer.has_rung(cx);
-                if peers || disk || replica || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
-            })
-            .await;
+            inputs.fill(&mut batch, &mut timer, listens).await;
             // All that was gathered happens at once.
             self.now = self.clock.now();
             if let Some(jump) = wall_watch.look(self.now, wall()) {
@@ -139,9 +118,7 @@ impl ProtocolLoop {
         }
     }
 
-    fn turn(&mut self, batch: &mut ProtocolBatch) -> Result<(), FatalError> {
-        // What the disk says first: it releases what was withheld. What peers say before what clients want: it may decide where
-        // that goes.
+    fn turn(&mut self, batch: &mut ProtocolBatch<PeerEvent, DiskEvent, MessageFromReplica>) -> Result<(), FatalError> {
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }

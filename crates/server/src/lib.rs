@@ -13,6 +13,8 @@ pub mod leader_probe;
 pub mod page;
 pub mod panic_watch;
 pub mod process_usage;
+pub mod protocol_queues;
+pub mod runtime_thread;
 pub mod second_loop;
 pub mod task;
 pub mod threads;

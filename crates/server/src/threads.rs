@@ -9,14 +9,12 @@
 //! | 2 | the server's own thread and one more |
 //! | 3 and more | all but the server's own, which is left to one of its two loops (`second_loop`) |
 
+use crate::runtime_thread::RuntimeThread;
 use crate::task::Task;
-use std::io;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use tokio::net::TcpStream;
-use tokio::runtime::{Builder, Handle};
-use tokio::sync::oneshot;
+use tokio::runtime::Handle;
 use tracing::warn;
 
 /// So many threads may encode large answers and read files for one of these.
@@ -40,14 +38,14 @@ struct ClientThread {
     runtime: Handle,
     /// Each of its connections holds a copy.
     connections: Arc<()>,
-    /// `None`: it is the server's own. Otherwise it runs until the sender is dropped.
-    own: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+    /// `None`: it is the server's own.
+    _thread: Option<RuntimeThread>,
 }
 
 impl ClientThreads {
     /// For a server that has so many `threads` in all, called on its own.
     pub fn new(name: &str, threads: NonZeroUsize) -> ClientThreads {
-        let servers_own = ClientThread { runtime: Handle::current(), connections: Arc::default(), own: None };
+        let servers_own = ClientThread { runtime: Handle::current(), connections: Arc::default(), _thread: None };
         let (most, started) = match threads.get() {
             few @ ..=2 => (few, vec![servers_own]),
             many => (many - 1, Vec::new()),
@@ -89,8 +87,12 @@ impl ClientThreads {
         let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         let load = |thread: &ClientThread| Arc::strong_count(&thread.connections) - 1;
         if started.len() < self.most && started.iter().all(|thread| load(thread) > 0) {
-            match start(format!("{}-clients-{}", self.name, started.len() + 1)) {
-                Ok(thread) => started.push(thread),
+            match RuntimeThread::start(format!("{}-clients-{}", self.name, started.len() + 1), BLOCKING_MAX, None) {
+                Ok(thread) => started.push(ClientThread {
+                    runtime: thread.runtime.clone(),
+                    connections: Arc::default(),
+                    _thread: Some(thread),
+                }),
                 Err(error) => warn!(%error, "could not start another thread for clients"),
             }
         }
@@ -99,34 +101,6 @@ impl ClientThreads {
             None => (Handle::current(), Arc::default()),
         }
     }
-}
-
-impl Drop for ClientThreads {
-    /// Connections hold the server's files open, so they are waited for.
-    fn drop(&mut self) {
-        let started = self.started.get_mut().unwrap_or_else(PoisonError::into_inner);
-        let threads: Vec<JoinHandle<()>> = started.drain(..).filter_map(|thread| Some(thread.own?.1)).collect();
-        for thread in threads {
-            let _ = thread.join();
-        }
-    }
-}
-
-fn start(name: String) -> io::Result<ClientThread> {
-    let (running, stopped) = oneshot::channel();
-    let (tell, told) = std::sync::mpsc::channel();
-    // The runtime is made and dropped there: neither may happen within another.
-    let thread = std::thread::Builder::new().name(name).spawn(move || {
-        let runtime = match Builder::new_current_thread().enable_all().max_blocking_threads(BLOCKING_MAX).build() {
-            Ok(runtime) => runtime,
-            Err(error) => return drop(tell.send(Err(error))),
-        };
-        let _ = tell.send(Ok(runtime.handle().clone()));
-        let _ = runtime.block_on(stopped);
-        runtime.shutdown_background();
-    })?;
-    let runtime = told.recv().map_err(io::Error::other)??;
-    Ok(ClientThread { runtime, connections: Arc::default(), own: Some((running, thread)) })
 }
 
 #[cfg(test)]

@@ -28,13 +28,11 @@ use consensus::{Input, Instant, Link, LinkLoss, NodeId, Persist, Position, Reade
 use replica::ProtocolCommand;
 use server::clock::{Clock, ClockJumpDetector, wall};
 use server::panic_watch::PanicWatch;
-use server::task::gather;
+use server::protocol_queues::{ProtocolBatch, ProtocolQueues};
 use server::timer::LoopTimer;
-use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::task::Poll;
 use storage::zookeeper::DurableSnapshot;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -118,19 +116,10 @@ struct ProtocolLoop {
     drops_old_commands: bool,
 }
 
-/// The inputs collected for one turn.
-#[derive(Default)]
-struct ProtocolBatch {
-    peers: Vec<PeerEvent>,
-    disk: Vec<DiskEvent>,
-    replica: Vec<MessageFromReplica>,
-    timeout: bool,
-}
-
 /// Opens the ports for other servers on this thread, and runs until the disk fails.
 pub(crate) async fn run(parts: ProtocolLoopParts) {
-    let ProtocolLoopParts { config, clock, lists, snapshotting, mut disk, mut from_replica, panic_watch, .. } = parts;
-    let (peer_events, mut peers) = mpsc::unbounded_channel();
+    let ProtocolLoopParts { config, clock, lists, snapshotting, disk, from_replica, panic_watch, .. } = parts;
+    let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
     let speaker = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
     let election = ElectionTransport::new(&config, &lists, inbox.clone(), panic_watch.clone());
@@ -169,7 +158,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         drops_old_commands: false,
     };
     let stop = match opened {
-        Ok(()) => it.run(&mut peers, &mut disk, &mut from_replica).await,
+        Ok(()) => it.run(ProtocolQueues { peers, disk, replica: from_replica }).await,
         Err(error) => FatalError::Setting(format!("the ports for other servers cannot be watched: {error}")),
     };
     // The replica's loop may be busy: it says the same when it ends the server.
@@ -178,26 +167,14 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
 }
 
 impl ProtocolLoop {
-    async fn run(
-        &mut self,
-        peers: &mut mpsc::UnboundedReceiver<PeerEvent>,
-        disk: &mut mpsc::UnboundedReceiver<DiskEvent>,
-        replica: &mut mpsc::UnboundedReceiver<MessageFromReplica>,
-    ) -> FatalError {
+    async fn run(&mut self, mut queues: ProtocolQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
         let (mut timer, mut wall_watch) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = ProtocolBatch::default();
         loop {
             timer.set(self.protocol.deadline());
             // What other servers send waits outside while the replica lags too far behind: it would end up in memory.
             let listens = !self.protocol.is_full();
-            poll_fn(|cx| {
-                let peers = listens && gather(peers, cx, &mut batch.peers);
-                let disk = gather(disk, cx, &mut batch.disk);
-                let replica = gather(replica, cx, &mut batch.replica);
-                batch.timeout = timer.has_rung(cx);
-                if peers || disk || replica || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
-            })
-            .await;
+            queues.fill(&mut batch, &mut timer, listens).await;
             // All that was gathered happens at once.
             self.now = self.clock.now();
             if let Some(jump) = wall_watch.look(self.now, wall()) {
@@ -208,16 +185,14 @@ impl ProtocolLoop {
                 return stop;
             }
             if let Some(restore) = self.restore.take()
-                && let Err(stop) = self.finish_restore(restore, disk).await
+                && let Err(stop) = self.finish_restore(restore, &mut queues.disk).await
             {
                 return stop;
             }
         }
     }
 
-    fn turn(&mut self, batch: &mut ProtocolBatch) -> Result<(), FatalError> {
-        // What the disk says first: it releases what was withheld. What other servers say before what clients want: it may decide
-        // where that goes.
+    fn turn(&mut self, batch: &mut ProtocolBatch<PeerEvent, DiskEvent, MessageFromReplica>) -> Result<(), FatalError> {
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }

@@ -1,0 +1,53 @@
+//! A thread with a runtime of its own.
+
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::thread::JoinHandle;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+use tokio::task::LocalSet;
+
+/// Makes a task on the thread where it is to run.
+pub type MakeLocalTask = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
+
+/// A running thread. Dropping this ends all its tasks and waits for that, because they hold the server's files and ports.
+pub(crate) struct RuntimeThread {
+    pub(crate) runtime: Handle,
+    /// The thread runs until the sender is dropped.
+    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+impl RuntimeThread {
+    /// Starts the thread, and on it the task that `make` returns. Its blocking work gets at most `blocking_max` more threads.
+    pub(crate) fn start(name: String, blocking_max: usize, make: Option<MakeLocalTask>) -> io::Result<RuntimeThread> {
+        let (running, stopped) = oneshot::channel::<()>();
+        let (tell, told) = std::sync::mpsc::channel();
+        // The runtime is made and dropped there: neither may happen within another.
+        let thread = std::thread::Builder::new().name(name).spawn(move || {
+            let runtime = match Builder::new_current_thread().enable_all().max_blocking_threads(blocking_max).build() {
+                Ok(runtime) => runtime,
+                Err(error) => return drop(tell.send(Err(error))),
+            };
+            let _ = tell.send(Ok(runtime.handle().clone()));
+            LocalSet::new().block_on(&runtime, async {
+                if let Some(make) = make {
+                    crate::task::spawn_local(make());
+                }
+                let _ = stopped.await;
+            });
+            runtime.shutdown_background();
+        })?;
+        let runtime = told.recv().map_err(io::Error::other)??;
+        Ok(RuntimeThread { runtime, running: Some((running, thread)) })
+    }
+}
+
+impl Drop for RuntimeThread {
+    fn drop(&mut self) {
+        if let Some((running, thread)) = self.running.take() {
+            drop(running);
+            let _ = thread.join();
+        }
+    }
+}
