@@ -28,6 +28,7 @@ mod kv;
 mod leaderless;
 mod lease;
 mod lock;
+mod long_grpc;
 mod long_range;
 mod maintenance;
 mod messages;

@@ -6,10 +6,13 @@ use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::request_op::Request;
 use etcd::pb::etcdserverpb::response_op::Response;
 use etcd::pb::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest,
 };
 use http_body_util::{BodyExt, Full};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
 use prost::Message;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tonic::body::Body;
 use tonic::transport::Endpoint;
@@ -62,6 +65,56 @@ async fn delete_and_compact(cluster: &Cluster) {
     kv.compact(CompactionRequest { revision: 14, physical: true }).await.unwrap();
 }
 
+/// What a transaction answers within another: that goes through the log, and is made as a whole.
+async fn made_whole(cluster: &Cluster, request: TxnRequest) -> Vec<ResponseOp> {
+    let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
+    let mut outer = kv.txn(txn([Request::RequestTxn(request)])).await.unwrap().into_inner();
+    let Some(Response::ResponseTxn(inner)) = outer.responses.remove(0).response else { panic!() };
+    inner.responses
+}
+
+async fn post(cluster: &Cluster, path: &str, json: Value) -> hyper::Response<hyper::body::Incoming> {
+    let client: Client<_, Full<bytes::Bytes>> = Client::builder(TokioExecutor::new()).build_http();
+    let request = hyper::Request::post(format!("http://{}{path}", cluster.address(0)));
+    client.request(request.body(json.to_string().into()).unwrap()).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_long_transaction_that_only_reads_is_what_would_be_made_whole() {
+    let cluster = filled().await;
+    let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
+    let ranges = [
+        RangeRequest { limit: 2, ..all() },
+        RangeRequest { limit: 1_100, ..all() },
+        RangeRequest { count_only: true, ..all() },
+        RangeRequest { key: "nothing".into(), ..RangeRequest::default() },
+        RangeRequest { key: "k/0007".into(), ..RangeRequest::default() },
+        RangeRequest { revision: 3, sort_order: 2, sort_target: 4, ..all() },
+    ];
+    let request = txn(ranges.map(Request::RequestRange));
+    let long = kv.txn(request.clone()).await.unwrap().into_inner();
+    assert!(long.succeeded && long.header.as_ref().unwrap().revision == 13 && long.encoded_len() > 12_000_000);
+    assert!(long.responses == made_whole(&cluster, request).await);
+}
+
+#[tokio::test]
+async fn the_gateway_sends_long_answers_in_pieces() {
+    let cluster = filled().await;
+    let ask = async |path: &str, request: Value, in_pieces: bool| {
+        let answer = post(&cluster, path, request).await;
+        assert_eq!(answer.headers().contains_key("content-length"), !in_pieces);
+        serde_json::from_slice::<Value>(&answer.into_body().collect().await.unwrap().to_bytes()).unwrap()
+    };
+    let range = |limit: i64| json!({"key": "ay8=", "range_end": "azA=", "limit": limit});
+    let txn = json!({"success": [{"request_range": range(1_000)}, {"request_range": range(2)}]});
+    let whole = ask("/v3/kv/txn", json!({"success": [{"request_txn": txn}]}), false).await;
+    let whole = &whole["responses"][0]["response_txn"]["responses"];
+    assert!(ask("/v3/kv/txn", txn, true).await["responses"] == *whole);
+    let long = ask("/v3/kv/range", range(1_000), true).await;
+    assert_eq!((long["kvs"].as_array().unwrap().len(), &long["count"], &long["more"]), (1_000, &json!("1200"), &json!(true)));
+    assert!(long["kvs"] == whole[0]["response_range"]["kvs"]);
+}
+
 #[tokio::test]
 async fn a_long_range_is_what_a_transaction_reads_at_once() {
     let cluster = filled().await;
@@ -81,8 +134,8 @@ async fn a_long_range_is_what_a_transaction_reads_at_once() {
     requests.extend([0, 100, 1_199, 1_200].map(|limit| RangeRequest { limit, ..all() }));
     for request in requests {
         let mut long = kv.range(request.clone()).await.unwrap().into_inner();
-        let mut whole = kv.txn(txn([Request::RequestRange(request.clone())])).await.unwrap().into_inner();
-        let Some(Response::ResponseRange(mut whole)) = whole.responses.remove(0).response else { panic!() };
+        let mut whole = made_whole(&cluster, txn([Request::RequestRange(request.clone())])).await;
+        let Some(Response::ResponseRange(mut whole)) = whole.remove(0).response else { panic!() };
         assert_eq!(long.header.take().unwrap().revision, whole.header.take().unwrap().revision);
         assert!(long == whole && long.kvs.len() >= 100, "{request:?}");
     }

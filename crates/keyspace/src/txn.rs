@@ -136,14 +136,19 @@ fn assemble<'a>(
 impl<V: ReadValues> View<'_, V> {
     /// Answers a transaction that only reads.
     pub(crate) fn txn(&self, request: &TxnRequest) -> Result<TxnAnswer, KeyspaceError> {
+        let (succeeded, ranges) = self.ranges_to_read(request)?;
+        let responses = ranges.into_iter().map(|range| self.range(range).map(OpAnswer::Range)).collect::<Result<_, _>>()?;
+        Ok(TxnAnswer { revision: self.revision, succeeded, responses })
+    }
+
+    /// Whether the comparisons of such a transaction hold, and the ranges of that branch. All of them can be read.
+    pub(crate) fn ranges_to_read<'r>(&self, request: &'r TxnRequest) -> Result<(bool, Vec<&'r RangeRequest>), KeyspaceError> {
         let succeeded = request.compare.iter().all(|compare| self.holds(compare));
         let ranges = request.branch(succeeded).iter().map(|op| match op {
             Op::Range(range) => self.check_revision(range).map(|()| range),
             _ => Err(KeyspaceError::Unsupported("a write within a read".into())),
         });
-        ranges.clone().try_for_each(|range| range.map(drop))?;
-        let responses = ranges.map(|range| self.range(range?).map(OpAnswer::Range)).collect::<Result<_, _>>()?;
-        Ok(TxnAnswer { revision: self.revision, succeeded, responses })
+        Ok((succeeded, ranges.collect::<Result<_, _>>()?))
     }
 
     fn check_revision(&self, range: &RangeRequest) -> Result<(), KeyspaceError> {

@@ -24,7 +24,7 @@ pub(crate) struct View<'a, V> {
 /// A key that a range found.
 pub(crate) struct FoundKey<'a> {
     pub(crate) key: &'a Bytes,
-    mark: KeyRevision,
+    pub(crate) mark: KeyRevision,
     /// Its lease, where the index knows it.
     lease: Option<i64>,
 }
@@ -217,11 +217,6 @@ pub(crate) fn fetched(at: Revision, change: Option<Change>) -> KeyValue {
 }
 
 impl RangeRequest {
-    /// Whether its answer can be read a piece at a time: the index alone must know its keys and their order.
-    pub fn can_be_read_in_pieces(&self) -> bool {
-        !self.count_only && self.sort_target != SortTarget::Value
-    }
-
     /// Whether its answer is just the keys of its range, in order and up to the limit.
     pub(crate) fn is_in_key_order(&self) -> bool {
         !self.count_only && self.sort_target == SortTarget::Key && self.sort_order != SortOrder::Descend && !has_filters(self)

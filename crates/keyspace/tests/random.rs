@@ -228,7 +228,8 @@ fn continue_answers(machine: &mut Machine, long: &mut Vec<(LongQuery, Response)>
 }
 
 fn read_in_pieces(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
-    let (mut answer, mut cursor) = view.begin_range(&Query::Range(request))?;
+    let (Answer::Range(mut answer), mut cursors) = view.begin_in_pieces(&Query::Range(request), 0)? else { panic!("no range") };
+    let mut cursor = cursors.remove(0);
     let mut measured = Vec::new();
     view.measure(&mut cursor.clone(), &mut |kv| measured.push(kv))?;
     while !cursor.is_done() {
@@ -316,9 +317,7 @@ fn run(steps: Vec<Step>, keys_per_part: usize) -> Result<(), TestCaseError> {
     while machine.keyspace.sweep(3) {}
     compare_all(&machine, &model)?;
     for (view, expected, request) in views {
-        if request.can_be_read_in_pieces() {
-            prop_assert_eq!(&read_in_pieces(&view, request.clone()), &expected);
-        }
+        prop_assert_eq!(&read_in_pieces(&view, request.clone()), &expected);
         prop_assert_eq!(view.read(&Query::Range(request)), expected.map(Answer::Range));
     }
     // A snapshot holds only what is needed, and so does a machine that was swept.

@@ -9,9 +9,12 @@
 //! what has its default value is left out. It is made of the messages' descriptions, so there is no code for a single RPC here.
 
 mod answers;
+mod long_json;
 mod methods;
 mod requests;
 pub(super) mod websocket;
+
+pub(super) use long_json::UnreadKeysSlot;
 
 use super::grpc::Services;
 use super::messages::MessageCounter;
@@ -75,6 +78,8 @@ async fn call(request: Request<Body>, method: &RpcMethod, services: &Services) -
     *inner.method_mut() = Method::POST;
     *inner.uri_mut() = method.uri();
     *inner.headers_mut() = metadata(&head.headers);
+    let unread = UnreadKeysSlot::default();
+    inner.extensions_mut().insert(unread.clone());
     let place = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
     let answer = services.call_inside(inner).await;
     let mut answers = GrpcMessages::new(answer, place)?;
@@ -86,6 +91,10 @@ async fn call(request: Request<Body>, method: &RpcMethod, services: &Services) -
     }
     let message = answers.next().await?.unwrap_or_default();
     let told = to_json(output, message).await?;
+    if let Some(rest) = unread.take() {
+        let pieces = make(true, move || long_json::in_pieces(&told, rest)).await;
+        return Ok(json(long_json::body(pieces, services.port.clone())));
+    }
     Ok(json(Body::new(Full::new(services.port.meter.text(told)))))
 }
 

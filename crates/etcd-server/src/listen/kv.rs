@@ -4,16 +4,18 @@ use super::super::handle::Operation;
 use super::super::quota;
 use super::caller::CallContext;
 use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, refused};
-use super::long_range::{FirstPiece, RangeResponseInPieces, first_piece};
+use super::gateway::UnreadKeysSlot;
+use super::long_range::{self, UnreadKeys};
 use super::metered::{AnswerPermit, is_large, is_large_txn};
 use super::range_stream;
+use crate::unread::AnswerReservation;
 use crate::workers::make;
 use etcd::error::KnownError;
 use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::kv_server::Kv;
 use keyspace::{
-    Answer, Command, CompactRequest, DeleteRangeRequest, Privilege, PutRequest, Query, RangeRequest, TxnRequest,
+    Answer, Command, CompactRequest, DeleteRangeRequest, Op, Privilege, PutRequest, Query, RangeRequest, TxnRequest,
     check_delete_range, check_put, check_range, check_txn,
 };
 use prost::Message;
@@ -29,10 +31,20 @@ const MANY_KEYS: usize = 4_096;
 #[derive(Clone)]
 pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 
-/// The answer to a range.
-pub(super) enum RangeReply {
-    Whole(Response<pb::RangeResponse>),
-    Long(Box<RangeResponseInPieces>),
+/// The reply to a range or a transaction.
+pub(super) enum KvReply<T> {
+    Whole(Response<T>),
+    /// An answer with its first keys, and the rest of them.
+    Long(Box<(Answer, UnreadKeys)>),
+}
+
+impl<T> KvReply<T> {
+    pub(super) fn map<U>(self, convert: impl FnOnce(T) -> U) -> KvReply<U> {
+        match self {
+            KvReply::Whole(response) => KvReply::Whole(response.map(convert)),
+            KvReply::Long(long) => KvReply::Long(long),
+        }
+    }
 }
 
 /// `KV.Range`. `in_pieces`: the caller can send an answer that is not there as a whole.
@@ -40,7 +52,7 @@ pub(super) async fn range(
     port: &Arc<ClientServiceContext>,
     request: Request<pb::RangeRequest>,
     in_pieces: bool,
-) -> Result<RangeReply, Status> {
+) -> Result<KvReply<pb::RangeResponse>, Status> {
     let port = &CallContext::of(port, &request);
     let here = request.get_ref().serializable;
     port.admit(request.metadata(), if here { WhoMayAnswer::Anyone } else { WhoMayAnswer::Voter })?;
@@ -52,31 +64,92 @@ pub(super) async fn range(
     }
     let is_quick = request.range_end.is_empty() || port.view().await?.is_quick_range(&request);
     let turn = port.meter.turn(!is_quick && is_large(&request)).await?;
-    let (answer, held) = if in_pieces && !is_quick && request.can_be_read_in_pieces() {
-        match Box::pin(first_piece(port, request)).await? {
-            FirstPiece { answer, held, rest: None } => (answer, held),
-            FirstPiece { answer, held, rest: Some(rest) } => {
-                drop(turn);
-                return Ok(RangeReply::Long(Box::new(Box::pin(RangeResponseInPieces::measure(port, answer, held, rest)).await?)));
-            }
+    let (answer, held) = if in_pieces && !is_quick {
+        match Box::pin(long_range::begin(port, Query::Range(request))).await? {
+            (answer, held, None) => (answer, held),
+            (answer, _, Some(rest)) => return Ok(KvReply::Long(Box::new((answer, rest)))),
         }
     } else {
-        match port.read_much(Query::Range(request), true).await? {
-            (Answer::Range(answer), held) => (answer, held),
-            (other, _) => return Err(mixed_up(&other)),
-        }
+        port.read_much(Query::Range(request), true).await?
     };
+    range_response(port, answer, turn, held).await.map(KvReply::Whole)
+}
+
+async fn range_response(
+    port: &ClientServiceContext,
+    answer: Answer,
+    turn: AnswerPermit,
+    held: AnswerReservation,
+) -> Result<Response<pb::RangeResponse>, Status> {
+    let Answer::Range(answer) = answer else { return Err(mixed_up(&answer)) };
     let (header, is_much) = (port.header(), answer.kvs.len() > MANY_KEYS);
     // They go along: it is made to its end also if the client has gone.
     let (response, turn, held) = make(is_much, move || (kv::range_response(header, answer), turn, held)).await;
-    Ok(RangeReply::Whole(port.meter.answer(turn, held, response)))
+    Ok(port.meter.answer(turn, held, response))
+}
+
+/// `KV.Txn`. `in_pieces` as for a range; it counts only if the transaction writes nothing.
+pub(super) async fn txn(
+    port: &Arc<ClientServiceContext>,
+    request: Request<pb::TxnRequest>,
+    in_pieces: bool,
+) -> Result<KvReply<pb::TxnResponse>, Status> {
+    let port = &CallContext::of(port, &request);
+    port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+    let size = request.get_ref().encoded_len();
+    let request = TxnRequest::from(request.into_inner());
+    port.afford(quota::of_txn(&request)).await?;
+    check_txn(&request, port.config.max_txn_ops).map_err(refused)?;
+    // What only reads needs no place in the log.
+    let reads = request.is_read_only();
+    if !reads {
+        check_size(port, size)?;
+    }
+    let (large, here) = (is_large_txn(&request), reads && request.is_serializable());
+    let is_span = |op: &Op| matches!(op, Op::Range(range) if !range.range_end.is_empty());
+    let in_pieces = in_pieces && reads && request.success.iter().chain(&request.failure).any(is_span);
+    // Confirm with the quorum first. That can take long, and a request that holds the permit blocks others.
+    if (large || in_pieces) && !here {
+        port.confirm(size).await?;
+    }
+    let turn = port.meter.turn(large).await?;
+    let (answer, held) = if in_pieces {
+        match Box::pin(long_range::begin(port, Query::Txn(request))).await? {
+            (answer, held, None) => (answer, held),
+            (answer, _, Some(rest)) => return Ok(KvReply::Long(Box::new((answer, rest)))),
+        }
+    } else if reads {
+        port.read_much(Query::Txn(request), here || large).await?
+    } else {
+        port.write_txn(request).await.map(|(answer, held)| (Answer::Txn(answer), held))?
+    };
+    txn_response(port, answer, turn, held).map(KvReply::Whole)
+}
+
+fn txn_response(
+    port: &ClientServiceContext,
+    answer: Answer,
+    turn: AnswerPermit,
+    held: AnswerReservation,
+) -> Result<Response<pb::TxnResponse>, Status> {
+    let Answer::Txn(answer) = answer else { return Err(mixed_up(&answer)) };
+    Ok(port.meter.answer(turn, held, kv::txn_response(port.header(), answer)))
+}
+
+/// Leaves the rest of a long answer to the gateway, and returns its beginning.
+fn leave_rest(slot: Option<UnreadKeysSlot>, (mut answer, rest): (Answer, UnreadKeys)) -> Answer {
+    slot.expect("only a request with a slot is answered in pieces").fill(&mut answer, rest);
+    answer
 }
 
 impl Kv for KvService {
-    async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
-        match range(&self.0, request, false).await? {
-            RangeReply::Whole(answer) => Ok(answer),
-            RangeReply::Long(_) => unreachable!("no pieces were asked for"),
+    async fn range(&self, mut request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
+        let slot = request.extensions_mut().remove::<UnreadKeysSlot>();
+        match range(&self.0, request, slot.is_some()).await? {
+            KvReply::Whole(response) => Ok(response),
+            KvReply::Long(long) => {
+                range_response(&self.0, leave_rest(slot, *long), AnswerPermit::none(), AnswerReservation::none()).await
+            }
         }
     }
 
@@ -97,7 +170,7 @@ impl Kv for KvService {
         let request = PutRequest::from(request.into_inner());
         port.afford(quota::of_put(&request)).await?;
         check_put(&request).map_err(refused)?;
-        self.check_size(size)?;
+        check_size(port, size)?;
         match port.ask(Operation::Write(Command::Put(request))).await? {
             Answer::Put(answer) => Ok(Response::new(kv::put_response(port.header(), answer))),
             other => Err(mixed_up(&other)),
@@ -110,7 +183,7 @@ impl Kv for KvService {
         let size = request.get_ref().encoded_len();
         let request = DeleteRangeRequest::from(request.into_inner());
         check_delete_range(&request).map_err(refused)?;
-        self.check_size(size)?;
+        check_size(port, size)?;
         match port.ask_for_much(Operation::Write(Command::DeleteRange(request))).await? {
             (Answer::DeleteRange(answer), held) => {
                 let (header, is_much) = (port.header(), answer.prev_kvs.len() > MANY_KEYS);
@@ -121,33 +194,14 @@ impl Kv for KvService {
         }
     }
 
-    async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        let size = request.get_ref().encoded_len();
-        let request = TxnRequest::from(request.into_inner());
-        port.afford(quota::of_txn(&request)).await?;
-        check_txn(&request, port.config.max_txn_ops).map_err(refused)?;
-        // What only reads needs no place in the log.
-        let reads = request.is_read_only();
-        if !reads {
-            self.check_size(size)?;
-        }
-        let (large, here) = (is_large_txn(&request), reads && request.is_serializable());
-        // Confirm with the quorum first. That can take long, and a request that holds the permit blocks others.
-        if large && !here {
-            port.confirm(size).await?;
-        }
-        let turn = port.meter.turn(large).await?;
-        let (answer, held) = if reads {
-            match port.read_much(Query::Txn(request), here || large).await? {
-                (Answer::Txn(answer), held) => (answer, held),
-                (other, _) => return Err(mixed_up(&other)),
+    async fn txn(&self, mut request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
+        let slot = request.extensions_mut().remove::<UnreadKeysSlot>();
+        match txn(&self.0, request, slot.is_some()).await? {
+            KvReply::Whole(response) => Ok(response),
+            KvReply::Long(long) => {
+                txn_response(&self.0, leave_rest(slot, *long), AnswerPermit::none(), AnswerReservation::none())
             }
-        } else {
-            port.write_txn(request).await?
-        };
-        Ok(port.meter.answer(turn, held, kv::txn_response(port.header(), answer)))
+        }
     }
 
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {
@@ -168,11 +222,9 @@ impl Kv for KvService {
     }
 }
 
-impl KvService {
-    /// etcd measures a request as it goes into the log: in its envelope, behind a header with the request's id.
-    fn check_size(&self, size: usize) -> Result<(), Status> {
-        const HEADER: usize = 2 + 1 + 1 + 10;
-        let envelope = HEADER + 1 + encoded_len_varint(size as u64) + size;
-        if envelope > self.0.config.max_request_bytes { Err(known(KnownError::RequestTooLarge)) } else { Ok(()) }
-    }
+/// etcd measures a request as it goes into the log: in its envelope, behind a header with the request's id.
+fn check_size(port: &ClientServiceContext, size: usize) -> Result<(), Status> {
+    const HEADER: usize = 2 + 1 + 1 + 10;
+    let envelope = HEADER + 1 + encoded_len_varint(size as u64) + size;
+    if envelope > port.config.max_request_bytes { Err(known(KnownError::RequestTooLarge)) } else { Ok(()) }
 }

@@ -101,9 +101,10 @@ impl ClientBudgets {
     }
 
     /// A text, which counts until its client has taken it.
-    pub(super) fn text(&self, text: String) -> Bytes {
+    pub(super) fn text(&self, text: impl Into<Bytes>) -> Bytes {
+        let text = text.into();
         let bytes = text.len();
-        if bytes < ANSWER_BYTES { text.into() } else { shared(text.into(), Arc::new(self.unsent.hold(bytes))) }
+        if bytes < ANSWER_BYTES { text } else { shared(text, Arc::new(self.unsent.hold(bytes))) }
     }
 
     /// Of a stream of requests only the place counts: each of them is small, and read when it comes.

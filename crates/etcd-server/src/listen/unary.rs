@@ -5,8 +5,8 @@
 use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
 use super::grpc::{LEASE, Services};
-use super::kv::{self, RangeReply};
-use super::long_range::{RangeResponseInPieces, too_long};
+use super::kv::{self, KvReply};
+use super::long_grpc::{LongGrpcResponse, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
 use super::router::{Router, is_grpc};
 use super::rpcs::MethodMetrics;
@@ -42,7 +42,7 @@ pub(super) struct FastPathCall<'a> {
 enum Reply {
     /// A message, and what counts it if it is large.
     Whole(Vec<u8>, Option<Arc<BudgetShare>>),
-    Long(Box<RangeResponseInPieces>),
+    Long(Box<LongGrpcResponse>),
 }
 
 /// Whether a call takes the short way. Nothing of it is read here.
@@ -96,13 +96,18 @@ impl FastPathCall<'_> {
     async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<Reply, Status> {
         let message = self.read(body).await?;
         let request = self.request(head, message);
-        let answer = if (self.rpc.name.grpc_service, self.rpc.name.grpc_method) == ("etcdserverpb.KV", "Range") {
-            match Box::pin(kv::range(&self.services.port, typed(request)?, true)).await? {
-                RangeReply::Whole(answer) => answer.map(outgoing),
-                RangeReply::Long(range) => return Ok(Reply::Long(range)),
+        let port = &self.services.port;
+        let reply = match (self.rpc.name.grpc_service, self.rpc.name.grpc_method) {
+            ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(outgoing),
+            ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(outgoing),
+            _ => KvReply::Whole(self.method()?(request).await?),
+        };
+        let answer = match reply {
+            KvReply::Whole(answer) => answer,
+            KvReply::Long(long) => {
+                let (first, rest) = *long;
+                return Ok(Reply::Long(Box::new(Box::pin(LongGrpcResponse::measure(port, first, rest)).await?)));
             }
-        } else {
-            self.method()?(request).await?
         };
         let (_, answer, mut extensions) = answer.into_parts();
         let Some(AnswerShare(share)) = extensions.remove() else { return Ok(Reply::Whole(answer.framed(), None)) };

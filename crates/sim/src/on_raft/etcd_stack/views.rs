@@ -79,8 +79,7 @@ impl EtcdWorld {
     pub(super) fn on_view_read(&mut self, member: usize, mut read: ViewRead) {
         self.clients.keyspace_checker.borrow_mut().count("reads from views");
         let applied = read.pieces.as_ref().map_or(read.view.applied(), |(applied, ..)| *applied);
-        let in_pieces =
-            matches!(&read.query, Query::Range(range) if range.can_be_read_in_pieces()) && read.token.is_multiple_of(2);
+        let in_pieces = matches!(&read.query, Query::Range(range) if !range.count_only) && read.token.is_multiple_of(2);
         let response = if in_pieces { self.next_piece(member, &mut read).transpose() } else { Some(read.view.read(&read.query)) };
         if !read.view.is_whole() {
             self.check_machine(member);
@@ -95,8 +94,10 @@ impl EtcdWorld {
     /// The answer, once it is complete. Each piece is read from the newest view that has its revision.
     fn next_piece(&mut self, member: usize, read: &mut ViewRead) -> Result<Option<Answer>, KeyspaceError> {
         let Some((_, answer, cursor)) = &mut read.pieces else {
-            let (answer, cursor) = read.view.begin_range(&read.query)?;
-            read.pieces = Some((read.view.applied(), answer, cursor));
+            let (Answer::Range(answer), mut cursors) = read.view.begin_in_pieces(&read.query, 0)? else {
+                unreachable!("a range was asked for")
+            };
+            read.pieces = Some((read.view.applied(), answer, cursors.remove(0)));
             return Ok(None);
         };
         let newest = self.current_view(member);

@@ -1,0 +1,84 @@
+//! A [long answer](crate::listen::long_range) as one JSON text.
+//!
+//! The KV service answers with the first keys, and a marker wherever more are to follow. That becomes JSON like any other answer. Then the
+//! markers are replaced while the text is sent.
+
+use super::methods;
+use crate::listen::context::ClientServiceContext;
+use crate::listen::long_grpc;
+use crate::listen::long_range::{ResponseInPieces, ResponsePart, UnreadKeys};
+use bytes::Bytes;
+use etcd::transcode::{self, JsonForm};
+use futures_util::stream;
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use keyspace::{Answer, KeyValue, OpAnswer, RangeAnswer};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::mpsc;
+use tonic::body::Body;
+
+/// No key has this version, and keys and values are base64. So nothing else looks like this.
+const MARKER_VERSION: i64 = -1;
+const MARKER: &str = r#"{"version":"-1"}"#;
+
+/// Where the KV service leaves the unread keys of a long answer for the gateway. It is an extension of the request.
+#[derive(Clone, Default)]
+pub(in crate::listen) struct UnreadKeysSlot(Arc<Mutex<Option<UnreadKeys>>>);
+
+impl UnreadKeysSlot {
+    /// Keeps the unread keys, and marks their places in the answer.
+    pub(in crate::listen) fn fill(&self, answer: &mut Answer, rest: UnreadKeys) {
+        let ranges: Vec<&mut RangeAnswer> = match answer {
+            Answer::Range(range) => vec![range],
+            Answer::Txn(txn) => txn
+                .responses
+                .iter_mut()
+                .filter_map(|op| if let OpAnswer::Range(range) = op { Some(range) } else { None })
+                .collect(),
+            _ => Vec::new(),
+        };
+        for (range, _) in ranges.into_iter().zip(&rest.cursors).filter(|(_, cursor)| !cursor.is_done()) {
+            range.kvs.push(KeyValue { version: MARKER_VERSION, ..KeyValue::default() });
+        }
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(rest);
+    }
+
+    pub(super) fn take(&self) -> Option<UnreadKeys> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+/// Cuts the text at its markers.
+pub(super) fn in_pieces(text: &str, rest: UnreadKeys) -> ResponseInPieces {
+    let mut cursors = rest.cursors.into_iter().filter(|cursor| !cursor.is_done());
+    let mut parts = Vec::new();
+    for between in text.split(MARKER) {
+        parts.push(ResponsePart::Encoded(Bytes::copy_from_slice(between.as_bytes())));
+        parts.extend(cursors.next().map(ResponsePart::Keys));
+    }
+    ResponseInPieces::new(rest.view, parts, rest.held, encode_keys)
+}
+
+/// The response's body. After an error it breaks off, because its status is sent already.
+pub(super) fn body(mut pieces: ResponseInPieces, port: Arc<ClientServiceContext>) -> Body {
+    let (sender, mut receiver) = mpsc::channel(1);
+    // Nobody polls the body of a client that stands still. A task can let go of its view meanwhile.
+    server::task::spawn(async move {
+        while let Ok(room) = pieces.wait_for_client(sender.reserve()).await {
+            match pieces.next(&port).await {
+                Ok(Some(piece)) => room.send(Ok(Frame::data(port.meter.text(piece)))),
+                Ok(None) => return,
+                Err(status) => return room.send(Err(status)),
+            }
+        }
+    });
+    Body::new(StreamBody::new(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
+}
+
+/// Keys as a stretch of the list `kvs`.
+fn encode_keys(kvs: Vec<KeyValue>, is_last: bool) -> Bytes {
+    let kind = methods::find("/v3/kv/range").expect("a path of the gateway").output;
+    let text = transcode::to_json(kind, &long_grpc::encode_keys(kvs, is_last), JsonForm::Gateway).expect("a message of our own");
+    let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).unwrap_or_default();
+    [list, if is_last { "" } else { "," }].concat().into()
+}

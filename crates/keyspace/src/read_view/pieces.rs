@@ -1,0 +1,178 @@
+//! Reads ranges from views a piece at a time, so that an answer of any size needs a bounded buffer.
+
+use super::ReadView;
+use super::value_order::{RUN_BYTES, sorted_by_value};
+use crate::history::KeyHistory;
+use crate::long_query::FETCHED_AT_ONCE;
+use crate::view::fetched;
+use crate::{
+    Answer, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder,
+    SortTarget, TxnAnswer,
+};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use bytes::Bytes;
+
+/// A piece of a range grows by so many values at a time: their sizes are not known before.
+const PIECE_STEP: usize = 32;
+/// So many keys are measured together, in the order in which they were written: a file's pages are read once for all of them.
+const MEASURED_AT_ONCE: usize = 1 << 17;
+
+/// The position in a range that is read in pieces. Any view that has its revision can go on with it.
+#[derive(Clone, Debug)]
+pub struct RangeCursor {
+    keys: RemainingKeys,
+    at: i64,
+    /// How many keys.
+    left: usize,
+    keys_only: bool,
+}
+
+/// Where the unread keys of a range are found.
+#[derive(Clone, Debug)]
+enum RemainingKeys {
+    /// In the index, in key order.
+    Span { next: Bytes, end: Option<Bytes> },
+    /// At the end of a list: the range has another order, or filters.
+    Listed(Arc<Vec<Bytes>>),
+}
+
+impl RangeCursor {
+    /// Whether all keys were read.
+    pub fn is_done(&self) -> bool {
+        self.left == 0
+    }
+
+    /// The memory that its list of keys takes, if it has one.
+    pub fn bytes(&self) -> usize {
+        match &self.keys {
+            RemainingKeys::Span { .. } => 0,
+            RemainingKeys::Listed(keys) => size_of_val(&keys[..]),
+        }
+    }
+}
+
+impl<V: ReadValues> ReadView<V> {
+    /// Begins to answer a range or a read-only transaction. The answer has its first keys, about so many `bytes` of them in all. The cursors
+    /// have the rest: one for each range in the answer.
+    pub fn begin_in_pieces(&self, query: &Query, mut bytes: usize) -> Result<(Answer, Vec<RangeCursor>), KeyspaceError> {
+        let mut cursors = Vec::new();
+        let mut begin = |request: &RangeRequest| {
+            let (mut answer, mut cursor) = self.find(request)?;
+            answer.kvs = self.next_piece(&mut cursor, bytes)?;
+            bytes = bytes.saturating_sub(answer.bytes());
+            cursors.push(cursor);
+            Ok::<_, KeyspaceError>(answer)
+        };
+        let answer = match self.judge(query)? {
+            Query::Range(request) => Answer::Range(begin(request)?),
+            Query::Txn(request) => {
+                let (succeeded, ranges) = self.view().ranges_to_read(request)?;
+                let responses = ranges.into_iter().map(|range| begin(range).map(OpAnswer::Range)).collect::<Result<_, _>>()?;
+                Answer::Txn(TxnAnswer { revision: self.revision, succeeded, responses })
+            }
+            _ => return Err(KeyspaceError::Unsupported("a query of a view that is not about keys".into())),
+        };
+        Ok((answer, cursors))
+    }
+
+    /// The answer to a range without its keys, and the cursor that has them.
+    fn find(&self, request: &RangeRequest) -> Result<(RangeAnswer, RangeCursor), KeyspaceError> {
+        let view = self.view();
+        let at = view.revision_to_read(request.revision)?;
+        let (keys, left, count, more) = if request.count_only || request.is_in_key_order() {
+            let range = KeyRange::new(&request.key, &request.range_end);
+            let count = self.index.count(range, at);
+            let wanted = if request.count_only { 0 } else { count as usize };
+            let left = request.most().unwrap_or(usize::MAX).min(wanted);
+            let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
+            (RemainingKeys::Span { next: request.key.clone(), end }, left, count, left < wanted)
+        } else {
+            let (found, count, more) = view.find_keys(request, at);
+            let keys: Vec<Bytes> = if request.sort_target == SortTarget::Value {
+                let value = |place: usize| view.fetch(found[place].mark).value;
+                let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES);
+                order.take(request.most().unwrap_or(usize::MAX)).map(|place| found[place].key.clone()).collect()
+            } else {
+                found.iter().map(|found| found.key.clone()).collect()
+            };
+            let left = keys.len();
+            (RemainingKeys::Listed(Arc::new(keys)), left, count, more)
+        };
+        let answer = RangeAnswer { revision: self.revision, kvs: Vec::new(), more, count };
+        Ok((answer, RangeCursor { keys, at, left, keys_only: request.keys_only }))
+    }
+
+    /// Whether this view can go on with a range.
+    pub fn has(&self, cursor: &RangeCursor) -> bool {
+        self.view().revision_to_read(cursor.at).is_ok()
+    }
+
+    /// The next keys of a range: about so many bytes of them.
+    pub fn next_piece(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
+        let (mut piece, mut size) = (Vec::new(), 0);
+        while !cursor.is_done() && size < bytes {
+            self.advance(cursor, PIECE_STEP, false, &mut |kv| {
+                size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
+                piece.push(kv);
+            })?;
+        }
+        Ok(piece)
+    }
+
+    /// Shows many of the next keys of a range to `measure`, in any order, and keeps none.
+    pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue)) -> Result<(), KeyspaceError> {
+        self.advance(cursor, MEASURED_AT_ONCE, true, measure)
+    }
+
+    fn advance(
+        &self,
+        cursor: &mut RangeCursor,
+        keys: usize,
+        any_order: bool,
+        take: &mut dyn FnMut(KeyValue),
+    ) -> Result<(), KeyspaceError> {
+        let at = self.view().revision_to_read(cursor.at)?;
+        let remaining = cursor.keys.clone();
+        let histories: &mut dyn Iterator<Item = (&Bytes, &KeyHistory)> = match &remaining {
+            RemainingKeys::Span { next, end } => {
+                &mut self.index.range(KeyRange::Span(next, end.as_ref())).map(|(key, history)| (key, history))
+            }
+            RemainingKeys::Listed(keys) => {
+                &mut keys[keys.len() - cursor.left..].iter().filter_map(|key| Some((key, self.index.history(key)?)))
+            }
+        };
+        let found = histories.filter_map(|(key, history)| Some((key, history, history.get(at)?)));
+        let (keys, mut wanted, mut last) = (keys.min(cursor.left), Vec::new(), None);
+        let fetch = |wanted: &mut Vec<Revision>, take: &mut dyn FnMut(KeyValue)| {
+            if any_order {
+                wanted.sort_unstable();
+            }
+            for ats in wanted.chunks(FETCHED_AT_ONCE) {
+                for (&at, change) in ats.iter().zip(self.values.get_all(ats)) {
+                    let kv = fetched(at, change);
+                    take(if cursor.keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv });
+                }
+            }
+            wanted.clear();
+        };
+        for (key, history, mark) in found.take(keys) {
+            last = Some(key);
+            match history.lease_at(mark).filter(|_| cursor.keys_only) {
+                Some(lease) => {
+                    fetch(&mut wanted, take);
+                    take(mark.without_value(key, lease));
+                }
+                None => wanted.push(mark.at),
+            }
+        }
+        fetch(&mut wanted, take);
+        if let Some(last) = last
+            && let RemainingKeys::Span { next, .. } = &mut cursor.keys
+        {
+            *next = [&last[..], &[0]].concat().into();
+        }
+        cursor.left -= keys;
+        Ok(())
+    }
+}
