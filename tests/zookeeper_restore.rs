@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, Settings, Tree};
+use znodes::{Acl, CreateMode, Id, Permissions, Settings, Tree, WriteOp};
 use zookeeper::client::{ConnectRequest, RequestWithHeader};
 
 const LOSSY: [(&str, &str); 1] = [("QUORATE_TEST_DISK", "lossy")];
@@ -57,7 +57,7 @@ impl Client {
     /// The zxid with which a node was created, if it was.
     fn create(&mut self, path: &str, mode: CreateMode) -> Option<i64> {
         let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
-        let call = RequestWithHeader::write(1, Op::Create { path: path.to_owned(), data: None, acl, mode, op: 1 });
+        let call = RequestWithHeader::write(1, WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 });
         let answer = self.ask(|out| call.encode(out))?;
         (answer[12..16] == [0; 4]).then(|| i64::from_be_bytes(answer[4..12].try_into().expect("eight bytes")))
     }

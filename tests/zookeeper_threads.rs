@@ -7,13 +7,13 @@ use bytes::{Bytes, BytesMut};
 use rustix::process::Signal;
 use std::fs;
 use std::time::{Duration, Instant};
-use tls::{Connector, KeyPair, Stream};
+use tls::{CertificateAndKeyPaths, Connector, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
-use znodes::{Acl, CreateMode, ErrorCode, Id, Op, OpResponse, Permissions, QueryOp};
-use zookeeper::client::{ConnectRequest, Incoming, Reply, RequestBody, RequestWithHeader, decode, frame, xid};
+use znodes::{Acl, CreateMode, ErrorCode, Id, OpResponse, Permissions, QueryOp, WriteOp};
+use zookeeper::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode, frame, xid};
 use zookeeper::opcode;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -78,24 +78,24 @@ impl Client {
         }
     }
 
-    fn hear(&mut self, call: &RequestWithHeader) -> Option<Incoming> {
+    fn hear(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
         Some(decode(&self.frame()?, |_| Some(call.op)).expect("a reply or an event"))
     }
 
     /// What comes next must be the answer to `call`.
-    fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<Reply, i32>> {
+    fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
         match self.hear(call)? {
-            Incoming::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
+            FrameFromServer::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
             other => panic!("{other:?} in place of the answer to {call:?}"),
         }
     }
 
-    fn ask(&mut self, call: RequestWithHeader) -> Option<Result<Reply, i32>> {
+    fn ask(&mut self, call: RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
         self.send(std::slice::from_ref(&call));
         self.answer(&call)
     }
 
-    fn write(&mut self, op: Op) {
+    fn write(&mut self, op: WriteOp) {
         self.ask(RequestWithHeader::write(1, op)).expect("an answer").expect("a write that is done");
     }
 
@@ -104,8 +104,14 @@ impl Client {
     }
 }
 
-fn create(path: &str, bytes: usize, mode: CreateMode) -> Op {
-    Op::Create { path: path.to_owned(), data: Some(vec![7; bytes].into()), acl: acl("world", "anyone"), mode, op: opcode::CREATE }
+fn create(path: &str, bytes: usize, mode: CreateMode) -> WriteOp {
+    WriteOp::Create {
+        path: path.to_owned(),
+        data: Some(vec![7; bytes].into()),
+        acl: acl("world", "anyone"),
+        mode,
+        op: opcode::CREATE,
+    }
 }
 
 const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
@@ -114,17 +120,17 @@ fn acl(scheme: &str, id: &str) -> Vec<Acl> {
     vec![Acl { permissions: Permissions::ALL, id: Id { scheme: scheme.to_owned(), id: id.to_owned() } }]
 }
 
-fn set(path: &str) -> Op {
-    Op::SetData { path: path.to_owned(), data: None, version: -1 }
+fn set(path: &str) -> WriteOp {
+    WriteOp::SetData { path: path.to_owned(), data: None, version: -1 }
 }
 
 fn get(xid: i32, path: &str) -> RequestWithHeader {
     RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false)
 }
 
-fn version(reply: Result<Reply, i32>) -> i32 {
+fn version(reply: Result<ReplyBody, i32>) -> i32 {
     match reply {
-        Ok(Reply::Answer(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
+        Ok(ReplyBody::Answer(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
         other => panic!("no version in {other:?}"),
     }
 }
@@ -220,8 +226,8 @@ fn a_watch_tells_of_a_change_before_any_read_shows_it() {
             while !is_told {
                 watcher.send(std::slice::from_ref(&read));
                 let reply = match watcher.hear(&read).expect("an answer") {
-                    Incoming::Reply { reply, .. } => reply,
-                    Incoming::Event { .. } => {
+                    FrameFromServer::Reply { reply, .. } => reply,
+                    FrameFromServer::Event { .. } => {
                         is_told = true;
                         watcher.answer(&read).expect("an answer")
                     }
@@ -301,7 +307,7 @@ fn access_lists_count_for_nodes_that_others_have_read() {
     owner.ask(log_in.clone());
     owner.write(create("/a", 10, PERSISTENT));
     assert_eq!([other.version("/a"), other.version("/a")], [Some(0); 2]);
-    owner.write(Op::SetAcl { path: "/a".to_owned(), acl: acl("auth", ""), version: -1 });
+    owner.write(WriteOp::SetAcl { path: "/a".to_owned(), acl: acl("auth", ""), version: -1 });
     for _ in 0..3 {
         assert_eq!(other.ask(get(2, "/a")), Some(Err(ErrorCode::NoAuth.number())));
         assert_eq!(owner.version("/a"), Some(0));
@@ -336,17 +342,17 @@ fn clients_with_tls_are_served_alike_and_known_by_their_certificates() {
     let port = free_ports(1)[0];
     let (pki, settings) = secure_client_port(port);
     let ensemble = start(1, &[&settings]);
-    let own = Some(KeyPair { certificate: pki.path("client.crt"), key: pki.path("client.key") });
+    let own = Some(CertificateAndKeyPaths { certificate: pki.path("client.crt"), key: pki.path("client.key") });
     let settings = tls::Settings { own, authorities: Some(pki.path("ca.crt")), ..tls::Settings::default() };
     let connector = Connector::new(settings, None).expect("certificates");
     let (mut secure, mut plain) = (Client::connect(port, Some(&connector), PATIENCE), Client::new(&ensemble.servers[0]));
 
     assert_order(&mut secure, "/a");
     assert_late_reader_gets_all(&mut secure, || assert_eq!(plain.version("/large"), Some(0)));
-    secure.write(Op::SetAcl { path: "/large".to_owned(), acl: acl("auth", ""), version: -1 });
+    secure.write(WriteOp::SetAcl { path: "/large".to_owned(), acl: acl("auth", ""), version: -1 });
     assert_eq!([secure.version("/large"), secure.version("/large")], [Some(0); 2]);
     assert_eq!(plain.ask(get(2, "/large")), Some(Err(ErrorCode::NoAuth.number())));
-    secure.write(Op::CloseSession);
+    secure.write(WriteOp::CloseSession);
     assert_eq!(secure.frame(), None);
 }
 

@@ -1,7 +1,7 @@
 //! What a ZooKeeper client says: what is understood is written as it is understood, and what is refused can be answered.
 
 use bytes::{Bytes, BytesMut};
-use znodes::Op;
+use znodes::WriteOp;
 use zookeeper::client::{ConnectRequest, RequestBody, RequestWithHeader, decode};
 
 const LIMIT: usize = 1 << 16;
@@ -16,7 +16,7 @@ pub(crate) fn run(data: &[u8]) {
     let Ok(call) = RequestWithHeader::decode(&frame, LIMIT) else { return };
     // The other side: what a server might answer.
     let _ = decode(&frame, |_| Some(call.op));
-    if matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(Op::Refused { .. })) {
+    if matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(WriteOp::Refused { .. })) {
         return;
     }
     let mut again = BytesMut::new();

@@ -3,19 +3,19 @@
 use crate::keys::{apply, command, everything};
 use crate::memory::MemoryDisk;
 use consensus::{Chance, Promise, StateMachine};
-use keyspace::Response;
+use keyspace::AnswerOrError;
 use std::sync::LazyLock;
-use storage::{DataOptions, Identity, LogOptions, OpenedKeyspace, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Identity, LogOptions, open_keyspace};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const LOG: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 1 << 10, record_bytes: 600 };
-const DATA: DataOptions = DataOptions { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const DATA: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const FILE: &str = "data/keyspace.data";
 
 /// A member, and what it answers. All that it has came as a peer's snapshot, so that its log is empty.
-static MEMBER: LazyLock<(MemoryDisk, Vec<Response>)> = LazyLock::new(|| {
+static MEMBER: LazyLock<(MemoryDisk, Vec<AnswerOrError>)> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
-    let Ok(OpenedKeyspace::Blank(blank)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a blank folder") };
+    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a blank folder") };
     let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DATA).expect("a disk in memory");
     let mut chance = Chance::new(1);
     for number in 0..200 {
@@ -31,7 +31,7 @@ static MEMBER: LazyLock<(MemoryDisk, Vec<Response>)> = LazyLock::new(|| {
     let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).expect("a snapshot that was just made");
     drop(store.log.install_data(sealed).expect("a disk in memory"));
     drop(store);
-    let Ok(OpenedKeyspace::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a member") };
+    let Ok(BlankOrKeyspaceFolder::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a member") };
     let answers = everything(&store.machine);
     assert!(keyspace::ReadValues::is_whole(store.machine.values()));
     drop(store);
@@ -59,7 +59,7 @@ pub(crate) fn run(data: &[u8]) {
     let (disk, answers) = &*MEMBER;
     let disk = disk.copy();
     disk.damage(FILE, |content| wound(content, data));
-    let Ok(OpenedKeyspace::Member(mut store)) = open_keyspace(disk.disk(), LOG, DATA) else { return };
+    let Ok(BlankOrKeyspaceFolder::Member(mut store)) = open_keyspace(disk.disk(), LOG, DATA) else { return };
     let found = everything(&store.machine);
     if store.machine.values_mut().take_fault().is_none() {
         assert_eq!(found, *answers);

@@ -10,7 +10,8 @@ use etcd::pb::etcdserverpb::{LeaseKeepAliveRequest, WatchCancelRequest, WatchCre
 use etcd::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use keyspace::row::encode_mark;
 use keyspace::{
-    AuthRequest, Caller, Change, Command, KeyValue, Keyspace, MemoryValues, PasswordHash, Permission, PermissionKind, PutRequest,
+    AuthRequest, Caller, Command, KeyChange, KeyValue, Keyspace, MemoryValues, PasswordHash, Permission, PermissionKind,
+    PutRequest,
 };
 use prost::Message;
 use std::io::Cursor;
@@ -222,7 +223,7 @@ pub(crate) fn rows() -> Vec<Vec<u8>> {
     let mark = |key: &[u8], revision: i64| {
         let mut row = Vec::new();
         let kv = KeyValue { key: Bytes::copy_from_slice(key), create_revision: revision, version: 1, ..KeyValue::default() };
-        encode_mark(&Change::Put(kv), &mut row);
+        encode_mark(&KeyChange::Put(kv), &mut row);
         row
     };
     // Each step is one more than the revisions that it goes on.

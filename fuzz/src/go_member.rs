@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use consensus::Position;
-use etcd::backend::{BackendMetadata, KEYS, key_row};
+use etcd::backend::{BackendStateWithoutKeys, KEYS, key_row};
 use etcd::v2_store::membership;
 use etcd::wal::{Record, SegmentReader, WalReader};
 use prost::encoding::{bytes as data_field, uint32 as checksum_field};
@@ -57,7 +57,7 @@ pub(crate) fn framed(mut data: &[u8]) -> Vec<u8> {
 
 /// Rows, each the number of its bucket, the length of its key and of its value, and both.
 fn rows(mut data: &[u8]) {
-    let mut contents = BackendMetadata::default();
+    let mut contents = BackendStateWithoutKeys::default();
     while let [bucket, key, value, rest @ ..] = data {
         let (key, rest) = rest.split_at(rest.len().min(usize::from(*key)));
         let (value, rest) = rest.split_at(rest.len().min(usize::from(*value)));

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::Response;
 use http_body_util::{BodyExt, Full};
-use http2::{Connection, Service, Settings};
+use http2::{Connection, ConnectionSettings, Service};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::Result;
@@ -12,8 +12,8 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, ReadBuf, join, sink};
 use tokio::runtime::{Builder, Runtime};
 
-const SETTINGS: Settings =
-    Settings { stream_window: 65_535, connection_window: 65_535, streams_max: 4, head_bytes_max: 1_000, pings: None };
+const SETTINGS: ConnectionSettings =
+    ConnectionSettings { stream_window: 65_535, connection_window: 65_535, streams_max: 4, head_bytes_max: 1_000, pings: None };
 
 thread_local! {
     static RUNTIME: RefCell<Runtime> = RefCell::new(Builder::new_current_thread().enable_time().build().expect("a runtime"));

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use zab::Packet;
-use zookeeper::quorum::snapshot::Scanner;
+use zookeeper::quorum::snapshot::SnapshotEndFinder;
 use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
 use zookeeper::request;
 
@@ -25,7 +25,7 @@ fn all(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
 
 /// How much of `bytes` is a snapshot; `None` if it is none.
 fn scanned(bytes: &[u8], size: usize) -> Option<(usize, usize, bool)> {
-    let mut scanner = Scanner::new(LIMIT);
+    let mut scanner = SnapshotEndFinder::new(LIMIT);
     let (mut body, mut used) = (0, 0);
     for piece in bytes.chunks(size) {
         let scanned = scanner.scan(piece).ok()?;

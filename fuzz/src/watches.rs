@@ -2,17 +2,18 @@
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, StateMachine};
-use etcd::kv::Header;
+use etcd::kv::ResponseHeaderWithoutRevision;
 use etcd::pb::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use etcd::watch::{fragments, watch_request, watch_response};
 use keyspace::{
-    Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId, WatchServerSettings, Watches,
+    Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId, WatchDispatcher,
+    WatchServerSettings,
 };
 use prost::Message;
 use std::sync::LazyLock;
 
 const STREAM: StreamId = StreamId(1);
-const HEADER: Header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
+const HEADER: ResponseHeaderWithoutRevision = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
 
 fn commands() -> Vec<Command> {
     let key = |number: i64| Bytes::from(vec![b'a' + (number % 3) as u8]);
@@ -43,7 +44,7 @@ pub(crate) fn run(data: &[u8]) {
     let mut machine = Keyspace::<MemoryValues>::new();
     let options =
         WatchServerSettings { room_max: 300, room_min: 100, room_total: 300, page_bytes: 100, ..WatchServerSettings::default() };
-    let mut watches = Watches::new(machine.revision(), options, 1);
+    let mut watches = WatchDispatcher::new(machine.revision(), options, 1);
     watches.open(Instant::ZERO, STREAM);
     let mut commands = COMMANDS.iter();
     let mut data = data;

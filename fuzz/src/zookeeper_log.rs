@@ -6,7 +6,7 @@ use crate::memory::MemoryDisk;
 use crate::wounds::wound;
 use consensus::{Append, Position, Promise};
 use std::sync::LazyLock;
-use storage::zookeeper::{Options, Store};
+use storage::zookeeper::{OpenedStoreParts, Options};
 
 const OPTIONS: Options = Options { preallocate_bytes: 2 << 10, step_bytes: 512, batch_bytes: 512, ..crate::ledger::SMALL };
 
@@ -34,7 +34,7 @@ static SERVER: LazyLock<MemoryDisk> = LazyLock::new(|| {
     disk
 });
 
-fn write(store: &mut Store, position: Position, number: u64) -> crate::ledger::Line {
+fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> crate::ledger::Line {
     let promise = Promise { epoch: position.epoch, current: position.epoch, ..Promise::default() };
     let append = Append { after: store.log.last(), entries: vec![entry(position, number, 30)] };
     store.log.write(&[persist(number, Some(promise), Some(append))]).expect("a disk in memory");

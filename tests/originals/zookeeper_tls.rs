@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream as StdStream;
 use std::process::Command;
 use std::time::Duration;
-use tls::{Connector, KeyPair, Settings};
+use tls::{CertificateAndKeyPaths, Connector, Settings};
 use tokio::net::TcpStream;
 
 /// A server's own store in PKCS12, and an authority's certificate in JKS.
@@ -78,7 +78,7 @@ async fn revoked_certificates_are_refused_on_both_sides() {
 
     // The list is read again, and whoever calls a server looks at it, too.
     let call = async |are_servers_revoked| {
-        let own = KeyPair { certificate: pki.path("mallory.crt"), key: pki.path("mallory.key") };
+        let own = CertificateAndKeyPaths { certificate: pki.path("mallory.crt"), key: pki.path("mallory.key") };
         let (authorities, revoked) = (Some(pki.path("ca.crt")), Some(list.clone()));
         let settings =
             Settings { own: Some(own), authorities, revoked, are_servers_revoked, is_any_host_good: true, ..Settings::default() };

@@ -4,8 +4,12 @@
 pub use crate::AddressProbe as Home;
 #[deprecated = "renamed to `BirthMismatch`"]
 pub use crate::BirthMismatch as Difference;
+#[deprecated = "renamed to `LinkKind`"]
+pub use crate::LinkKind as Link;
 #[deprecated = "renamed to `LinkLoss`"]
 pub use crate::LinkLoss as How;
+#[deprecated = "renamed to `LongQueryId`"]
+pub use crate::LongQueryId as LongQuery;
 #[deprecated = "renamed to `SideMessage`"]
 pub use crate::SideMessage as Note;
 #[deprecated = "renamed to `VoteResult`"]

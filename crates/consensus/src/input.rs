@@ -23,7 +23,7 @@ pub enum Input<M> {
         /// Whose.
         peer: NodeId,
         /// Which of its links.
-        link: Link,
+        link: LinkKind,
         /// A number that differs whenever the peer's process is another than before; 0 if the peer does not say.
         incarnation: u64,
     },
@@ -33,7 +33,7 @@ pub enum Input<M> {
         /// Whose.
         peer: NodeId,
         /// Which of its links.
-        link: Link,
+        link: LinkKind,
         /// What is known about why.
         how: LinkLoss,
     },
@@ -132,7 +132,7 @@ pub struct ReadId(pub u64);
 
 /// The kind of a link between two members.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Link {
+pub enum LinkKind {
     /// Raft's only one.
     Peer,
     /// ZooKeeper's election port. Zab only.

@@ -78,17 +78,17 @@ pub trait StateMachine: Sized {
 
     /// The same in parts: answers a query, or begins to. An error if there is more to do: then [`StateMachine::continue_attend`] is called
     /// until it is done, with other work in between. The answer is that of the moment when it began.
-    fn begin_attend(&mut self, query: Self::Query) -> Result<Self::Response, LongQuery> {
+    fn begin_attend(&mut self, query: Self::Query) -> Result<Self::Response, LongQueryId> {
         Ok(self.attend(query))
     }
 
     /// Does the next part of the answer to a query that was begun.
-    fn continue_attend(&mut self, query: LongQuery) -> Option<Self::Response> {
+    fn continue_attend(&mut self, query: LongQueryId) -> Option<Self::Response> {
         unreachable!("a machine that leaves {query:?} unanswered goes on with it")
     }
 
     /// Nobody wants the answer any more.
-    fn end_attend(&mut self, _query: LongQuery) {}
+    fn end_attend(&mut self, _query: LongQueryId) {}
 
     /// Whether a query waits behind others when many are to be answered at once. To be denied only of what is answered at once and
     /// shortly, and loses its meaning when answered late.
@@ -144,7 +144,7 @@ pub trait Restore: StateMachine {
 
 /// The id of a query that the machine answers in parts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct LongQuery(pub u64);
+pub struct LongQueryId(pub u64);
 
 /// Wall-clock time since 1970. Only the leader's value is used.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

@@ -1,6 +1,6 @@
 //! The outputs of a protocol.
 
-use crate::{Entry, Link, LinkLoss, NodeId, Position, Promise, ReadId, SideMessage, Snapshot};
+use crate::{Entry, LinkKind, LinkLoss, NodeId, Position, Promise, ReadId, SideMessage, Snapshot};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -49,7 +49,7 @@ pub enum Output<M, D> {
         /// To whom.
         peer: NodeId,
         /// Which link.
-        link: Link,
+        link: LinkKind,
     },
 
     /// Close a link. Zab only.
@@ -57,7 +57,7 @@ pub enum Output<M, D> {
         /// To whom.
         peer: NodeId,
         /// Which link.
-        link: Link,
+        link: LinkKind,
         /// Why, as the other side would see it.
         why: LinkLoss,
     },

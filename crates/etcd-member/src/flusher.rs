@@ -13,7 +13,7 @@
 use crate::Options;
 use crate::mutant::Mutant;
 use consensus::{Instant, Position, Snapshot, StateMachine};
-use keyspace::{Flush, Keyspace, Values};
+use keyspace::{FlushBatch, Keyspace, ValueStore};
 
 /// The flush state of the data file.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     /// Whether a flush should start now. `hurry`: a request is waiting for the flush.
-    pub(crate) fn is_due<V: Values>(&mut self, now: Instant, machine: &Keyspace<V>, hurry: bool) -> bool {
+    pub(crate) fn is_due<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, hurry: bool) -> bool {
         if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_settled(machine) {
             return false;
         }
@@ -71,7 +71,7 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     /// What is to be written. `standing` says what the machine stands for.
-    pub(crate) fn begin<V: Values>(&mut self, standing: Snapshot, machine: &mut Keyspace<V>) -> Flush {
+    pub(crate) fn begin<V: ValueStore>(&mut self, standing: Snapshot, machine: &mut Keyspace<V>) -> FlushBatch {
         assert!(self.flushing.is_none() && standing.position == machine.applied(), "one flush at a time, of this moment");
         self.since = None;
         self.bytes += machine.values().waiting_bytes();
@@ -81,7 +81,7 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     /// The flush is durable up to `position`. What the replica is to be told of, if anything.
-    pub(crate) fn on_flushed<V: Values>(
+    pub(crate) fn on_flushed<V: ValueStore>(
         &mut self,
         position: Position,
         proof: Proof,
@@ -125,20 +125,20 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     /// Whether everything that the machine holds is durable.
-    pub(crate) fn is_settled<V: Values>(&self, machine: &Keyspace<V>) -> bool {
+    pub(crate) fn is_settled<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flushing.is_none() && machine.applied() == self.flushed && machine.values().waiting_bytes() == 0
     }
 
     /// Whether there is room for changes that can wait.
-    pub(crate) fn has_room<V: Values>(&self, machine: &Keyspace<V>) -> bool {
+    pub(crate) fn has_room<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         machine.values().unwritten_bytes() <= self.options.full_bytes
     }
 
-    pub(crate) fn refuses_writes<V: Values>(&self, machine: &Keyspace<V>) -> bool {
+    pub(crate) fn refuses_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         machine.values().unwritten_bytes() > self.options.refusing_bytes
     }
 
-    pub(crate) fn is_deaf<V: Values>(&self, machine: &Keyspace<V>) -> bool {
+    pub(crate) fn is_deaf<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         machine.values().unwritten_bytes() > 2 * self.options.refusing_bytes
     }
 }

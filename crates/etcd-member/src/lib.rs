@@ -1,5 +1,5 @@
 //! The housekeeping rules of an etcd member: what it does after each turn of its replica, in which order, and which messages of a
-//! link are accepted. There is no IO and no clock here: a [`Driver`] carries out the [`HousekeepingTask`]s.
+//! link are accepted. There is no IO and no clock here: a [`HousekeepingExecutor`] carries out the [`HousekeepingEffect`]s.
 //!
 //! ```text
 //!   events ──▶ Replica ──▶ a view is published for readers (Publisher) ──▶ effects, carried out
@@ -29,7 +29,7 @@ mod sweeper;
 mod testing;
 mod watchers;
 
-pub use link::{LinkRecord, LinkState};
+pub use link::{LinkState, PeerLinkTracker};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use options::Options;
@@ -41,15 +41,17 @@ pub use watchers::WatchStreamRequest;
 use alloc::vec::Vec;
 use consensus::{Instant, Position, Snapshot, StateMachine};
 use flusher::Flusher;
-use keyspace::{Flush, HashKv, Keyspace, Page, PageRequest, Response, StreamId, Values, WatchResponse, Watches};
-use replica::{Answer, Codec, Replica, Token};
+use keyspace::{
+    AnswerOrError, FlushBatch, HashKv, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchResponse,
+};
+use replica::{Answer, Codec, Replica, RequestToken};
 use sweeper::Sweeper;
 use watchers::Watchers;
 
 /// A state machine that is etcd's keyspace, or has one inside.
 pub trait HasKeyspace: StateMachine {
     /// The store for the keyspace's values.
-    type Values: Values;
+    type Values: ValueStore;
 
     /// The keyspace.
     fn keyspace(&self) -> &Keyspace<Self::Values>;
@@ -57,7 +59,7 @@ pub trait HasKeyspace: StateMachine {
     fn keyspace_mut(&mut self) -> &mut Keyspace<Self::Values>;
 }
 
-impl<V: Values> HasKeyspace for Keyspace<V> {
+impl<V: ValueStore> HasKeyspace for Keyspace<V> {
     type Values = V;
 
     fn keyspace(&self) -> &Keyspace<V> {
@@ -71,7 +73,7 @@ impl<V: Values> HasKeyspace for Keyspace<V> {
 
 /// A task for the driver.
 #[derive(Debug)]
-pub enum HousekeepingTask {
+pub enum HousekeepingEffect {
     /// Give a stream the answer to its oldest request that has none; some requests are answered with nothing.
     Reply(StreamId, Option<WatchResponse>),
     /// Tell a stream that something happened.
@@ -79,11 +81,11 @@ pub enum HousekeepingTask {
     /// Read a page of the history, and bring it to [`Housekeeping::on_page`].
     Read(DataFileId, PageRequest),
     /// Write this into the data file, and tell [`Housekeeping::on_flushed`].
-    Flush(DataFileId, Flush),
+    Flush(DataFileId, FlushBatch),
     /// Take a checksum of a view, and bring it to [`Housekeeping::on_hashed`].
     Hash(DataFileId, HashJob),
     /// Answer a request.
-    Answer(Token, Answer<Response>),
+    Answer(RequestToken, Answer<AnswerOrError>),
 }
 
 /// Identifies a data file by the number of times that the file was replaced.
@@ -91,9 +93,9 @@ pub enum HousekeepingTask {
 pub struct DataFileId(pub u64);
 
 /// Carries out tasks.
-pub trait Driver<V: Values> {
+pub trait HousekeepingExecutor<V: ValueStore> {
     /// Carries out a task, now or soon.
-    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingTask);
+    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingEffect);
 
     /// How many steps of work that can wait this turn has room for. `busy`: clients or peers were served since it last had any.
     fn budget(&mut self, busy: bool) -> usize;
@@ -102,7 +104,7 @@ pub trait Driver<V: Values> {
     fn spent(&mut self, steps: usize);
 
     /// Whether a caller is still waiting for the answer to this request.
-    fn is_waited_for(&self, token: Token) -> bool;
+    fn is_waited_for(&self, token: RequestToken) -> bool;
 }
 
 /// The machine's data file cannot be read. The member stops: what it would say next may be wrong.
@@ -116,14 +118,14 @@ pub struct Housekeeping<Proof> {
     sweeper: Sweeper,
     flusher: Flusher<Proof>,
     /// Who waits until everything up to an index is in the data file.
-    settling: Vec<(u64, Token)>,
+    settling: Vec<(u64, RequestToken)>,
     file: DataFileId,
     options: Options,
 }
 
 impl<Proof: Copy> Housekeeping<Proof> {
     /// For a machine whose file holds everything up to `applied`.
-    pub fn new(watches: Watches, applied: Position, options: Options) -> Housekeeping<Proof> {
+    pub fn new(watches: WatchDispatcher, applied: Position, options: Options) -> Housekeeping<Proof> {
         Housekeeping {
             watchers: Watchers::new(watches),
             sweeper: Sweeper::new(options.step),
@@ -140,7 +142,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
         now: Instant,
         busy: bool,
         replica: &mut Replica<M, K>,
-        driver: &mut impl Driver<M::Values>,
+        driver: &mut impl HousekeepingExecutor<M::Values>,
     ) -> Result<(), UnreadableDataFile> {
         if self.options.is_bent(mutant::Mutant::SweepBeforeWatches) {
             while replica.machine_mut().keyspace_mut().sweep(1_000) && !replica.machine().keyspace().is_sweep_held() {}
@@ -159,7 +161,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// What was answered from a file that cannot be read must not leave this member.
-    fn check_readable<V: Values>(&self, machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
+    fn check_readable<V: ValueStore>(&self, machine: &Keyspace<V>) -> Result<(), UnreadableDataFile> {
         let fine = machine.values().is_whole() || self.options.is_bent(mutant::Mutant::TellsWhatCannotBeRead);
         if fine { Ok(()) } else { Err(UnreadableDataFile) }
     }
@@ -169,13 +171,13 @@ impl<Proof: Copy> Housekeeping<Proof> {
         &mut self,
         now: Instant,
         replica: &mut Replica<M, K>,
-        driver: &mut impl Driver<M::Values>,
+        driver: &mut impl HousekeepingExecutor<M::Values>,
     ) {
         let hurry = !self.settling.is_empty() || self.sweeper.is_hurried();
         if self.flusher.is_due(now, replica.machine().keyspace(), hurry) {
             let standing = replica.standing();
             let flush = self.flusher.begin(standing, replica.machine_mut().keyspace_mut());
-            driver.carry_out(replica.machine().keyspace(), HousekeepingTask::Flush(self.file, flush));
+            driver.carry_out(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
         }
         if !hurry {
             return;
@@ -184,7 +186,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
         let (applied, durable) = (machine.applied(), self.flusher.durable().index);
         self.sweeper.answer_swept(self.flusher.is_settled(machine), machine, driver);
         for (_, token) in self.settling.extract_if(.., |(index, _)| *index <= durable) {
-            driver.carry_out(machine, HousekeepingTask::Answer(token, done(applied)));
+            driver.carry_out(machine, HousekeepingEffect::Answer(token, done(applied)));
         }
     }
 
@@ -194,7 +196,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// The watches, to look at.
-    pub fn watches(&self) -> &Watches {
+    pub fn watches(&self) -> &WatchDispatcher {
         self.watchers.watches()
     }
 
@@ -209,7 +211,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// The checksum that was to be taken of a file. The next turn tells it.
-    pub fn on_hashed<V: Values>(&mut self, file: DataFileId, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
+    pub fn on_hashed<V: ValueStore>(&mut self, file: DataFileId, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
         if file == self.file {
             self.sweeper.on_hashed(job, hash, machine);
         }
@@ -217,7 +219,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
 
     /// What was to be written into a file is durable up to `position`. What the replica is to be told with [`replica::Event::Durable`], if
     /// anything.
-    pub fn on_flushed<V: Values>(
+    pub fn on_flushed<V: ValueStore>(
         &mut self,
         file: DataFileId,
         position: Position,
@@ -252,61 +254,61 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Answers once the data file holds everything up to `index`.
-    pub fn settle(&mut self, index: u64, token: Token) {
+    pub fn settle(&mut self, index: u64, token: RequestToken) {
         self.settling.push((index, token));
     }
 
     /// Answers once nothing is left of compactions, in memory and in the data file.
-    pub fn sweep_all(&mut self, token: Token) {
+    pub fn sweep_all(&mut self, token: RequestToken) {
         self.sweeper.sweep_all(token);
     }
 
     /// Answers with a checksum. False: too many are waited for.
-    pub fn checksum(&mut self, of: ChecksumScope, token: Token) -> bool {
+    pub fn checksum(&mut self, of: ChecksumScope, token: RequestToken) -> bool {
         self.sweeper.checksum(of, token)
     }
 
     /// Whether clients' writes are to be refused, because the disk does not keep up.
-    pub fn refuses_writes<V: Values>(&self, machine: &Keyspace<V>) -> bool {
+    pub fn refuses_writes<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flusher.refuses_writes(machine)
     }
 
     /// Whether peers are not to be heard, because the disk does not keep up: what they send would end up in memory.
-    pub fn is_deaf<V: Values>(&self, machine: &Keyspace<V>) -> bool {
+    pub fn is_deaf<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flusher.is_deaf(machine)
     }
 }
 
 /// The answer to a request that waited for local work to finish. It carries the position applied at that time.
-fn done(applied: Position) -> Answer<Response> {
+fn done(applied: Position) -> Answer<AnswerOrError> {
     Answer::Read(applied, Ok(keyspace::Answer::Done))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{LimitedDriver, Machine, NoLog, put};
+    use crate::testing::{LimitedDriver, Machine, NoopCodec, put};
     use alloc::vec;
     use consensus::{Configuration, NodeId};
     use keyspace::CreateWatchRequest;
 
-    type Member = Replica<Machine, NoLog>;
+    type Member = Replica<Machine, NoopCodec>;
 
     fn member() -> (Member, Housekeeping<u32>) {
         let options = Options { patience: core::time::Duration::ZERO, ..Options::default() };
-        let watches = Watches::new(1, keyspace::WatchServerSettings::default(), 1);
+        let watches = WatchDispatcher::new(1, keyspace::WatchServerSettings::default(), 1);
         let replica = Replica::new(
             NodeId(1),
             replica::ProtocolState { accepts_from: None, epoch: 0, committed: Position::ZERO, serving: true, is_sure: true },
             Machine::new(),
-            NoLog,
+            NoopCodec,
             Configuration::of([NodeId(1)]),
             replica::Options::default(),
         );
         (replica, Housekeeping::new(watches, Position::ZERO, options))
     }
 
-    fn turn(member: &mut Member, housekeeping: &mut Housekeeping<u32>) -> Result<Vec<HousekeepingTask>, UnreadableDataFile> {
+    fn turn(member: &mut Member, housekeeping: &mut Housekeeping<u32>) -> Result<Vec<HousekeepingEffect>, UnreadableDataFile> {
         let mut driver = LimitedDriver { room: 10, ..LimitedDriver::default() };
         housekeeping.turn(Instant::ZERO, false, member, &mut driver).map(|()| driver.tasks)
     }
@@ -322,7 +324,7 @@ mod tests {
         assert_eq!(turn(&mut member, &mut housekeeping).unwrap_err(), UnreadableDataFile);
         member.machine_mut().values_mut().unreadable = false;
         let tasks = turn(&mut member, &mut housekeeping).unwrap();
-        assert!(tasks.iter().any(|task| matches!(task, HousekeepingTask::Tell(StreamId(1), _))), "{tasks:?}");
+        assert!(tasks.iter().any(|task| matches!(task, HousekeepingEffect::Tell(StreamId(1), _))), "{tasks:?}");
     }
 
     #[test]
@@ -332,7 +334,7 @@ mod tests {
             put(member.machine_mut(), b"key", 1);
             let tasks = turn(member, housekeeping).unwrap();
             let files =
-                tasks.iter().filter_map(|task| if let HousekeepingTask::Flush(file, _) = task { Some(*file) } else { None });
+                tasks.iter().filter_map(|task| if let HousekeepingEffect::Flush(file, _) = task { Some(*file) } else { None });
             files.collect::<Vec<_>>()
         };
         assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(0)]);

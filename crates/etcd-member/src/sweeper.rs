@@ -8,14 +8,14 @@
 //!   sweeper       ▓     ▓     ▓      ▓      little work while clients or peers are served, more when idle
 //! ```
 
-use crate::{DataFileId, Driver, HousekeepingTask, done};
+use crate::{DataFileId, HousekeepingEffect, HousekeepingExecutor, done};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Instant, StateMachine};
 use core::time::Duration;
 use etcd::buckets::{before_keys, behind_keys};
-use keyspace::{Answer, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues, ReadView, Response, Values};
-use replica::Token;
+use keyspace::{Answer, AnswerOrError, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues, ReadView, ValueStore};
+use replica::RequestToken;
 
 /// The pause between two turns.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -44,21 +44,21 @@ pub(crate) struct Sweeper {
     /// A client or peer was served since the last turn.
     busy: bool,
     /// Who waits until nothing is left of compactions.
-    sweeping: Vec<Token>,
+    sweeping: Vec<RequestToken>,
     /// Who waits until that is durable, too: until there have been so many flushes.
-    swept: Vec<(u64, Token)>,
+    swept: Vec<(u64, RequestToken)>,
     /// How many flushes have become durable.
     flushes: u64,
     /// Steps that may be taken although the disk does not keep up.
     share: usize,
     /// Who waits for a checksum.
-    checksums: VecDeque<(ChecksumScope, Token)>,
+    checksums: VecDeque<(ChecksumScope, RequestToken)>,
     /// Whether the first of those is being taken.
     is_hashing: bool,
     /// Checksums that were begun in this turn …
     begun: Vec<HashJob>,
     /// … and that were taken.
-    taken: Vec<(Token, Response)>,
+    taken: Vec<(RequestToken, AnswerOrError)>,
 }
 
 /// A checksum to compute.
@@ -66,7 +66,7 @@ pub(crate) struct Sweeper {
 pub struct HashJob {
     hashing: HashInProgress,
     /// Who waits for it; `None`: a compaction.
-    token: Option<Token>,
+    token: Option<RequestToken>,
 }
 
 impl HashJob {
@@ -81,11 +81,11 @@ impl Sweeper {
         Sweeper { step, ..Sweeper::default() }
     }
 
-    pub(crate) fn sweep_all(&mut self, token: Token) {
+    pub(crate) fn sweep_all(&mut self, token: RequestToken) {
         self.sweeping.push(token);
     }
 
-    pub(crate) fn checksum(&mut self, of: ChecksumScope, token: Token) -> bool {
+    pub(crate) fn checksum(&mut self, of: ChecksumScope, token: RequestToken) -> bool {
         let room = self.checksums.len() < CHECKSUMS_MAX;
         if room {
             self.checksums.push_back((of, token));
@@ -105,13 +105,13 @@ impl Sweeper {
 
     /// Takes some steps, if there is something to do and it is no pause. `room`: the disk keeps up with what was swept up so far. Nothing is
     /// answered before [`Sweeper::hand_out`].
-    pub(crate) fn turn<V: Values>(
+    pub(crate) fn turn<V: ValueStore>(
         &mut self,
         now: Instant,
         busy: bool,
         room: bool,
         machine: &mut Keyspace<V>,
-        driver: &mut impl Driver<V>,
+        driver: &mut impl HousekeepingExecutor<V>,
     ) {
         self.busy |= busy;
         self.begin_checksums(machine, driver);
@@ -136,7 +136,7 @@ impl Sweeper {
     }
 
     /// A checksum was taken of a view of this machine.
-    pub(crate) fn on_hashed<V: Values>(&mut self, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
+    pub(crate) fn on_hashed<V: ValueStore>(&mut self, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
         // It has held the sweep back.
         self.pause = None;
         let Some(token) = job.token else { return machine.end_compaction_hash(job.hashing, hash) };
@@ -147,12 +147,17 @@ impl Sweeper {
     }
 
     /// Has checksums taken, and gives those that were to who asked.
-    pub(crate) fn hand_out<V: Values>(&mut self, file: DataFileId, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
+    pub(crate) fn hand_out<V: ValueStore>(
+        &mut self,
+        file: DataFileId,
+        machine: &Keyspace<V>,
+        driver: &mut impl HousekeepingExecutor<V>,
+    ) {
         for job in self.begun.drain(..) {
-            driver.carry_out(machine, HousekeepingTask::Hash(file, job));
+            driver.carry_out(machine, HousekeepingEffect::Hash(file, job));
         }
         for (token, response) in self.taken.drain(..) {
-            driver.carry_out(machine, HousekeepingTask::Answer(token, replica::Answer::Read(machine.applied(), response)));
+            driver.carry_out(machine, HousekeepingEffect::Answer(token, replica::Answer::Read(machine.applied(), response)));
         }
     }
 
@@ -167,15 +172,20 @@ impl Sweeper {
     }
 
     /// Answers those whose compaction is swept up and durable. `settled`: all is that the machine holds.
-    pub(crate) fn answer_swept<V: Values>(&mut self, settled: bool, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
+    pub(crate) fn answer_swept<V: ValueStore>(
+        &mut self,
+        settled: bool,
+        machine: &Keyspace<V>,
+        driver: &mut impl HousekeepingExecutor<V>,
+    ) {
         let flushes = self.flushes;
         for (_, token) in self.swept.extract_if(.., |(needed, _)| settled || *needed <= flushes) {
-            driver.carry_out(machine, HousekeepingTask::Answer(token, done(machine.applied())));
+            driver.carry_out(machine, HousekeepingEffect::Answer(token, done(machine.applied())));
         }
     }
 
     /// Sweeps a little; false if nothing can be done now.
-    fn step<V: Values>(&mut self, machine: &mut Keyspace<V>, room: bool) -> bool {
+    fn step<V: ValueStore>(&mut self, machine: &mut Keyspace<V>, room: bool) -> bool {
         let may = room || self.share > 0;
         let swept = may && !machine.is_sweep_held() && machine.sweep(self.step);
         self.share = self.share.saturating_sub((swept && !room).into());
@@ -183,7 +193,7 @@ impl Sweeper {
     }
 
     /// That of a compaction, and one at a time of those that were asked for.
-    fn begin_checksums<V: Values>(&mut self, machine: &mut Keyspace<V>, driver: &impl Driver<V>) {
+    fn begin_checksums<V: ValueStore>(&mut self, machine: &mut Keyspace<V>, driver: &impl HousekeepingExecutor<V>) {
         self.begun.extend(machine.take_compaction_hash().map(|hashing| HashJob { hashing, token: None }));
         while let Some(&(of, token)) = self.checksums.front().filter(|_| !self.is_hashing) {
             let begun = match of {
@@ -206,7 +216,7 @@ impl Sweeper {
 }
 
 /// Begins the checksum of what etcd would have in its file.
-fn everything<V: Values>(machine: &mut Keyspace<V>) -> Result<HashInProgress, KeyspaceError> {
+fn everything<V: ValueStore>(machine: &mut Keyspace<V>) -> Result<HashInProgress, KeyspaceError> {
     let Answer::Members(members) = machine.read(Query::Members)? else { unreachable!("an answer of the query's kind") };
     let status = machine.status();
     let before = before_keys(&status.alarms, machine.auth(), status.cluster_version.as_deref());
@@ -226,8 +236,8 @@ mod tests {
         sweeper.turn(NOW, false, true, machine, driver);
         assert!(driver.tasks.is_empty(), "what was read may be damaged, so nothing is told before it is handed out");
         sweeper.hand_out(DataFileId(0), machine, driver);
-        let jobs = driver.tasks.extract_if(.., |task| matches!(task, HousekeepingTask::Hash(..)));
-        jobs.filter_map(|task| if let HousekeepingTask::Hash(_, job) = task { Some(job) } else { None }).collect()
+        let jobs = driver.tasks.extract_if(.., |task| matches!(task, HousekeepingEffect::Hash(..)));
+        jobs.filter_map(|task| if let HousekeepingEffect::Hash(_, job) = task { Some(job) } else { None }).collect()
     }
 
     fn take(sweeper: &mut Sweeper, machine: &mut Machine, mut jobs: Vec<HashJob>) -> HashKv {
@@ -253,7 +263,7 @@ mod tests {
         put(&mut machine, b"key", 1);
         let wanted = machine.read(Query::HashKv { revision: 0 });
         for (token, of) in (1..).zip([ChecksumScope::History(0), ChecksumScope::History(7), ChecksumScope::Everything]) {
-            assert!(sweeper.checksum(of, Token(token)));
+            assert!(sweeper.checksum(of, RequestToken(token)));
         }
         let jobs = turn(&mut sweeper, &mut machine, &mut driver);
         put(&mut machine, b"key", 2);
@@ -263,14 +273,17 @@ mod tests {
         use replica::Answer::Read;
         assert!(matches!(
             driver.tasks[..],
-            [HousekeepingTask::Answer(Token(1), Read(_, Ok(_))), HousekeepingTask::Answer(Token(2), Read(_, Err(_)))]
+            [
+                HousekeepingEffect::Answer(RequestToken(1), Read(_, Ok(_))),
+                HousekeepingEffect::Answer(RequestToken(2), Read(_, Err(_)))
+            ]
         ));
     }
 
     #[test]
     fn a_checksum_of_a_machine_that_was_replaced_is_begun_anew() {
         let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
-        sweeper.checksum(ChecksumScope::History(0), Token(1));
+        sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
         assert_eq!(turn(&mut sweeper, &mut machine, &mut driver).len(), 1);
         sweeper.begin_anew();
         assert_eq!(turn(&mut sweeper, &mut Machine::new(), &mut driver).len(), 1);
@@ -279,15 +292,15 @@ mod tests {
     #[test]
     fn nobody_takes_a_checksum_for_a_client_that_is_gone() {
         let (mut sweeper, mut driver) = (Sweeper::new(64), LimitedDriver { gone: true, ..LimitedDriver::default() });
-        sweeper.checksum(ChecksumScope::History(0), Token(1));
+        sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
         assert!(turn(&mut sweeper, &mut Machine::new(), &mut driver).is_empty() && sweeper.checksums.is_empty());
     }
 
     #[test]
     fn many_checksums_are_not_waited_for() {
         let mut sweeper = Sweeper::new(64);
-        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(ChecksumScope::Everything, Token(token))));
-        assert!(!sweeper.checksum(ChecksumScope::Everything, Token(99)));
+        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(ChecksumScope::Everything, RequestToken(token))));
+        assert!(!sweeper.checksum(ChecksumScope::Everything, RequestToken(99)));
     }
 
     #[test]
@@ -315,7 +328,7 @@ mod tests {
         (0..200_u32).for_each(|_| put(&mut machine, b"key", 1));
         let mut sweeper = compacted(&mut machine);
         let mut driver = LimitedDriver { room: 1, ..LimitedDriver::default() };
-        sweeper.sweep_all(Token(1));
+        sweeper.sweep_all(RequestToken(1));
         let mut now = NOW;
         while !sweeper.is_hurried() {
             sweeper.turn(now, false, true, &mut machine, &mut driver);
@@ -327,6 +340,6 @@ mod tests {
         assert!(driver.tasks.is_empty(), "that flush may have begun before");
         sweeper.on_flushed();
         sweeper.answer_swept(false, &machine, &mut driver);
-        assert!(matches!(driver.tasks[..], [HousekeepingTask::Answer(Token(1), _)]));
+        assert!(matches!(driver.tasks[..], [HousekeepingEffect::Answer(RequestToken(1), _)]));
     }
 }

@@ -1,14 +1,14 @@
 //! Test helpers: a state machine whose values are flushed later, and a driver that records its tasks.
 
-use crate::{Driver, HousekeepingTask};
+use crate::{HousekeepingEffect, HousekeepingExecutor};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position, StateMachine};
 use keyspace::{
-    Change, Command, CompactRequest, Keyspace, MemoryValues, PutRequest, ReadValues, Revision, SharedValues, UnwrittenChanges,
-    Values,
+    Command, CompactRequest, FreezableValueStore, KeyChange, Keyspace, MemoryValues, PutRequest, ReadValues, Revision,
+    UnwrittenChanges, ValueStore,
 };
-use replica::{Codec, DecodedEntry, RequestId, Token, Undecodable};
+use replica::{Codec, DecodedEntry, RequestId, RequestToken, Undecodable};
 
 /// In-memory values that count what a disk would still have to write.
 #[derive(Default)]
@@ -20,11 +20,11 @@ pub(crate) struct LaggingValues {
 }
 
 impl ReadValues for LaggingValues {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         self.values.get(at)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         self.values.scan(from)
     }
 
@@ -33,11 +33,11 @@ impl ReadValues for LaggingValues {
     }
 }
 
-impl Values for LaggingValues {
+impl ValueStore for LaggingValues {
     const WRITES_BEHIND: bool = true;
 
-    fn put(&mut self, at: Revision, change: Change) {
-        if let Change::Put(kv) = &change {
+    fn put(&mut self, at: Revision, change: KeyChange) {
+        if let KeyChange::Put(kv) = &change {
             self.waiting += kv.value.len() + 1;
         }
         self.values.put(at, change);
@@ -69,7 +69,7 @@ impl Values for LaggingValues {
     }
 }
 
-impl SharedValues for LaggingValues {
+impl FreezableValueStore for LaggingValues {
     type Frozen = MemoryValues;
 
     fn freeze(&self) -> MemoryValues {
@@ -99,12 +99,12 @@ fn apply(machine: &mut Machine, command: Command) {
 pub(crate) struct LimitedDriver {
     pub(crate) room: usize,
     pub(crate) spent: usize,
-    pub(crate) tasks: Vec<HousekeepingTask>,
+    pub(crate) tasks: Vec<HousekeepingEffect>,
     pub(crate) gone: bool,
 }
 
-impl<V: Values> Driver<V> for LimitedDriver {
-    fn carry_out(&mut self, _: &Keyspace<V>, task: HousekeepingTask) {
+impl<V: ValueStore> HousekeepingExecutor<V> for LimitedDriver {
+    fn carry_out(&mut self, _: &Keyspace<V>, task: HousekeepingEffect) {
         self.tasks.push(task);
     }
 
@@ -116,15 +116,15 @@ impl<V: Values> Driver<V> for LimitedDriver {
         self.spent += steps;
     }
 
-    fn is_waited_for(&self, _: Token) -> bool {
+    fn is_waited_for(&self, _: RequestToken) -> bool {
         !self.gone
     }
 }
 
 /// A codec for tests that log nothing.
-pub(crate) struct NoLog;
+pub(crate) struct NoopCodec;
 
-impl Codec for NoLog {
+impl Codec for NoopCodec {
     type Machine = Machine;
 
     fn id(&mut self, _: &Command) -> RequestId {

@@ -1,17 +1,17 @@
 //! All watches of the member, and the requests of their streams.
 
-use crate::{DataFileId, Driver, HousekeepingTask};
+use crate::{DataFileId, HousekeepingEffect, HousekeepingExecutor};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
-use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, Values, WatchRefusal, Watches};
+use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchRefusal};
 
 /// A request from a client's watch stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WatchStreamRequest {
     /// It is opened.
     Open,
-    /// A watch is to begin; answered by one [`HousekeepingTask::Reply`].
+    /// A watch is to begin; answered by one [`HousekeepingEffect::Reply`].
     Create(CreateWatchRequest),
     /// The same for a client, who may not be permitted to read those keys.
     CreateFor {
@@ -36,21 +36,21 @@ pub enum WatchStreamRequest {
 
 #[derive(Debug)]
 pub(crate) struct Watchers {
-    watches: Watches,
+    watches: WatchDispatcher,
     requests: Vec<(StreamId, WatchStreamRequest)>,
     /// A page that was to be read; `None` inside: from a file that is gone.
     page: Option<Option<Page>>,
     /// What this turn has to say.
-    told: Vec<HousekeepingTask>,
+    told: Vec<HousekeepingEffect>,
     want: Option<PageRequest>,
 }
 
 impl Watchers {
-    pub(crate) fn new(watches: Watches) -> Watchers {
+    pub(crate) fn new(watches: WatchDispatcher) -> Watchers {
         Watchers { watches, requests: Vec::new(), page: None, told: Vec::new(), want: None }
     }
 
-    pub(crate) fn watches(&self) -> &Watches {
+    pub(crate) fn watches(&self) -> &WatchDispatcher {
         &self.watches
     }
 
@@ -67,7 +67,7 @@ impl Watchers {
     }
 
     /// Looks at what was applied, and at what was asked. Nothing is said before [`Watchers::hand_out`].
-    pub(crate) fn turn<V: Values>(&mut self, now: Instant, machine: &Keyspace<V>) {
+    pub(crate) fn turn<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
         self.watches.advance(now, machine);
         match self.page.take() {
             Some(Some(page)) => self.watches.supply(machine, page),
@@ -82,7 +82,7 @@ impl Watchers {
         self.collect();
     }
 
-    fn take<V: Values>(&mut self, now: Instant, machine: &Keyspace<V>, stream: StreamId, request: WatchStreamRequest) {
+    fn take<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, stream: StreamId, request: WatchStreamRequest) {
         match request {
             WatchStreamRequest::Open => return self.watches.open(now, stream),
             WatchStreamRequest::Took(bytes) => return self.watches.took(stream, bytes),
@@ -100,16 +100,21 @@ impl Watchers {
         }
         // These answer at once, with one response, or never.
         let answer = self.watches.responses().next().map(|(_, response)| response);
-        self.told.push(HousekeepingTask::Reply(stream, answer));
+        self.told.push(HousekeepingEffect::Reply(stream, answer));
     }
 
     fn collect(&mut self) {
-        self.told.extend(self.watches.responses().map(|(stream, response)| HousekeepingTask::Tell(stream, response)));
+        self.told.extend(self.watches.responses().map(|(stream, response)| HousekeepingEffect::Tell(stream, response)));
     }
 
-    pub(crate) fn hand_out<V: Values>(&mut self, file: DataFileId, machine: &Keyspace<V>, driver: &mut impl Driver<V>) {
+    pub(crate) fn hand_out<V: ValueStore>(
+        &mut self,
+        file: DataFileId,
+        machine: &Keyspace<V>,
+        driver: &mut impl HousekeepingExecutor<V>,
+    ) {
         if let Some(want) = self.want.take() {
-            driver.carry_out(machine, HousekeepingTask::Read(file, want));
+            driver.carry_out(machine, HousekeepingEffect::Read(file, want));
         }
         for task in self.told.drain(..) {
             driver.carry_out(machine, task);

@@ -11,21 +11,21 @@ use keyspace::{LeaseSettings, Member, MemberChange};
 use replica::Options;
 use server::clock::Clock;
 use std::time::Duration;
-use storage::{KeyspaceStore, Recovered};
+use storage::{OpenedMemberFolder, Recovered};
 
 /// How many bytes of the log's beginning are read at a time.
 pub(crate) const READ_BYTES: usize = 1 << 20;
 
 /// The cluster's members as stored on disk.
 #[derive(Clone)]
-pub(crate) struct StoredCluster {
+pub(crate) struct StoredMemberList {
     members: SmallMap<u64, Member>,
 }
 
-impl StoredCluster {
+impl StoredMemberList {
     /// A cluster of these members.
-    pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> StoredCluster {
-        StoredCluster { members: members.into_iter().map(|member| (member.id, member)).collect() }
+    pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> StoredMemberList {
+        StoredMemberList { members: members.into_iter().map(|member| (member.id, member)).collect() }
     }
 
     /// All members but `me`, and where they are found. A URL that is none is as good as a member that is down.
@@ -60,16 +60,16 @@ impl StoredCluster {
 }
 
 /// Who is in the cluster.
-pub(crate) fn recover(store: &KeyspaceStore) -> Result<StoredCluster, FatalError> {
+pub(crate) fn recover(store: &OpenedMemberFolder) -> Result<StoredMemberList, FatalError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     if members.is_empty() {
         members = founders(store)?;
     }
-    Ok(StoredCluster { members })
+    Ok(StoredMemberList { members })
 }
 
 /// Before anything is applied the log is whole, and begins with an entry for each founder.
-fn founders(store: &KeyspaceStore) -> Result<SmallMap<u64, Member>, FatalError> {
+fn founders(store: &OpenedMemberFolder) -> Result<SmallMap<u64, Member>, FatalError> {
     let mut members = SmallMap::new();
     let reader = store.log.reader();
     let mut first = store.recovered.base.index + 1;
@@ -106,7 +106,7 @@ pub(crate) fn member(
     config: &Config,
     log: &Recovered,
     mut machine: Machine,
-    cluster: &StoredCluster,
+    cluster: &StoredMemberList,
     codec: EtcdCodec,
     seed: u64,
     clock: Clock,

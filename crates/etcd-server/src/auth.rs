@@ -13,5 +13,5 @@ mod tokens;
 
 pub use jwt::JwtKeys;
 pub use options::{TokenKind, TokenOptionError};
-pub(crate) use passwords::{PasswordError, PasswordWorkers};
+pub(crate) use passwords::{PasswordHashingError, PasswordWorkers};
 pub(crate) use tokens::{Authenticator, TokenLookup};

@@ -13,7 +13,7 @@ use etcd::peer::http::{CLUSTER_ID, MEMBERS};
 use etcd::url::Url;
 use hyper::header::HeaderMap;
 use std::time::Duration;
-use storage::{BlankFolder, DataOptions, Identity, KeyspaceStore};
+use storage::{BlankFolder, DataMemoryLimits, Identity, OpenedMemberFolder};
 use tracing::{info, warn};
 
 /// How long another member may take to say whether it knows this one. Of that it may wait 400 ms for a quorum.
@@ -22,13 +22,13 @@ const ASKING: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Makes a member in an empty folder.
-pub(crate) async fn found(blank: BlankFolder, config: &Config, client: &HttpClient) -> Result<KeyspaceStore, StartError> {
+pub(crate) async fn found(blank: BlankFolder, config: &Config, client: &HttpClient) -> Result<OpenedMemberFolder, StartError> {
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
     let me = who_am_i(config, &bootstrap)?;
     let identity = Identity::of(bootstrap.cluster_id, me);
     refuse_if_known(config, identity, client).await?;
     info!(%identity, members = bootstrap.entries.len(), "founding a cluster");
-    let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataOptions::default());
+    let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataMemoryLimits::default());
     Ok(created.map_err(FatalError::from)?)
 }
 

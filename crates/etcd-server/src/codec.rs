@@ -4,7 +4,7 @@ use super::engine::Machine;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId};
 use etcd::codec;
-use etcd::request_id::RequestIds;
+use etcd::request_id::RequestIdGenerator;
 use keyspace::Command;
 use raft::{Body, Message};
 use replica::{DecodedEntry, RequestId, Undecodable};
@@ -12,13 +12,13 @@ use std::time::Duration;
 
 /// The codec for etcd's log entries.
 pub(crate) struct EtcdCodec {
-    ids: RequestIds,
+    ids: RequestIdGenerator,
 }
 
 impl EtcdCodec {
     /// For a member that starts so long after 1970.
     pub(crate) fn new(me: NodeId, since_1970: Duration) -> EtcdCodec {
-        EtcdCodec { ids: RequestIds::new(me, since_1970) }
+        EtcdCodec { ids: RequestIdGenerator::new(me, since_1970) }
     }
 }
 

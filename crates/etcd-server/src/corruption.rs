@@ -19,7 +19,7 @@ use super::peer::hash::{self, PeerHashError};
 use super::status::StatusBoard;
 use consensus::{NodeId, Role, StateMachine};
 use etcd::url::Url;
-use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, HashKv, Keyspace, Member, Query, Values};
+use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, HashKv, Keyspace, Member, Query, ValueStore};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -239,7 +239,7 @@ async fn ask(shared: &Arc<TransportState>, members: &[Member], revision: i64, pa
 
 /// The startup check: compares this member's history with that of every peer that answers, before any request is served. A peer
 /// that does not answer, or that was compacted at another revision, is ignored.
-pub(crate) async fn check_at_start<V: Values>(
+pub(crate) async fn check_at_start<V: ValueStore>(
     machine: &Keyspace<V>,
     members: &[Member],
     shared: &Arc<TransportState>,

@@ -17,7 +17,7 @@ use tracing::info;
 
 /// Writes decisions to the log, the journal and the status. Clones write to the same.
 #[derive(Clone)]
-pub(crate) struct DecisionLog {
+pub(crate) struct DecisionLogger {
     me: NodeId,
     notes: Arc<JournalLimiter>,
     board: StatusBoard,
@@ -27,9 +27,9 @@ pub(crate) struct DecisionLog {
     belongs: Arc<AtomicBool>,
 }
 
-impl DecisionLog {
-    pub(crate) fn new(me: NodeId, board: StatusBoard, transport: Arc<Transport>, data: Sender<DataCommand>) -> DecisionLog {
-        DecisionLog { me, notes: Arc::new(JournalLimiter::new()), board, transport, data, belongs: Arc::default() }
+impl DecisionLogger {
+    pub(crate) fn new(me: NodeId, board: StatusBoard, transport: Arc<Transport>, data: Sender<DataCommand>) -> DecisionLogger {
+        DecisionLogger { me, notes: Arc::new(JournalLimiter::new()), board, transport, data, belongs: Arc::default() }
     }
 
     /// What each file of the journal is to begin with: of which cluster it tells.

@@ -34,7 +34,7 @@ use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// An event from the disk threads to the protocol's loop.
-pub(crate) enum DiskEvent {
+pub(crate) enum DiskThreadsEvent {
     /// Everything up to this ticket is synced.
     Persisted(Ticket),
     /// Old entries.
@@ -58,8 +58,8 @@ pub(crate) enum DataEvent {
 }
 
 /// Tells the protocol's loop why a thread of the disk ended before its time.
-fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
+fn failed(events: UnboundedSender<DiskThreadsEvent>) -> impl Fn(Option<FatalError>) + Send {
     move |why| {
-        let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));
+        let _ = events.send(DiskThreadsEvent::Failed(why.unwrap_or(FatalError::Panicked)));
     }
 }

@@ -9,7 +9,7 @@ use consensus::{NodeId, StateMachine};
 use etcd_member::ChecksumScope;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
-use keyspace::{Answer, Command, HashKv, Keyspace, KeyspaceError, MembersAnswer, Query, Response};
+use keyspace::{Answer, AnswerOrError, Command, HashKv, Keyspace, KeyspaceError, MembersAnswer, Query};
 use replica::Refusal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,7 +23,7 @@ const READ_BYTES_MAX: usize = 128 << 20;
 const REQUEST_BYTES: usize = 1 << 10;
 
 /// The outcome of a request: the answer, and the log position at which it was given.
-pub(crate) type RequestOutcome = replica::Answer<Response>;
+pub(crate) type RequestOutcome = replica::Answer<AnswerOrError>;
 
 /// A request and the channel for its answer.
 #[derive(Debug)]
@@ -103,12 +103,12 @@ impl ReplicaHandle {
     }
 
     /// Asks, and waits for the answer of the machine. The replica sees to it that one comes in time.
-    pub(crate) async fn ask(&self, what: Operation) -> Result<Response, NoAnswer> {
+    pub(crate) async fn ask(&self, what: Operation) -> Result<AnswerOrError, NoAnswer> {
         self.ask_for_much(what).await.map(|(response, _)| response)
     }
 
     /// The same; the answer counts for as long as what comes with it is held.
-    pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(Response, AnswerReservation), NoAnswer> {
+    pub(crate) async fn ask_for_much(&self, what: Operation) -> Result<(AnswerOrError, AnswerReservation), NoAnswer> {
         let held = AnswerReservation::default();
         match self.held_outcome(what, held.clone()).await? {
             RequestOutcome::Applied(_, response) | RequestOutcome::Read(_, response) => Ok((response, held)),

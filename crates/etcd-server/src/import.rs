@@ -29,7 +29,8 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use storage::{
-    DataOptions, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError, OpenedKeyspace, ReceiveError, open_keyspace,
+    BlankOrKeyspaceFolder, DataMemoryLimits, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError, ReceiveError,
+    open_keyspace,
 };
 use tracing::info;
 
@@ -204,8 +205,8 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     membership::complete(contents, &go.join("snap"), &log, is_exact)?;
 
     DirBuilder::new().mode(0o700).recursive(true).create(folder.join(NEW)).map_err(disk("create", &folder.join(NEW)))?;
-    let opened = open_keyspace(Disk::private(&folder.join(NEW)), LogOptions::default(), DataOptions::default())?;
-    let OpenedKeyspace::Blank(blank) = opened else { panic!("nobody is in a folder that was just made") };
+    let opened = open_keyspace(Disk::private(&folder.join(NEW)), LogOptions::default(), DataMemoryLimits::default())?;
+    let BlankOrKeyspaceFolder::Blank(blank) = opened else { panic!("nobody is in a folder that was just made") };
     let identity = Identity::of(log.cluster, log.member);
     let first = index.saturating_sub(ENTRIES_KEPT).max(beginning(&log)?.index);
     let base = log.position(first).expect("the log has all entries after its base");
@@ -213,7 +214,7 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     let promise = Promise { committed: first, ..log.promise };
     let mut failed = None;
     let mut pieces = keys.pieces(&mut failed)?;
-    let made = blank.take_over_keyspace(identity, promise, &mut pieces, base, DataOptions::default());
+    let made = blank.take_over_keyspace(identity, promise, &mut pieces, base, DataMemoryLimits::default());
     drop(pieces);
     failed.map_or(Ok(()), Err)?;
     let (machine, mut new) = made?;

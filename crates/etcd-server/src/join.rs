@@ -2,7 +2,7 @@
 //!
 //! It was added before ([`super::membership`]), and asks the others for its id. Its log begins empty: the leader sends all of it, or a snapshot.
 
-use super::assemble::StoredCluster;
+use super::assemble::StoredMemberList;
 use super::birth::already_bootstrapped;
 use super::config::Config;
 use super::error::{FatalError, StartError};
@@ -15,7 +15,7 @@ use etcd::peer::http::{CLUSTER_ID, MEMBERS, VERSION, parse_id};
 use etcd::url::Url;
 use etcd::version::{MAX_CLUSTER, Version};
 use std::time::Duration;
-use storage::{BlankFolder, DataOptions, Identity, KeyspaceStore};
+use storage::{BlankFolder, DataMemoryLimits, Identity, OpenedMemberFolder};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -30,11 +30,11 @@ pub(crate) async fn join(
     blank: BlankFolder,
     config: &Config,
     client: &HttpClient,
-) -> Result<(KeyspaceStore, StoredCluster), StartError> {
+) -> Result<(OpenedMemberFolder, StoredMemberList), StartError> {
     let ClusterInfo { cluster, members, me } = ask(config, client).await?;
     let identity = Identity::of(cluster, me);
     info!(%identity, members = members.len(), "joining a cluster");
-    let created = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataOptions::default());
+    let created = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default());
     let members = members.into_iter().map(|member| keyspace::Member {
         id: member.id,
         name: member.name,
@@ -43,7 +43,7 @@ pub(crate) async fn join(
         is_learner: member.is_learner,
         becomes_voter: false,
     });
-    Ok((created.map_err(FatalError::from)?, StoredCluster::of(members)))
+    Ok((created.map_err(FatalError::from)?, StoredMemberList::of(members)))
 }
 
 /// A peer's description of the cluster.

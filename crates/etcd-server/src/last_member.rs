@@ -18,12 +18,12 @@ use server::clock::unforeseen;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
-use storage::{BirthsFile, Disk, Identity, KeyspaceStore};
+use storage::{BirthsFile, Disk, Identity, OpenedMemberFolder};
 use tracing::{info, warn};
 
 /// A stopped member and its cluster, as read from its folder.
 #[derive(Debug)]
-pub struct LastMember {
+pub struct StoppedMemberSummary {
     /// Whose folder it is.
     pub identity: Identity,
     /// The member itself, as its cluster knows it.
@@ -55,24 +55,24 @@ pub enum RecoverError {
 }
 
 /// Looks into the folder of a stopped member.
-pub fn look_at_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<LastMember, RecoverError> {
+pub fn look_at_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
     let (found, _, _) = open(data_dir, wal_dir)?;
     Ok(found)
 }
 
 /// Makes a stopped member the only one of its cluster, durably.
-pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<LastMember, RecoverError> {
+pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
     let (found, mut store, disk) = open(data_dir, wal_dir)?;
     write(&found, &mut store, &disk)?;
     store.log.close().map_err(StartError::from)?;
     Ok(found)
 }
 
-fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(LastMember, KeyspaceStore, Disk), RecoverError> {
+fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(StoppedMemberSummary, OpenedMemberFolder, Disk), RecoverError> {
     let written = written(wal_dir.unwrap_or(data_dir));
     let (store, disk) = stopped::open(data_dir, wal_dir)?;
     let found = look(&store)?;
-    Ok((LastMember { written, ..found }, store, disk))
+    Ok((StoppedMemberSummary { written, ..found }, store, disk))
 }
 
 fn written(folder: &Path) -> Option<SystemTime> {
@@ -80,7 +80,7 @@ fn written(folder: &Path) -> Option<SystemTime> {
     segments.flatten().filter_map(|segment| segment.metadata().ok()?.modified().ok()).max()
 }
 
-impl LastMember {
+impl StoppedMemberSummary {
     /// Whether it is the only member already.
     pub fn is_alone(&self) -> bool {
         self.others.is_empty() && !self.member.is_learner && self.is_settled
@@ -88,7 +88,7 @@ impl LastMember {
 }
 
 /// At a start with `--force-new-cluster`. A member that is alone already stays as it is.
-pub(crate) fn go_on_alone(store: &mut KeyspaceStore, disk: &Disk) -> Result<(), StartError> {
+pub(crate) fn go_on_alone(store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), StartError> {
     let found = match look(store) {
         Ok(found) => found,
         Err(RecoverError::Folder(error)) => return Err(error),
@@ -113,7 +113,7 @@ fn describe(member: &Member) -> String {
 }
 
 /// Who is in the cluster at the end of the log, committed or not.
-fn look(store: &KeyspaceStore) -> Result<LastMember, RecoverError> {
+fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     let committed = store.recovered.promise.committed.max(store.machine.applied().index);
     let mut last_change = 0;
@@ -141,7 +141,7 @@ fn look(store: &KeyspaceStore) -> Result<LastMember, RecoverError> {
     .map_err(StartError::from)?;
     let identity = store.identity;
     let member = members.remove(&identity.member().0).ok_or(RecoverError::Stranger(identity))?;
-    Ok(LastMember {
+    Ok(StoppedMemberSummary {
         identity,
         member,
         others: members.into_values().collect(),
@@ -153,7 +153,7 @@ fn look(store: &KeyspaceStore) -> Result<LastMember, RecoverError> {
 }
 
 /// The changes that the machine has not applied yet.
-fn each_change(store: &KeyspaceStore, mut take: impl FnMut(u64, MemberChange)) -> Result<(), FatalError> {
+fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChange)) -> Result<(), FatalError> {
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = store.machine.applied().index + 1;
     while next <= last {
@@ -171,7 +171,7 @@ fn each_change(store: &KeyspaceStore, mut take: impl FnMut(u64, MemberChange)) -
 }
 
 /// Removes all others. After a crash on the way it can be done again.
-fn write(found: &LastMember, store: &mut KeyspaceStore, disk: &Disk) -> Result<(), StartError> {
+fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), StartError> {
     let me = found.identity.member();
     let birth = || Birth::new(unforeseen()).expect("it is never 0");
     // First: from now on the others have nothing to say to this member, whatever becomes of it. It remembers theirs, so that two that each went on alone
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
     use etcd::bootstrap::{MemberSpec, bootstrap};
     use etcd::url::Url;
-    use storage::{DataOptions, LogOptions, OpenedKeyspace, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, LogOptions, open_keyspace};
 
     #[test]
     fn what_a_crash_interrupted_is_done_again() {
@@ -222,9 +222,9 @@ mod tests {
         };
         let founded = bootstrap(&[spec(1), spec(2), spec(3)], "token");
         let (identity, before) = (Identity::of(founded.cluster_id, founded.ids["m2"]), founded.promise);
-        let opened = open_keyspace(disk.clone(), LogOptions::default(), DataOptions::default());
-        let Ok(OpenedKeyspace::Blank(blank)) = opened else { panic!("a blank folder") };
-        let mut store = blank.create_keyspace(identity, before, founded.entries, DataOptions::default()).unwrap();
+        let opened = open_keyspace(disk.clone(), LogOptions::default(), DataMemoryLimits::default());
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
+        let mut store = blank.create_keyspace(identity, before, founded.entries, DataMemoryLimits::default()).unwrap();
         assert_eq!(look(&store).unwrap().others.len(), 2);
         go_on_alone(&mut store, &disk).unwrap();
         assert!(look(&store).unwrap().is_alone());

@@ -12,7 +12,7 @@ use super::handle::{NoAnswer, Operation, ReplicaHandle, RequestOutcome};
 use super::peer::{Transport, lease};
 use super::status::{Leadership, StatusBoard};
 use consensus::{NodeId, Position};
-use keyspace::{Answer, Command, KeyspaceError, LeaseCheckpoint, Query, Renewal, Response, TimeToLiveAnswer};
+use keyspace::{Answer, AnswerOrError, Command, KeyspaceError, LeaseCheckpoint, Query, Renewal, TimeToLiveAnswer};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -28,7 +28,7 @@ const FORWARDED_MAX: usize = 64;
 
 /// Sends lease queries to the leader.
 #[derive(Clone, Debug)]
-pub(crate) struct Lessor {
+pub(crate) struct LeaseQueryForwarder {
     handle: ReplicaHandle,
     board: StatusBoard,
     transport: Arc<Transport>,
@@ -68,7 +68,7 @@ pub(crate) enum LeaderReply {
 
 /// The reason why this member cannot answer a lease query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum LeaseUnavailable {
+pub(crate) enum LocalLeaseQueryError {
     /// It does not lead, or does not any more.
     NotLeader,
     /// The replica refused, or is gone.
@@ -86,9 +86,14 @@ pub(crate) enum LeaseQueryError {
     Stopped,
 }
 
-impl Lessor {
-    pub(crate) fn new(handle: ReplicaHandle, board: StatusBoard, transport: Arc<Transport>, patience: Duration) -> Lessor {
-        Lessor { handle, board, transport, patience, forwarding: Arc::new(Semaphore::new(FORWARDED_MAX)) }
+impl LeaseQueryForwarder {
+    pub(crate) fn new(
+        handle: ReplicaHandle,
+        board: StatusBoard,
+        transport: Arc<Transport>,
+        patience: Duration,
+    ) -> LeaseQueryForwarder {
+        LeaseQueryForwarder { handle, board, transport, patience, forwarding: Arc::new(Semaphore::new(FORWARDED_MAX)) }
     }
 
     /// Asks the leader, and retries until it gets an answer or times out. Switches to a new leader at once.
@@ -108,7 +113,7 @@ impl Lessor {
                 // As in etcd, a client that is too late gets its answer only after the lease is revoked.
                 Ok(LeaderReply::Expired) => sleep(AGAIN_EXPIRED).await,
                 Ok(word) => return Ok(word),
-                Err(LeaseUnavailable::NoAnswer(NoAnswer::Stopped)) => return Err(LeaseQueryError::Stopped),
+                Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Stopped)) => return Err(LeaseQueryError::Stopped),
                 Err(_) => sleep(AGAIN).await,
             }
             if Instant::now() >= deadline {
@@ -118,66 +123,66 @@ impl Lessor {
     }
 
     /// Asks this member, if it leads.
-    pub(crate) async fn ask_here(&self, question: LeaseQuery) -> Result<LeaderReply, LeaseUnavailable> {
+    pub(crate) async fn ask_here(&self, question: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
         match question {
             LeaseQuery::Renew { id } => self.renew(id).await,
             LeaseQuery::Look { id, keys } => self.look(id, keys).await,
         }
     }
 
-    async fn ask_member(&self, leader: NodeId, question: LeaseQuery) -> Result<LeaderReply, LeaseUnavailable> {
+    async fn ask_member(&self, leader: NodeId, question: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
         if leader == self.me() {
             return self.ask_here(question).await;
         }
-        let peer = self.transport.peer(leader).ok_or(LeaseUnavailable::NotLeader)?;
+        let peer = self.transport.peer(leader).ok_or(LocalLeaseQueryError::NotLeader)?;
         let _turn = self.forwarding.acquire().await.expect("never closed");
         for url in peer.urls.all() {
             if let Some(word) = lease::ask(&self.transport.shared, leader, &url, question).await {
                 return Ok(word);
             }
         }
-        Err(LeaseUnavailable::NotLeader)
+        Err(LocalLeaseQueryError::NotLeader)
     }
 
-    async fn renew(&self, id: i64) -> Result<LeaderReply, LeaseUnavailable> {
+    async fn renew(&self, id: i64) -> Result<LeaderReply, LocalLeaseQueryError> {
         let (position, renewal) = match self.read(Query::LeaseRenew { id }).await? {
             (_, Err(KeyspaceError::LeaseNotFound)) => return Ok(LeaderReply::NoLease),
             (position, Ok(Answer::LeaseRenewal(renewal))) => (position, renewal),
-            _ => return Err(LeaseUnavailable::NotLeader),
+            _ => return Err(LocalLeaseQueryError::NotLeader),
         };
         match renewal {
             Renewal::Renewed { ttl, checkpointed: false } => Ok(LeaderReply::Renewed(ttl)),
             Renewal::Renewed { ttl, checkpointed: true } => {
                 let clear = Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
                 // If it was applied in another term, another leader's clock may run already, and not from now on.
-                match self.handle.outcome(Operation::Write(clear)).await.map_err(LeaseUnavailable::NoAnswer)? {
+                match self.handle.outcome(Operation::Write(clear)).await.map_err(LocalLeaseQueryError::NoAnswer)? {
                     RequestOutcome::Applied(applied, _) if applied.epoch == position.epoch => Ok(LeaderReply::Renewed(ttl)),
-                    RequestOutcome::Refused(refusal) => Err(LeaseUnavailable::NoAnswer(NoAnswer::Refused(refusal))),
-                    _ => Err(LeaseUnavailable::NotLeader),
+                    RequestOutcome::Refused(refusal) => Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Refused(refusal))),
+                    _ => Err(LocalLeaseQueryError::NotLeader),
                 }
             }
             Renewal::Expired => Ok(LeaderReply::Expired),
-            Renewal::NotLeader => Err(LeaseUnavailable::NotLeader),
+            Renewal::NotLeader => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
-    async fn look(&self, id: i64, keys: bool) -> Result<LeaderReply, LeaseUnavailable> {
+    async fn look(&self, id: i64, keys: bool) -> Result<LeaderReply, LocalLeaseQueryError> {
         match self.read(Query::Lease { id, keys }).await?.1 {
             Ok(Answer::Lease { lease: None, .. }) => Ok(LeaderReply::NoLease),
             Ok(Answer::Lease { lease: Some(lease), .. }) if lease.left.is_some() => Ok(LeaderReply::Lease(lease)),
-            _ => Err(LeaseUnavailable::NotLeader),
+            _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
     /// Asks the machine here, once it is certain that this member still leads.
-    async fn read(&self, query: Query) -> Result<(Position, Response), LeaseUnavailable> {
+    async fn read(&self, query: Query) -> Result<(Position, AnswerOrError), LocalLeaseQueryError> {
         if self.board.status().leader != Some(self.me()) {
-            return Err(LeaseUnavailable::NotLeader);
+            return Err(LocalLeaseQueryError::NotLeader);
         }
-        match self.handle.outcome(Operation::Read(query)).await.map_err(LeaseUnavailable::NoAnswer)? {
+        match self.handle.outcome(Operation::Read(query)).await.map_err(LocalLeaseQueryError::NoAnswer)? {
             RequestOutcome::Read(position, response) => Ok((position, response)),
-            RequestOutcome::Refused(refusal) => Err(LeaseUnavailable::NoAnswer(NoAnswer::Refused(refusal))),
-            _ => Err(LeaseUnavailable::NotLeader),
+            RequestOutcome::Refused(refusal) => Err(LocalLeaseQueryError::NoAnswer(NoAnswer::Refused(refusal))),
+            _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 

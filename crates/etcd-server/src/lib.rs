@@ -50,10 +50,10 @@ pub use config::{ClusterState, Config};
 pub use disk::ExportError;
 pub use error::{FatalError, StartError, StartOrFatalError};
 pub use import::ImportError;
-pub use last_member::{LastMember, RecoverError, look_at_last_member, recover_last_member};
-pub use member::Member;
+pub use last_member::{RecoverError, StoppedMemberSummary, look_at_last_member, recover_last_member};
+pub use member::MemberHandle;
 pub use restore::{
-    FolderCopySummary, GoFileError, RestoreFault, RestoreOptions, RestoreReport, RestoredFrom, SnapshotStatus, restore,
+    GoFileError, InputFolderSummary, RestoreFault, RestoreOptions, RestoreReport, RestoredFrom, SnapshotStatus, restore,
     snapshot_status,
 };
 pub use same_urls::{are_same, unknown_host};

@@ -41,12 +41,12 @@ mod rpcs;
 mod unary;
 mod watch;
 
-pub(crate) use context::{ClientBackend, ClientServiceContext};
+pub(crate) use context::{ClientServiceContext, ClientServiceDependencies};
 
 use super::address::{Listener, listen};
 use super::config::Config;
 use super::error::StartError;
-use super::peer::{self, PeerPort, StartGate};
+use super::peer::{self, PeerPortState, StartGate};
 use acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
 use descriptors::ConnectionSlots;
 use etcd::url::Url;
@@ -65,7 +65,7 @@ use tracing::warn;
 
 /// The services that a client port offers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum PortService {
+enum ClientPortApis {
     Everything,
     GrpcOnly,
     HttpOnly,
@@ -77,7 +77,7 @@ enum PortService {
 pub(crate) struct Listeners {
     gate: Arc<StartGate>,
     panic_watch: PanicWatch,
-    clients: Mutex<Vec<Port>>,
+    clients: Mutex<Vec<ClientPortListener>>,
     threads: Arc<ClientThreads>,
     connector: Connector,
     closing: signal::Sender<bool>,
@@ -87,9 +87,9 @@ pub(crate) struct Listeners {
 }
 
 /// A socket for clients.
-struct Port {
+struct ClientPortListener {
     listener: Listener,
-    offer: PortService,
+    offer: ClientPortApis,
     speech: Schemes,
 }
 
@@ -112,15 +112,15 @@ impl Listeners {
         let gate = Arc::new(StartGate::default());
         let separate = !config.listen_client_http_urls.is_empty();
         let offers = [
-            (&config.listen_client_urls, if separate { PortService::GrpcOnly } else { PortService::Everything }),
-            (&config.listen_client_http_urls, PortService::HttpOnly),
-            (&config.listen_metrics_urls, PortService::MetricsOnly),
+            (&config.listen_client_urls, if separate { ClientPortApis::GrpcOnly } else { ClientPortApis::Everything }),
+            (&config.listen_client_http_urls, ClientPortApis::HttpOnly),
+            (&config.listen_metrics_urls, ClientPortApis::MetricsOnly),
         ];
         let peers = listen_all(&config.listen_peer_urls).await?;
         let mut clients = Vec::new();
         for (urls, offer) in offers {
             let listeners = listen_all(urls).await?;
-            clients.extend(listeners.into_iter().map(|(listener, speech)| Port { listener, offer, speech }));
+            clients.extend(listeners.into_iter().map(|(listener, speech)| ClientPortListener { listener, offer, speech }));
         }
         let TlsAcceptorsAndConnector { clients: entrance, peers: peer_entrance, connector } =
             TlsAcceptorsAndConnector::open(config)?;
@@ -142,7 +142,7 @@ impl Listeners {
             places: ConnectionSlots::for_clients(),
         };
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
-        for port in clients.extract_if(.., |port| port.offer == PortService::MetricsOnly) {
+        for port in clients.extract_if(.., |port| port.offer == ClientPortApis::MetricsOnly) {
             spawn(panic_watch.task(accept(port, reception.clone(), threads.clone())));
         }
         Ok(Listeners {
@@ -168,7 +168,7 @@ impl Listeners {
     }
 
     /// Serves.
-    pub(crate) fn open(&self, peers: PeerPort, clients: ClientServiceContext) {
+    pub(crate) fn open(&self, peers: PeerPortState, clients: ClientServiceContext) {
         self.gate.open(peers);
         let listeners = std::mem::take(&mut *self.clients.lock().expect("nobody panics while holding it"));
         let Some(reception) = self.reception.lock().expect("nobody panics while holding it").clone() else { return };
@@ -212,8 +212,8 @@ fn check_certificate(urls: &[Url], entrance: &PortAcceptor, flags: &'static str)
     }
 }
 
-async fn accept(port: Port, reception: ConnectionServer, threads: Arc<ClientThreads>) {
-    let Port { listener, offer, speech } = port;
+async fn accept(port: ClientPortListener, reception: ConnectionServer, threads: Arc<ClientThreads>) {
+    let ClientPortListener { listener, offer, speech } = port;
     let mut closing = reception.closing.clone();
     loop {
         let accepting = async {

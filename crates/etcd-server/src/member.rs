@@ -6,14 +6,14 @@
 //! ```
 
 use super::announce::{keep_cluster_version, publish};
-use super::assemble::{self, StoredCluster};
+use super::assemble::{self, StoredMemberList};
 use super::auth::Authenticator;
 use super::birth::found;
 use super::codec::EtcdCodec;
 use super::compactor;
 use super::config::{ClusterState, Config};
 use super::corruption::{self, CheckSchedule};
-use super::decision_log::DecisionLog;
+use super::decision_log::DecisionLogger;
 use super::disk::{self, SnapshotTransfers};
 use super::engine::{ProtocolRunner, Replica};
 use super::error::{FatalError, StartError};
@@ -22,14 +22,14 @@ use super::handle::{NoAnswer, ReplicaHandle};
 use super::import;
 use super::join::join;
 use super::last_member;
-use super::lessor::Lessor;
-use super::listen::{ClientBackend, ClientServiceContext, Listeners};
-use super::membership::{Membership, keep_promoting};
+use super::lessor::LeaseQueryForwarder;
+use super::listen::{ClientServiceContext, ClientServiceDependencies, Listeners};
+use super::membership::{MembershipChangeHandle, keep_promoting};
 use super::metrics::Metrics;
 use super::peer::http::HttpClient;
 use super::peer::identity::Identity;
-use super::peer::known_members::KnownMembers;
-use super::peer::{PeerPort, Transport, TransportState};
+use super::peer::known_members::BirthRegistry;
+use super::peer::{PeerPortState, Transport, TransportState};
 use super::protocol_loop::{ProtocolInputs, ProtocolLoop, ProtocolOutputs};
 use super::quota::{self, Quota};
 use super::rejected_peers::RejectedPeers;
@@ -43,20 +43,20 @@ use consensus::{Birth, NodeId, Role, StateMachine};
 use etcd::bootstrap::FIRST_TERM;
 use etcd::url::Url;
 use etcd_member::{Housekeeping, Publisher};
-use keyspace::{WatchServerSettings, Watches};
+use keyspace::{WatchDispatcher, WatchServerSettings};
 use replica::Refusal;
 use server::busy::busy;
 use server::clock::{Clock, moment, unforeseen, wall};
 use server::panic_watch::PanicWatch;
-use server::second_loop::{SecondLoop, loops_have_own_threads};
+use server::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use server::task::spawn;
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::{
-    BirthsFile, DataOptions, Disk, Folders, Journal, KeyspaceStore, Lock, Log, LogFolder, LogOptions, OpenedKeyspace,
-    keep_private, open_keyspace,
+    BirthsFile, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, Journal, Lock, Log, LogOptions,
+    OpenedMemberFolder, keep_private, open_keyspace,
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
@@ -72,7 +72,7 @@ const FLUSHING: Duration = Duration::from_secs(5);
 
 /// A running member. Dropping it stops it as `kill` does.
 #[derive(Debug)]
-pub struct Member {
+pub struct MemberHandle {
     orders: mpsc::UnboundedSender<MemberCommand>,
     ready: watch::Receiver<bool>,
     ended: Option<oneshot::Receiver<Result<(), FatalError>>>,
@@ -94,9 +94,9 @@ struct MemberIds {
     cluster: u64,
 }
 
-impl Member {
+impl MemberHandle {
     /// Starts a member; returns once it listens. Several may run in one process.
-    pub async fn start(config: Config) -> Result<Member, StartError> {
+    pub async fn start(config: Config) -> Result<MemberHandle, StartError> {
         let (orders, received) = mpsc::unbounded_channel();
         let (ready_tell, ready) = watch::channel(false);
         let (ended_tell, ended) = oneshot::channel();
@@ -105,7 +105,7 @@ impl Member {
         let thread = life.spawn(ended_tell).map_err(StartError::Thread)?;
         match started.await {
             Ok(Ok(MemberIds { id, cluster })) => {
-                Ok(Member { orders, ready, ended: Some(ended), thread: Some(thread), id, cluster })
+                Ok(MemberHandle { orders, ready, ended: Some(ended), thread: Some(thread), id, cluster })
             }
             Ok(Err(error)) => {
                 let _ = thread.join();
@@ -164,7 +164,7 @@ impl Member {
     }
 }
 
-impl Drop for Member {
+impl Drop for MemberHandle {
     fn drop(&mut self) {
         let _ = self.orders.send(MemberCommand::Kill);
         self.join();
@@ -231,26 +231,26 @@ fn note_refusal(config: &Config, why: &StartError) {
 }
 
 /// The running parts of a member.
-struct RunningMember {
+struct RunningMemberParts {
     me: NodeId,
     cluster: u64,
     protocol: (ProtocolLoop, ProtocolInputs),
-    replica: SecondLoop,
+    replica: SpawnedLoopHandle,
     /// Tells why the replica has stopped.
     replica_stopped: oneshot::Receiver<FatalError>,
     transport: Arc<Transport>,
     board: StatusBoard,
     handle: ReplicaHandle,
-    membership: Membership,
+    membership: MembershipChangeHandle,
     watches: WatchHandle,
     listeners: Listeners,
     threads: DiskThreads,
     quota: Arc<Quota>,
-    journal: DecisionLog,
+    journal: DecisionLogger,
 }
 
 /// Everything up to the moment from which the member takes part.
-async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
+async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
@@ -262,11 +262,11 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
     // The path must be absolute: it is recorded in the log folder, and may be read from any working directory.
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     let disk = new_disk(&data_dir);
-    let log = config.wal_dir.as_deref().map(|folder| LogFolder { disk: new_disk(folder), draw: unforeseen });
+    let log = config.wal_dir.as_deref().map(|folder| ConfiguredLogFolder { disk: new_disk(folder), draw: unforeseen });
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
     let folders = Folders { data: disk.clone(), log };
     busy(format!("taking over the data in {}", config.data_dir.display()), || import::take_over(config))?;
-    let opened = busy(reading, || open_keyspace(folders, LogOptions::default(), DataOptions::default()))?;
+    let opened = busy(reading, || open_keyspace(folders, LogOptions::default(), DataMemoryLimits::default()))?;
     // Only now are they known to be a member's.
     for folder in [Some(&config.data_dir), config.wal_dir.as_ref()].into_iter().flatten() {
         if let Err(exposed) = keep_private(folder) {
@@ -274,24 +274,24 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
         }
     }
     let (store, joined) = match opened {
-        OpenedKeyspace::Member(mut store) => {
+        BlankOrKeyspaceFolder::Member(mut store) => {
             if config.force_new_cluster {
                 last_member::go_on_alone(&mut store, &disk)?;
             }
             (*store, None)
         }
-        OpenedKeyspace::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
+        BlankOrKeyspaceFolder::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
             let (store, cluster) = join(blank, config, &client).await?;
             (store, Some(cluster))
         }
-        OpenedKeyspace::Blank(blank) => {
+        BlankOrKeyspaceFolder::Blank(blank) => {
             listeners.say_unborn();
             (found(blank, config, &client).await?, None)
         }
     };
     let configuration = assemble::recover(&store)?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
-    let KeyspaceStore { identity, recovered, log, mut machine, folder, journal, lock } = store;
+    let OpenedMemberFolder { identity, recovered, log, mut machine, folder, journal, lock } = store;
     let clock = Clock::new();
     let me = identity.member();
     let metrics = Arc::new(Metrics::new(me));
@@ -306,7 +306,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
             &config.listen_peer_urls,
         ),
         has_data: recovered.terms.last().is_some_and(|&(_, term)| term > FIRST_TERM) || recovered.base.epoch > FIRST_TERM,
-        known_members: KnownMembers::new(cluster.names(), file, births, strangers.clone()),
+        known_members: BirthRegistry::new(cluster.names(), file, births, strangers.clone()),
         strangers,
         dial_timeout: config.dial_timeout(),
         election_timeout: config.election_timeout,
@@ -329,16 +329,16 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMember, StartError> {
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, unforeseen(), clock);
     let board = StatusBoard::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
-    connect(config, MemberParts { disk, cluster_id, protocol, replica, cluster, clock, board, shared }, listeners)
+    connect(config, UnconnectedMemberParts { disk, cluster_id, protocol, replica, cluster, clock, board, shared }, listeners)
 }
 
 /// The parts of a member, before they are connected to each other.
-struct MemberParts {
+struct UnconnectedMemberParts {
     disk: RecoveredStorage,
     cluster_id: u64,
     protocol: ProtocolRunner,
     replica: Replica,
-    cluster: StoredCluster,
+    cluster: StoredMemberList,
     clock: Clock,
     board: StatusBoard,
     shared: Arc<TransportState>,
@@ -353,8 +353,8 @@ struct RecoveredStorage {
 }
 
 /// Lets the parts know each other, and the world know them.
-fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Result<RunningMember, StartError> {
-    let MemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, board, shared } = parts;
+fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Listeners) -> Result<RunningMemberParts, StartError> {
+    let UnconnectedMemberParts { disk: on_disk, cluster_id, protocol, replica, cluster, clock, board, shared } = parts;
     let metrics = shared.metrics.clone();
     let me = shared.identity.me;
     let (peer_events, peers) = mpsc::unbounded_channel();
@@ -373,15 +373,16 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
     shared.known_members.written_by(log.commands.clone());
     let transport = Transport::start(shared, cluster.others(me), &peer_events);
     let snapshotting = Arc::new(snapshotting);
-    let lessor = Lessor::new(handle.clone(), board.clone(), transport.clone(), config.request_timeout());
-    let membership = Membership {
+    let lessor = LeaseQueryForwarder::new(handle.clone(), board.clone(), transport.clone(), config.request_timeout());
+    let membership = MembershipChangeHandle {
         handle: handle.clone(),
         board: board.clone(),
         transport: transport.clone(),
         strict: config.strict_reconfig_check,
         patience: config.request_timeout(),
     };
-    let peer_port = PeerPort::new(transport.clone(), membership.clone(), snapshotting.clone(), board.clone(), lessor.clone());
+    let peer_port =
+        PeerPortState::new(transport.clone(), membership.clone(), snapshotting.clone(), board.clone(), lessor.clone());
     let quota = Arc::new(Quota::new(config.quota_backend_bytes));
     if let Some(bytes) = config.quota_backend_bytes {
         metrics.quota(bytes);
@@ -390,7 +391,7 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
     let logins = Arc::new(Authenticator::new(config.auth_token.clone(), config.auth_token_ttl, replica.machine().auth()));
     let views = Arc::<PublishedView>::default();
     let workers = Arc::new(Workers::new(&config.name).map_err(StartError::Thread)?);
-    let inside = ClientBackend {
+    let inside = ClientServiceDependencies {
         views: views.clone(),
         workers: workers.clone(),
         handle: handle.clone(),
@@ -411,9 +412,9 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
     let all_watches = {
         let options =
             WatchServerSettings { progress_interval: config.watch_progress_notify_interval, ..WatchServerSettings::default() };
-        Watches::new(replica.machine().revision(), options, unforeseen())
+        WatchDispatcher::new(replica.machine().revision(), options, unforeseen())
     };
-    let journal = DecisionLog::new(me, board.clone(), transport.clone(), data.commands.clone());
+    let journal = DecisionLogger::new(me, board.clone(), transport.clone(), data.commands.clone());
     journal.begin(cluster_id, config.election_timeout);
     let options = etcd_member::Options { cut_entries: config.snapshot_count, ..etcd_member::Options::default() };
     let publisher = Publisher::new(&options);
@@ -454,12 +455,13 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
     let (tell, replica_stopped) = oneshot::channel();
     let task = async move { drop(tell.send(task.run(ReplicaInputs { protocol: from_protocol, asks }).await)) };
     let replica = if loops_have_own_threads(config.threads) {
-        SecondLoop::on_thread(format!("{}-replica", config.name), Box::new(|| Box::pin(task))).map_err(StartError::Thread)?
+        SpawnedLoopHandle::on_thread(format!("{}-replica", config.name), Box::new(|| Box::pin(task)))
+            .map_err(StartError::Thread)?
     } else {
-        SecondLoop::of_task(&spawn(task))
+        SpawnedLoopHandle::of_task(&spawn(task))
     };
     let threads = vec![log.handle, data.handle, reads.handle];
-    Ok(RunningMember {
+    Ok(RunningMemberParts {
         me,
         cluster: cluster_id,
         protocol,
@@ -477,14 +479,14 @@ fn connect(config: &Arc<Config>, parts: MemberParts, listeners: Listeners) -> Re
     })
 }
 
-impl RunningMember {
+impl RunningMemberParts {
     async fn live(
         self,
         config: Arc<Config>,
         ready: watch::Sender<bool>,
         mut orders: mpsc::UnboundedReceiver<MemberCommand>,
     ) -> (Result<(), FatalError>, DiskThreads) {
-        let RunningMember {
+        let RunningMemberParts {
             me,
             cluster,
             protocol: (protocol, inputs),

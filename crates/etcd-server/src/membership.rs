@@ -49,7 +49,7 @@ impl From<KnownError> for MembershipRefusal {
 
 /// A handle for requesting membership changes.
 #[derive(Clone)]
-pub(crate) struct Membership {
+pub(crate) struct MembershipChangeHandle {
     pub(crate) handle: ReplicaHandle,
     pub(crate) board: StatusBoard,
     pub(crate) transport: Arc<Transport>,
@@ -59,7 +59,7 @@ pub(crate) struct Membership {
     pub(crate) patience: Duration,
 }
 
-impl Membership {
+impl MembershipChangeHandle {
     /// Adds a member that does not run yet. Its id, and all members after that.
     pub(crate) async fn add(&self, peer_urls: &[String], is_learner: bool) -> Result<(u64, MembersAnswer), MembershipRefusal> {
         self.one_at_a_time(|| self.try_add(peer_urls, is_learner)).await
@@ -265,7 +265,7 @@ pub(crate) struct LearnerProgress {
 }
 
 /// Makes voters of those that were added as such, once they hold all that the leader held a moment before. Without end.
-pub(crate) async fn keep_promoting(membership: Membership) {
+pub(crate) async fn keep_promoting(membership: MembershipChangeHandle) {
     // What a learner has to reach.
     let mut goal: Option<LearnerProgress> = None;
     loop {

@@ -19,7 +19,7 @@ mod process;
 mod quota;
 mod rpcs;
 
-pub(crate) use rpcs::{RpcCounters, RpcName};
+pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
 
 use super::status::Status;
 use super::watch::WatchMetrics;

@@ -37,7 +37,7 @@ mod stream;
 mod urls;
 mod watchdog;
 
-pub(crate) use listen::{HAS_DATA, PeerPort, STARTING, StartGate, serve};
+pub(crate) use listen::{HAS_DATA, PeerPortState, STARTING, StartGate, serve};
 
 use super::metrics::Metrics;
 use super::rejected_peers::RejectedPeers;
@@ -48,13 +48,13 @@ use etcd::peer::{Envelope, msgapp};
 use etcd::url::Url;
 use http::HttpClient;
 use hyper::header::HeaderMap;
-use identity::{Identity, PeerUrls};
+use identity::{Identity, PeerUrlsAtIndex};
 use inbox::{Inbox, PeerEvent};
-use known_members::{KnownMembers, PeerRejection};
+use known_members::{BirthCheckFailure, BirthRegistry};
 use link::Link;
 use members::PeerTable;
 use outbox::{Outbox, PushResult};
-use post::PostedMessages;
+use post::HttpPostQueue;
 use raft::{Body, Message};
 use server::panic_watch::PanicWatch;
 use server::task::spawn;
@@ -74,7 +74,7 @@ pub(crate) struct TransportState {
     pub(crate) metrics: Arc<Metrics>,
     /// At its start this member's log held more than the entries with which a cluster is founded.
     pub(crate) has_data: bool,
-    pub(crate) known_members: KnownMembers,
+    pub(crate) known_members: BirthRegistry,
     pub(crate) strangers: RejectedPeers,
     /// Notified when a peer says that this member was removed.
     pub(crate) removed: Notify,
@@ -97,16 +97,16 @@ impl TransportState {
 
     /// Whether anything may be taken from the member at the other end of `link`, which says this of itself: not if it belongs to another
     /// founding. Then what stands between the two ends, too: they may have learned only since what parts them.
-    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), PeerRejection> {
+    async fn meet(&self, link: &Link, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
         let met = self.answered(link.peer(), headers).await;
-        if matches!(met, Err(PeerRejection::OtherHistory(_))) {
+        if matches!(met, Err(BirthCheckFailure::OtherHistory(_))) {
             link.part();
         }
         met
     }
 
     /// Whether what `peer` answered with these headers may be used.
-    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejection> {
+    async fn answered(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
         let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
         // Another cluster altogether is refused in other words.
         if cluster.is_some_and(|id| id != format!("{:x}", self.identity.cluster)) {
@@ -131,7 +131,7 @@ pub(crate) struct Peer {
     tasks: OnceLock<Vec<AbortHandle>>,
     appends: Arc<Outbox>,
     messages: Arc<Outbox>,
-    posts: PostedMessages,
+    posts: HttpPostQueue,
     address_check: AddressCheck,
 }
 
@@ -166,7 +166,7 @@ impl Transport {
         events: &mpsc::UnboundedSender<PeerEvent>,
     ) -> Arc<Transport> {
         let as_of = shared.identity.urls_as_of();
-        let peers = peers.into_iter().map(|(id, urls)| (id, start_peer(&shared, id, PeerUrls { urls, as_of }, events)));
+        let peers = peers.into_iter().map(|(id, urls)| (id, start_peer(&shared, id, PeerUrlsAtIndex { urls, as_of }, events)));
         Arc::new(Transport { known: RwLock::new(PeerTable::new(peers.collect())), shared, events: events.clone() })
     }
 
@@ -194,12 +194,17 @@ impl Transport {
     }
 }
 
-fn start_peer(shared: &Arc<TransportState>, id: NodeId, at: PeerUrls, events: &mpsc::UnboundedSender<PeerEvent>) -> Arc<Peer> {
+fn start_peer(
+    shared: &Arc<TransportState>,
+    id: NodeId,
+    at: PeerUrlsAtIndex,
+    events: &mpsc::UnboundedSender<PeerEvent>,
+) -> Arc<Peer> {
     let urls = Arc::new(UrlPicker::new(at));
     let link = Link::new(id, urls.clone(), shared.dial_timeout, Inbox::new(events.clone()), shared.panic_watch.clone());
     shared.metrics.know_peer(id);
     let probing = spawn(shared.panic_watch.task(probe::keep_probing(shared.clone(), link.clone(), urls.clone())));
-    let posts = PostedMessages::start(shared, id, &urls);
+    let posts = HttpPostQueue::start(shared, id, &urls);
     let peer = Arc::new(Peer {
         id,
         urls,

@@ -3,9 +3,9 @@
 //! Everything that is ready is handled before anything is carried out, so that what goes to one peer, and what goes to the log,
 //! goes together.
 
-use super::assemble::StoredCluster;
-use super::decision_log::DecisionLog;
-use super::disk::{DiskEvent, LogCommand, ReadCommand, SnapshotTransfers};
+use super::assemble::StoredMemberList;
+use super::decision_log::DecisionLogger;
+use super::disk::{DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
 use super::engine::{ProtocolEffect, ProtocolRunner};
 use super::error::FatalError;
 use super::membership::LearnerProgress;
@@ -13,14 +13,14 @@ use super::metrics::Metrics;
 use super::peer::Transport;
 use super::peer::inbox::PeerEvent;
 use super::peer::leader_probe::look;
-use super::peer::snapshot::{self, SnapshotPermit};
+use super::peer::snapshot::{self, IncomingSnapshotPermit};
 use super::replica_loop::MessageFromProtocol;
 use super::status::StatusBoard;
-use consensus::{Input, Instant, Link, LinkLoss, NodeId, Role, Snapshot};
+use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, Snapshot};
 use raft::{CampaignReason, Decision};
 use replica::ProtocolCommand;
 use server::clock::{Clock, ClockJumpDetector, wall};
-use server::protocol_queues::{ProtocolBatch, ProtocolQueues};
+use server::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
 use server::task::spawn;
 use server::timer::LoopTimer;
 use std::sync::Arc;
@@ -41,13 +41,13 @@ pub(crate) enum MessageFromReplica {
     /// The data file holds this. It comes before each [`ProtocolCommand::Durable`].
     Flushed(Option<DurablePosition>),
     /// These are the members, and those were removed, as of this index.
-    Members { cluster: StoredCluster, removed: Vec<NodeId>, index: u64 },
+    Members { cluster: StoredMemberList, removed: Vec<NodeId>, index: u64 },
     /// Whether the data file lags so far behind that peers' messages are not read.
     DataFileLags(bool),
 }
 
 /// The inputs of the protocol's loop.
-pub(crate) type ProtocolInputs = ProtocolQueues<PeerEvent, DiskEvent, MessageFromReplica>;
+pub(crate) type ProtocolInputs = ProtocolInputQueues<PeerEvent, DiskThreadsEvent, MessageFromReplica>;
 
 /// The outputs of the protocol's loop.
 pub(crate) struct ProtocolOutputs {
@@ -61,7 +61,7 @@ pub(crate) struct ProtocolOutputs {
     pub(crate) peers: mpsc::UnboundedSender<PeerEvent>,
     pub(crate) board: StatusBoard,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) journal: DecisionLog,
+    pub(crate) journal: DecisionLogger,
 }
 
 /// The loop that runs the protocol.
@@ -72,7 +72,7 @@ pub(crate) struct ProtocolLoop {
     now: Instant,
     outputs: ProtocolOutputs,
     /// Held until what the protocol says to a snapshot that arrived was carried out.
-    arrived: Option<SnapshotPermit>,
+    arrived: Option<IncomingSnapshotPermit>,
     /// The newest proof of what the data file holds, for the log that is to be cut.
     flushed: Option<DurablePosition>,
     data_file_lags: bool,
@@ -100,7 +100,7 @@ impl ProtocolLoop {
     /// Runs until the disk fails.
     pub(crate) async fn run(mut self, mut inputs: ProtocolInputs) -> FatalError {
         let (mut timer, mut wall_watch) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
-        let mut batch = ProtocolBatch::default();
+        let mut batch = ProtocolInputBatch::default();
         loop {
             timer.set(self.protocol.deadline());
             // What peers send waits outside while the machine or its file lags too far behind: it would end up in memory.
@@ -118,7 +118,10 @@ impl ProtocolLoop {
         }
     }
 
-    fn turn(&mut self, batch: &mut ProtocolBatch<PeerEvent, DiskEvent, MessageFromReplica>) -> Result<(), FatalError> {
+    fn turn(
+        &mut self,
+        batch: &mut ProtocolInputBatch<PeerEvent, DiskThreadsEvent, MessageFromReplica>,
+    ) -> Result<(), FatalError> {
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }
@@ -143,13 +146,13 @@ impl ProtocolLoop {
         self.protocol.handle(self.now, input, &mut self.effects);
     }
 
-    fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
+    fn on_disk(&mut self, event: DiskThreadsEvent) -> Result<(), FatalError> {
         match event {
-            DiskEvent::Persisted(ticket) => self.handle(Input::Persisted { ticket }),
-            DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
+            DiskThreadsEvent::Persisted(ticket) => self.handle(Input::Persisted { ticket }),
+            DiskThreadsEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
             // It goes this way so that it comes after the reports of earlier turns.
-            DiskEvent::Data(event) => self.tell_replica(MessageFromProtocol::Data(event)),
-            DiskEvent::Failed(stop) => return Err(stop),
+            DiskThreadsEvent::Data(event) => self.tell_replica(MessageFromProtocol::Data(event)),
+            DiskThreadsEvent::Failed(stop) => return Err(stop),
         }
         Ok(())
     }
@@ -165,7 +168,7 @@ impl ProtocolLoop {
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
                 self.tell_replica(MessageFromProtocol::Connected { peer, incarnation });
-                self.handle(Input::Connected { peer, link: Link::Peer, incarnation });
+                self.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             PeerEvent::Disconnected { peer, how } => {
                 info!("peer-id" = %peer, ?how, "peer became inactive");
@@ -173,7 +176,7 @@ impl ProtocolLoop {
                 if how == LinkLoss::Refused {
                     self.outputs.journal.tell_now_and_then(&format!("misses {peer}: no process listens there any more"));
                 }
-                self.handle(Input::Disconnected { peer, link: Link::Peer, how });
+                self.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
             PeerEvent::Far { peer, round_trip } => {
                 let (took, timeout) = (round_trip.as_millis(), self.outputs.transport.shared.election_timeout.as_millis());
@@ -307,7 +310,7 @@ impl ProtocolLoop {
     }
 
     /// Speaks to the members that there are by now, and to no others.
-    fn keep_members(&self, cluster: &StoredCluster, removed: Vec<NodeId>, index: u64) {
+    fn keep_members(&self, cluster: &StoredMemberList, removed: Vec<NodeId>, index: u64) {
         let transport = &self.outputs.transport;
         if removed.contains(&self.outputs.me) {
             warn!("this member was removed from the cluster");

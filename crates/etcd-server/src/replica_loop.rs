@@ -3,10 +3,10 @@
 //!
 //! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
 
-use super::assemble::StoredCluster;
+use super::assemble::StoredMemberList;
 use super::auth::Authenticator;
-use super::decision_log::DecisionLog;
-use super::disk::{DataCommand, DataEvent, DiskEvent, ReadCommand, SnapshotTransfers};
+use super::decision_log::DecisionLogger;
+use super::disk::{DataCommand, DataEvent, DiskThreadsEvent, ReadCommand, SnapshotTransfers};
 use super::engine::{Effect, Event, Machine, Replica};
 use super::error::FatalError;
 use super::handle::{Operation, ReplicaRequest};
@@ -14,16 +14,16 @@ use super::metrics::Metrics;
 use super::protocol_loop::MessageFromReplica;
 use super::quota::Quota;
 use super::status::StatusBoard;
-use super::step_budget::StepBudget;
+use super::step_budget::BackgroundWorkBudget;
 use super::unread::UnreadAnswers;
 use super::views::PublishedView;
-use super::waiting::{AnswerSource, PendingRequests};
-use super::watch::{StreamMessage, Streams};
+use super::waiting::{PendingRequests, RequestKindForMetrics};
+use super::watch::{MessageToWatchStream, Streams};
 use super::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
-use etcd_member::{Driver, Housekeeping, HousekeepingTask, PeerKinds, Publisher};
-use keyspace::{Answer, MembersAnswer, Privilege, Query};
-use replica::{ProtocolReport, Refusal, Token};
+use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher};
+use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
+use replica::{ProtocolReport, Refusal, RequestToken};
 use server::clock::{Clock, wall};
 use server::panic_watch::PanicWatch;
 use server::task::{gather, spawn};
@@ -65,7 +65,7 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) reads: Sender<ReadCommand>,
     pub(crate) snapshotting: Arc<SnapshotTransfers>,
     /// For what this loop starts itself and hears of later.
-    pub(crate) disk: mpsc::UnboundedSender<DiskEvent>,
+    pub(crate) disk: mpsc::UnboundedSender<DiskThreadsEvent>,
     pub(crate) panic_watch: PanicWatch,
     pub(crate) workers: Arc<Workers>,
     pub(crate) views: Arc<PublishedView>,
@@ -74,7 +74,7 @@ pub(crate) struct ReplicaOutputs {
     pub(crate) quota: Arc<Quota>,
     pub(crate) unsent: UnreadAnswers,
     pub(crate) logins: Arc<Authenticator>,
-    pub(crate) journal: DecisionLog,
+    pub(crate) journal: DecisionLogger,
 }
 
 /// The loop that runs the replica.
@@ -90,7 +90,7 @@ pub(crate) struct ReplicaLoop {
     peer_kinds: PeerKinds,
     streams: Streams,
     waiting: PendingRequests,
-    step_budget: StepBudget,
+    step_budget: BackgroundWorkBudget,
     /// What the protocol's loop was told last.
     data_file_lags: bool,
     effects: Vec<Effect>,
@@ -98,7 +98,7 @@ pub(crate) struct ReplicaLoop {
 
 /// The events collected in one turn.
 #[derive(Default)]
-struct ReplicaBatch {
+struct ReplicaTurnInputs {
     protocol: Vec<MessageFromProtocol>,
     asks: Vec<ReplicaRequest>,
     timeout: bool,
@@ -128,7 +128,7 @@ impl ReplicaLoop {
             streams,
             waiting: PendingRequests::new(outputs.unsent.clone(), outputs.metrics.clone()),
             outputs,
-            step_budget: StepBudget::new(),
+            step_budget: BackgroundWorkBudget::new(),
             data_file_lags: false,
             effects: Vec::new(),
         };
@@ -142,7 +142,7 @@ impl ReplicaLoop {
         self.note_members();
         self.publish();
         let (mut timer, mut idle_turn) = (LoopTimer::new(self.clock), self.now);
-        let mut batch = ReplicaBatch::default();
+        let mut batch = ReplicaTurnInputs::default();
         loop {
             if idle_turn <= self.now {
                 idle_turn = self.now + IDLE_TURN;
@@ -169,7 +169,7 @@ impl ReplicaLoop {
         }
     }
 
-    fn turn(&mut self, batch: &mut ReplicaBatch) -> Result<(), FatalError> {
+    fn turn(&mut self, batch: &mut ReplicaTurnInputs) -> Result<(), FatalError> {
         // All that was gathered happens at once.
         (self.now, self.wall) = (self.clock.now(), wall());
         if self.publisher.withdraws(self.now, self.outputs.views.take_wanted()) {
@@ -301,33 +301,33 @@ impl ReplicaLoop {
             let wait = |by| self.waiting.add(answer, held, by);
             match what {
                 Operation::Write(_) if refusing => {
-                    let token = wait(AnswerSource::Log);
+                    let token = wait(RequestKindForMetrics::Log);
                     self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
                 }
-                Operation::Write(command) => writes.push((wait(AnswerSource::Log), command)),
-                Operation::Read(query) => reads.push((wait(AnswerSource::Quorum), query)),
+                Operation::Write(command) => writes.push((wait(RequestKindForMetrics::Log), command)),
+                Operation::Read(query) => reads.push((wait(RequestKindForMetrics::Quorum), query)),
                 Operation::Confirm(is_taken) => {
                     is_taken.store(true, Ordering::SeqCst);
-                    reads.push((wait(AnswerSource::Quorum), Query::May(Privilege::LoggedIn)));
+                    reads.push((wait(RequestKindForMetrics::Quorum), Query::May(PermissionQuery::LoggedIn)));
                 }
                 Operation::ReadHere(query) => {
-                    let token = wait(AnswerSource::Member);
+                    let token = wait(RequestKindForMetrics::Member);
                     self.handle(Event::LocalQuery(token, query));
                 }
                 Operation::Transfer(to) => {
-                    let token = wait(AnswerSource::Log);
+                    let token = wait(RequestKindForMetrics::Log);
                     if let Some(to) = to {
                         self.outputs.journal.tell(format!("was asked to hand leadership to {to}"));
                     }
                     self.handle(Event::TransferLeadership { token, to });
                 }
                 Operation::Settle => {
-                    let token = wait(AnswerSource::Member);
+                    let token = wait(RequestKindForMetrics::Member);
                     self.housekeeping.settle(self.replica.machine().applied().index, token);
                 }
-                Operation::Swept => self.housekeeping.sweep_all(wait(AnswerSource::Member)),
+                Operation::Swept => self.housekeeping.sweep_all(wait(RequestKindForMetrics::Member)),
                 Operation::Checksum(of) => {
-                    let token = wait(AnswerSource::Checksum(std::time::Instant::now()));
+                    let token = wait(RequestKindForMetrics::Checksum(std::time::Instant::now()));
                     if !self.housekeeping.checksum(of, token) {
                         self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
                     }
@@ -371,7 +371,7 @@ impl ReplicaLoop {
         let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
         self.tell_protocol(MessageFromReplica::Members {
-            cluster: StoredCluster::of(members),
+            cluster: StoredMemberList::of(members),
             removed,
             index: machine.applied().index,
         });
@@ -405,28 +405,28 @@ struct HousekeepingDriver<'a> {
     outputs: &'a ReplicaOutputs,
     streams: &'a Streams,
     waiting: &'a mut PendingRequests,
-    step_budget: &'a mut StepBudget,
+    step_budget: &'a mut BackgroundWorkBudget,
 }
 
-impl Driver<DataValues> for HousekeepingDriver<'_> {
-    fn carry_out(&mut self, machine: &Machine, task: HousekeepingTask) {
+impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
+    fn carry_out(&mut self, machine: &Machine, task: HousekeepingEffect) {
         // A disk thread that is gone has said why, or is about to.
         match task {
-            HousekeepingTask::Reply(stream, response) => self.streams.tell(stream, StreamMessage::Answer(response)),
-            HousekeepingTask::Tell(stream, response) => self.streams.tell(stream, StreamMessage::News(response)),
-            HousekeepingTask::Answer(token, answer) => self.waiting.answer(token, answer),
-            HousekeepingTask::Read(file, want) => {
+            HousekeepingEffect::Reply(stream, response) => self.streams.tell(stream, MessageToWatchStream::Answer(response)),
+            HousekeepingEffect::Tell(stream, response) => self.streams.tell(stream, MessageToWatchStream::News(response)),
+            HousekeepingEffect::Answer(token, answer) => self.waiting.answer(token, answer),
+            HousekeepingEffect::Read(file, want) => {
                 let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().pages(), want });
             }
-            HousekeepingTask::Hash(file, mut job) => {
+            HousekeepingEffect::Hash(file, mut job) => {
                 let (view, events) = (machine.read_view(), self.outputs.disk.clone());
                 let hashed = self.outputs.workers.background.run(move || {
                     let hash = job.run(&view);
-                    let _ = events.send(DiskEvent::Data(DataEvent::Hashed(file, Box::new(job), hash)));
+                    let _ = events.send(DiskThreadsEvent::Data(DataEvent::Hashed(file, Box::new(job), hash)));
                 });
                 spawn(self.outputs.panic_watch.task(hashed));
             }
-            HousekeepingTask::Flush(file, flush) => {
+            HousekeepingEffect::Flush(file, flush) => {
                 let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush });
             }
         }
@@ -440,7 +440,7 @@ impl Driver<DataValues> for HousekeepingDriver<'_> {
         self.step_budget.on_steps(steps);
     }
 
-    fn is_waited_for(&self, token: Token) -> bool {
+    fn is_waited_for(&self, token: RequestToken) -> bool {
         self.waiting.is_there(token)
     }
 }

@@ -32,13 +32,13 @@ use etcd::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd::codec;
 use etcd::url::Url;
 use go_file::{GoFile, checksum};
-use keyspace::{Member, Values};
-use scratch::TemporaryFolder;
+use keyspace::{Member, ValueStore};
+use scratch::RestoreStagingFolder;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use storage::{
-    BirthsFile, DataError, DataOptions, Disk, Fault, Folders, Identity, KeyspaceStore, LogOptions, OpenError, OpenedKeyspace,
-    ReceiveError, duplicate, duplicate_without_log, is_log_folder, open_keyspace,
+    BirthsFile, BlankOrKeyspaceFolder, DataError, DataMemoryLimits, Disk, Fault, Folders, Identity, LogOptions, OpenError,
+    OpenedMemberFolder, ReceiveError, duplicate, duplicate_without_log, is_log_folder, open_keyspace,
 };
 
 /// How many bytes of the log are read at a time, and how many changes wait in memory for the disk.
@@ -63,7 +63,7 @@ pub struct RestoreOptions {
 
 /// A summary of one copied folder.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct FolderCopySummary {
+pub struct InputFolderSummary {
     /// Where it is.
     pub copy: PathBuf,
     /// Whose folder it was.
@@ -82,7 +82,7 @@ pub enum RestoredFrom {
     /// Copies of members' folders.
     Copies {
         /// What was found, in the order in which the copies were given.
-        found: Vec<FolderCopySummary>,
+        found: Vec<InputFolderSummary>,
         /// Which of them was taken.
         taken: usize,
         /// The members that voted in the old cluster.
@@ -149,7 +149,7 @@ pub enum RestoreFault {
     Nobody(PathBuf),
     /// Copies of several clusters.
     #[error("{} is of cluster {:x}, but {} is of cluster {:x}; give copies of one cluster", .0.copy.display(), .0.identity.cluster(), .1.copy.display(), .1.identity.cluster())]
-    Clusters(Box<FolderCopySummary>, Box<FolderCopySummary>),
+    Clusters(Box<InputFolderSummary>, Box<InputFolderSummary>),
     /// Copies of two histories of one cluster.
     #[error("{} and {} are of two histories of one cluster, which was founded anew after disks were lost: the disk of member {} is {} as the first knows it, and {} as the second does; give copies of one history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
     Histories(PathBuf, PathBuf, BirthMismatch),
@@ -216,7 +216,7 @@ impl From<Fault> for RestoreFault {
 pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreFault> {
     // Before anything is copied: a wrong name is found at once.
     who_am_i(&order.member, &bootstrap(&order.member.initial_cluster, &order.member.initial_cluster_token))?;
-    let scratch = TemporaryFolder::within(&order.member.data_dir)?;
+    let scratch = RestoreStagingFolder::within(&order.member.data_dir)?;
     let RecoveredState { mut machine, origin, from } = match &order.copies[..] {
         [file] if file.is_file() => RecoveredState::of_snapshot(file, order.skip_hash_check, &scratch)?,
         copies => RecoveredState::of_copies(copies, order.without_logs, &scratch)?,
@@ -256,20 +256,20 @@ struct RecoveredState {
 }
 
 impl RecoveredState {
-    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &TemporaryFolder) -> Result<RecoveredState, RestoreFault> {
+    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
         if let Some(file) = copies.iter().find(|copy| copy.is_file()) {
             return Err(RestoreFault::Mixed(file.clone()));
         }
         let (found, taken, store) = furthest(copies, without_logs, scratch)?;
-        let KeyspaceStore { recovered, log, mut machine, .. } = store;
+        let OpenedMemberFolder { recovered, log, mut machine, .. } = store;
         catch_up(&mut machine, &log.reader(), recovered.last, &found[taken].copy)?;
         let voters = machine.members().filter(|member| !member.is_learner).map(|member| NodeId(member.id)).collect();
-        let FolderCopySummary { identity, last, .. } = found[taken];
+        let InputFolderSummary { identity, last, .. } = found[taken];
         let origin = format!("cluster {:x} after entry {last}", identity.cluster());
         Ok(RecoveredState { machine, origin, from: RestoredFrom::Copies { found, taken, voters } })
     }
 
-    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &TemporaryFolder) -> Result<RecoveredState, RestoreFault> {
+    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
         let mut file = GoFile::open(path)?;
         file.keeps_raises = false;
         let sha256 = checksum(path, skip_hash_check)?;
@@ -292,19 +292,19 @@ impl RecoveredState {
     }
 }
 
-fn open(folders: impl Into<Folders>) -> Result<OpenedKeyspace, OpenError> {
-    open_keyspace(folders, LogOptions::default(), DataOptions::default())
+fn open(folders: impl Into<Folders>) -> Result<BlankOrKeyspaceFolder, OpenError> {
+    open_keyspace(folders, LogOptions::default(), DataMemoryLimits::default())
 }
 
 /// Opens all copies and keeps the one whose log goes furthest open.
 fn furthest(
     copies: &[PathBuf],
     without_logs: bool,
-    scratch: &TemporaryFolder,
-) -> Result<(Vec<FolderCopySummary>, usize, KeyspaceStore), RestoreFault> {
+    scratch: &RestoreStagingFolder,
+) -> Result<(Vec<InputFolderSummary>, usize, OpenedMemberFolder), RestoreFault> {
     let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_log_folder(copy));
-    let mut found: Vec<FolderCopySummary> = Vec::new();
-    let mut best: Option<(usize, KeyspaceStore)> = None;
+    let mut found: Vec<InputFolderSummary> = Vec::new();
+    let mut best: Option<(usize, OpenedMemberFolder)> = None;
     for (number, copy) in copies.iter().enumerate() {
         let to = scratch.path(&number.to_string());
         let (folders, without_log) = match duplicate(copy, &logs, &to) {
@@ -316,11 +316,11 @@ fn furthest(
         };
         let folders = folders.map_err(RestoreFault::Copy)?;
         let births = BirthsFile::read(&folders.data).map_err(RestoreFault::Copy)?.unwrap_or_default();
-        let OpenedKeyspace::Member(store) = open(folders).map_err(RestoreFault::Copy)? else {
+        let BlankOrKeyspaceFolder::Member(store) = open(folders).map_err(RestoreFault::Copy)? else {
             return Err(RestoreFault::Nobody(copy.clone()));
         };
         let this =
-            FolderCopySummary { copy: copy.clone(), identity: store.identity, last: store.log.last(), births, without_log };
+            InputFolderSummary { copy: copy.clone(), identity: store.identity, last: store.log.last(), births, without_log };
         if let Some(other) = found.iter().find(|other| other.identity.cluster() != this.identity.cluster()) {
             return Err(RestoreFault::Clusters(Box::new(this), Box::new(other.clone())));
         }
@@ -397,7 +397,7 @@ fn make<E: Into<RestoreFault>>(
     promise: Promise,
     mut next: impl FnMut() -> Result<Option<Bytes>, E>,
 ) -> Result<Result<Machine, ReceiveError>, RestoreFault> {
-    let OpenedKeyspace::Blank(blank) = open(Disk::private(folder)).map_err(RestoreFault::Copy)? else {
+    let BlankOrKeyspaceFolder::Blank(blank) = open(Disk::private(folder)).map_err(RestoreFault::Copy)? else {
         panic!("nobody is in a folder that was just made")
     };
     let mut failed = None;
@@ -407,6 +407,6 @@ fn make<E: Into<RestoreFault>>(
             None
         })
     });
-    let made = blank.restore_keyspace(identity, promise, &mut pieces, DataOptions::default());
+    let made = blank.restore_keyspace(identity, promise, &mut pieces, DataMemoryLimits::default());
     failed.map_or(Ok(made), |error| Err(error.into()))
 }

@@ -9,14 +9,14 @@ const IDLE: Duration = Duration::from_millis(4);
 
 /// Learns how long a step takes on this machine.
 #[derive(Debug)]
-pub(crate) struct StepBudget {
+pub(crate) struct BackgroundWorkBudget {
     step: Duration,
     began: Instant,
 }
 
-impl StepBudget {
-    pub(crate) fn new() -> StepBudget {
-        StepBudget { step: BUSY / 8, began: Instant::now() }
+impl BackgroundWorkBudget {
+    pub(crate) fn new() -> BackgroundWorkBudget {
+        BackgroundWorkBudget { step: BUSY / 8, began: Instant::now() }
     }
 
     /// How many steps a turn has room for that begins now.
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn a_machine_on_which_steps_take_long_takes_few_at_a_time() {
-        let mut step_budget = StepBudget::new();
+        let mut step_budget = BackgroundWorkBudget::new();
         let first = step_budget.steps(true);
         step_budget.learn(1, 2 * BUSY);
         assert_eq!((step_budget.steps(true), step_budget.steps(false)), (1, 4));

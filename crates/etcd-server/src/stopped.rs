@@ -8,8 +8,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use storage::{
-    DataOptions, Disk, Folders, KeyspaceStore, LOG_MARKER, LogFolder, LogOptions, MARKER, OpenError, OpenedKeyspace,
-    open_keyspace,
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, LOG_MARKER, LogOptions, MARKER, OpenError,
+    OpenedMemberFolder, open_keyspace,
 };
 
 /// An error from opening a stopped member's folder.
@@ -57,7 +57,7 @@ pub enum OpenStoppedMemberError {
 }
 
 /// Opens it, and keeps the member from starting meanwhile. Leaves the log where it is.
-pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(KeyspaceStore, Disk), OpenStoppedMemberError> {
+pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMemberFolder, Disk), OpenStoppedMemberError> {
     let nobody = || OpenStoppedMemberError::Nobody(data_dir.to_owned());
     let found = fs::canonicalize(data_dir).and_then(|folder| Ok((fs::metadata(folder.join(MARKER))?.uid(), folder)));
     let (owner, folder) = found.map_err(|source| match source.kind() {
@@ -70,9 +70,9 @@ pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(KeyspaceS
         return Err(OpenStoppedMemberError::NoLog(log.to_owned()));
     }
     let data = Disk::private(&folder);
-    let log = wal_dir.map(|folder| LogFolder { disk: Disk::private(folder), draw: unforeseen });
-    match open_keyspace(Folders { data: data.clone(), log }, LogOptions::default(), DataOptions::default()) {
-        Ok(OpenedKeyspace::Member(store)) => Ok((*store, data)),
+    let log = wal_dir.map(|folder| ConfiguredLogFolder { disk: Disk::private(folder), draw: unforeseen });
+    match open_keyspace(Folders { data: data.clone(), log }, LogOptions::default(), DataMemoryLimits::default()) {
+        Ok(BlankOrKeyspaceFolder::Member(store)) => Ok((*store, data)),
         Ok(_) => Err(nobody()),
         Err(OpenError::LogApart { log, .. }) => Err(OpenStoppedMemberError::LogApart { folder, log }),
         Err(error) => Err(StartError::from(error).into()),

@@ -17,12 +17,12 @@ use super::stopped::{self, OpenStoppedMemberError};
 use bolt::Writer;
 use consensus::{Position, Promise};
 use etcd::v2_store;
-use etcd::wal::{FIRST_SEGMENT, Record, WalWriter};
+use etcd::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use storage::{Identity, KeyspaceStore, MARKER};
+use storage::{Identity, MARKER, OpenedMemberFolder};
 
 /// Go etcd's folder, and where it is made.
 const GO: &str = "member";
@@ -93,7 +93,7 @@ pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, 
 }
 
 /// Makes a Go member's folder, durably.
-fn make(store: &KeyspaceStore, folder: &Path) -> Result<(), FolderConversionError> {
+fn make(store: &OpenedMemberFolder, folder: &Path) -> Result<(), FolderConversionError> {
     let (snap, wal) = (folder.join("snap"), folder.join("wal"));
     [&snap, &wal].into_iter().try_for_each(|folder| create(folder))?;
 
@@ -115,10 +115,10 @@ fn make(store: &KeyspaceStore, folder: &Path) -> Result<(), FolderConversionErro
     [&snap, &wal, folder].into_iter().try_for_each(sync)
 }
 
-fn write_log<W: Write>(store: &KeyspaceStore, applied: Position, out: W, path: &Path) -> Result<W, FolderConversionError> {
+fn write_log<W: Write>(store: &OpenedMemberFolder, applied: Position, out: W, path: &Path) -> Result<W, FolderConversionError> {
     let written = |result: io::Result<_>| result.map_err(disk("write", path));
     let identity: Identity = store.identity;
-    let mut log = WalWriter::new(out, identity.member(), identity.cluster()).map_err(disk("write", path))?;
+    let mut log = WalSegmentWriter::new(out, identity.member(), identity.cluster()).map_err(disk("write", path))?;
     if applied != Position::ZERO {
         written(log.write(&Record::Snapshot(applied)))?;
     }
@@ -169,16 +169,16 @@ fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConv
 mod tests {
     use super::*;
     use consensus::NodeId;
-    use storage::{DataOptions, Disk, LogOptions, OpenedKeyspace, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, LogOptions, open_keyspace};
 
     #[test]
     fn what_a_crash_interrupted_is_ended() {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path();
-        let open = || open_keyspace(Disk::private(folder), LogOptions::default(), DataOptions::default());
-        let Ok(OpenedKeyspace::Blank(blank)) = open() else { panic!("a blank folder") };
+        let open = || open_keyspace(Disk::private(folder), LogOptions::default(), DataMemoryLimits::default());
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open() else { panic!("a blank folder") };
         let identity = Identity::of(1, NodeId(2));
-        drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataOptions::default()).unwrap());
+        drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap());
         let aside = give_to_etcd(folder, None).unwrap();
 
         // As if ours had only begun to move.

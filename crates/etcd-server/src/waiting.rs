@@ -4,7 +4,7 @@ use super::handle::RequestOutcome;
 use super::metrics::Metrics;
 use super::unread::{AnswerReservation, UnreadAnswers};
 use keyspace::Answer;
-use replica::{Refusal, Token};
+use replica::{Refusal, RequestToken};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 /// All pending requests.
 pub(crate) struct PendingRequests {
-    requests: HashMap<Token, PendingRequest>,
+    requests: HashMap<RequestToken, PendingRequest>,
     /// Answers of this turn.
     made: Vec<(oneshot::Sender<RequestOutcome>, RequestOutcome)>,
     last: u64,
@@ -23,12 +23,12 @@ pub(crate) struct PendingRequests {
 struct PendingRequest {
     answer: oneshot::Sender<RequestOutcome>,
     held: AnswerReservation,
-    by: AnswerSource,
+    by: RequestKindForMetrics,
 }
 
 /// The source of an answer, for metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum AnswerSource {
+pub(crate) enum RequestKindForMetrics {
     /// The log takes it.
     Log,
     /// The quorum confirms it.
@@ -45,27 +45,32 @@ impl PendingRequests {
     }
 
     /// Registers a pending request and returns a unique token for it.
-    pub(crate) fn add(&mut self, answer: oneshot::Sender<RequestOutcome>, held: AnswerReservation, by: AnswerSource) -> Token {
+    pub(crate) fn add(
+        &mut self,
+        answer: oneshot::Sender<RequestOutcome>,
+        held: AnswerReservation,
+        by: RequestKindForMetrics,
+    ) -> RequestToken {
         self.last += 1;
-        let token = Token(self.last);
+        let token = RequestToken(self.last);
         self.requests.insert(token, PendingRequest { answer, held, by });
         token
     }
 
     /// Whether the client is still there.
-    pub(crate) fn is_there(&self, token: Token) -> bool {
+    pub(crate) fn is_there(&self, token: RequestToken) -> bool {
         self.requests.get(&token).is_some_and(|request| !request.answer.is_closed())
     }
 
     /// The answer waits for [`PendingRequests::release`].
-    pub(crate) fn answer(&mut self, token: Token, outcome: RequestOutcome) {
+    pub(crate) fn answer(&mut self, token: RequestToken, outcome: RequestOutcome) {
         let Some(PendingRequest { answer, held, by }) = self.requests.remove(&token) else { return };
         match (&outcome, by) {
-            (RequestOutcome::Refused(_), AnswerSource::Log) => self.metrics.proposal_failed(),
-            (RequestOutcome::Refused(refusal), AnswerSource::Quorum) => {
+            (RequestOutcome::Refused(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
+            (RequestOutcome::Refused(refusal), RequestKindForMetrics::Quorum) => {
                 self.metrics.read_failed(matches!(refusal, Refusal::TimedOut | Refusal::ConnectionLost));
             }
-            (RequestOutcome::Read(_, Ok(Answer::HashKv(_))), AnswerSource::Checksum(asked)) => {
+            (RequestOutcome::Read(_, Ok(Answer::HashKv(_))), RequestKindForMetrics::Checksum(asked)) => {
                 self.metrics.hashed(asked.elapsed())
             }
             _ => {}

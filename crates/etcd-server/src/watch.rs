@@ -31,7 +31,7 @@ pub(crate) enum WatchCommand {
         /// Its id.
         stream: StreamId,
         /// The channel for messages to the stream.
-        said: mpsc::UnboundedSender<StreamMessage>,
+        said: mpsc::UnboundedSender<MessageToWatchStream>,
         /// Its place in the queue.
         _place: BudgetShare,
     },
@@ -43,7 +43,7 @@ pub(crate) enum WatchCommand {
 
 /// A message from the member to a watch stream.
 #[derive(Debug)]
-pub(crate) enum StreamMessage {
+pub(crate) enum MessageToWatchStream {
     /// The answer to a request; some have none.
     Answer(Option<WatchResponse>),
     /// Something that happened.
@@ -66,7 +66,7 @@ impl WatchHandle {
     }
 
     /// Opens a stream.
-    pub(crate) fn open(&self, place: BudgetShare) -> (StreamId, mpsc::UnboundedReceiver<StreamMessage>) {
+    pub(crate) fn open(&self, place: BudgetShare) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
         let stream = StreamId(self.last.fetch_add(1, Ordering::Relaxed) + 1);
         let (said, hears) = mpsc::unbounded_channel();
         self.tell(WatchCommand::Open { stream, said, _place: place });

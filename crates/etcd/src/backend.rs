@@ -20,7 +20,7 @@
 pub(crate) mod auth;
 mod contents;
 
-pub use contents::{BackendMetadata, UnknownRow, key_row};
+pub use contents::{BackendStateWithoutKeys, UnknownRow, key_row};
 
 use crate::buckets::{ConfState, alarm, number};
 use crate::json::{self, Member};
@@ -31,18 +31,18 @@ pub const KEYS: &str = "key";
 
 /// A bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct BucketContents {
+pub struct EncodedBucket {
     /// Its name.
     pub name: &'static str,
     /// Keys and values, in order.
     pub rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-impl BucketContents {
-    fn new(name: &'static str, rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> BucketContents {
+impl EncodedBucket {
+    fn new(name: &'static str, rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> EncodedBucket {
         let mut rows: Vec<_> = rows.into_iter().collect();
         rows.sort_unstable();
-        BucketContents { name, rows }
+        EncodedBucket { name, rows }
     }
 }
 
@@ -51,15 +51,15 @@ fn big(number: u64) -> Vec<u8> {
 }
 
 /// The buckets before the keys, in order.
-pub fn before_keys(head: &SnapshotHead) -> [BucketContents; 5] {
+pub fn before_keys(head: &SnapshotHead) -> [EncodedBucket; 5] {
     let version = head.cluster_version.iter().map(|version| (b"clusterVersion".to_vec(), version.clone().into_bytes()));
     let [auth, roles, users] = auth::buckets(&head.auth);
-    let alarms = BucketContents::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
-    [alarms, auth, roles, users, BucketContents::new("cluster", version)]
+    let alarms = EncodedBucket::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
+    [alarms, auth, roles, users, EncodedBucket::new("cluster", version)]
 }
 
 /// The buckets behind them, in order.
-pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [BucketContents; 4] {
+pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [EncodedBucket; 4] {
     let member = |member: &keyspace::Member| {
         (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
     };
@@ -74,13 +74,13 @@ pub fn behind_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)]) -> [Bucket
         meta.extend([&b"finishedCompactRev"[..], b"scheduledCompactRev"].map(|key| (key.to_vec(), revision.clone())));
     }
     [
-        BucketContents::new("lease", leases.iter().map(|&(id, terms)| (big(id.cast_unsigned()), lease(id, terms)))),
-        BucketContents::new("members", head.members.iter().map(member)),
-        BucketContents::new(
+        EncodedBucket::new("lease", leases.iter().map(|&(id, terms)| (big(id.cast_unsigned()), lease(id, terms)))),
+        EncodedBucket::new("members", head.members.iter().map(member)),
+        EncodedBucket::new(
             "members_removed",
             head.removed.iter().map(|id| (format!("{id:x}").into_bytes(), b"removed".to_vec())),
         ),
-        BucketContents::new("meta", meta),
+        EncodedBucket::new("meta", meta),
     ]
 }
 

@@ -44,7 +44,7 @@ pub struct Bootstrap {
 
 /// An error in `--initial-cluster`.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
-pub enum ClusterError {
+pub enum InitialClusterError {
     /// Nobody.
     #[error("names no member; write name=http://host:port, separated by commas")]
     Empty,
@@ -73,22 +73,22 @@ pub enum ClusterError {
 
 /// The members that a text like `m1=http://a:2380,m2=http://b:2380` names, by name. A member with several URLs is named several
 /// times.
-pub fn parse_initial_cluster(text: &str) -> Result<Vec<MemberSpec>, ClusterError> {
+pub fn parse_initial_cluster(text: &str) -> Result<Vec<MemberSpec>, InitialClusterError> {
     let mut members: SmallMap<String, Vec<Url>> = SmallMap::new();
     let mut owners: SmallMap<String, String> = SmallMap::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let (name, url) = part.split_once('=').ok_or_else(|| ClusterError::NameMissing(part.into()))?;
+        let (name, url) = part.split_once('=').ok_or_else(|| InitialClusterError::NameMissing(part.into()))?;
         if name.is_empty() {
-            return Err(ClusterError::NameMissing(part.into()));
+            return Err(InitialClusterError::NameMissing(part.into()));
         }
-        let url = Url::parse(url).map_err(|source| ClusterError::Url { name: name.into(), source })?;
+        let url = Url::parse(url).map_err(|source| InitialClusterError::Url { name: name.into(), source })?;
         if let Some(first) = owners.insert(url.as_str().into(), name.into()) {
-            return Err(ClusterError::Duplicate { url: url.to_string(), first, second: name.into() });
+            return Err(InitialClusterError::Duplicate { url: url.to_string(), first, second: name.into() });
         }
         members.get_or_default(name.into()).push(url);
     }
     if members.is_empty() {
-        return Err(ClusterError::Empty);
+        return Err(InitialClusterError::Empty);
     }
     let specs = members.into_iter().map(|(name, mut peer_urls)| {
         peer_urls.sort();

@@ -9,7 +9,7 @@
 //! It holds while the members are those who founded the cluster: etcd 3.5.1 to 3.5.19 keep of a
 //! member whatever was written first, and of one that was added that is less than what is known of it later.
 
-use crate::backend::{BucketContents, auth};
+use crate::backend::{EncodedBucket, auth};
 use crate::json::{self, Member};
 use keyspace::{Alarm, AlarmKind, AuthStore, MembersAnswer};
 use serde::Serialize;
@@ -42,7 +42,7 @@ pub fn before_keys(alarms: &[Alarm], users_and_roles: &AuthStore, cluster_versio
     let mut rows: Vec<Vec<u8>> = alarms.iter().map(alarm).collect();
     rows.sort_unstable();
     bytes.extend(rows.concat());
-    for BucketContents { name, rows } in auth::buckets(users_and_roles) {
+    for EncodedBucket { name, rows } in auth::buckets(users_and_roles) {
         bytes.extend(name.as_bytes());
         rows.into_iter().for_each(|(key, value)| bytes.extend([key, value].concat()));
     }

@@ -63,7 +63,7 @@ impl ConfChange {
         let change = match kind {
             REMOVE_NODE => MemberChange::Remove { id: node },
             ADD_NODE | ADD_LEARNER_NODE | UPDATE_NODE => {
-                let context: Context = json::from_slice("a changed member", conf_change.context())?;
+                let context: DecodedChangeContext = json::from_slice("a changed member", conf_change.context())?;
                 if context.member.id != node {
                     return Err(Malformed::OtherMember { node, context: context.member.id });
                 }
@@ -77,7 +77,7 @@ impl ConfChange {
 
 /// The context of a change: the member, and whether the change is only a promotion.
 #[derive(Deserialize)]
-struct Context {
+struct DecodedChangeContext {
     #[serde(flatten)]
     member: Member,
     #[serde(rename = "isPromote", default)]
@@ -95,9 +95,9 @@ struct AdditionContext {
     becomes_voter: bool,
 }
 
-impl Context {
+impl DecodedChangeContext {
     fn change(self, kind: u32) -> MemberChange {
-        let Context { member: Member { id, name, peer_urls, client_urls, is_learner }, becomes_voter, .. } = self;
+        let DecodedChangeContext { member: Member { id, name, peer_urls, client_urls, is_learner }, becomes_voter, .. } = self;
         let becomes_voter = is_learner && becomes_voter;
         match kind {
             UPDATE_NODE => MemberChange::Update { id, peer_urls, is_learner },

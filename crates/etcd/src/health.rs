@@ -22,7 +22,7 @@ pub const NON_LEARNER: &str = "non_learner";
 
 /// An answer over plain HTTP.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct HealthHttpResponse {
     /// The HTTP status: 200, or 503 when something is wrong.
     pub status: u16,
     /// The body.
@@ -39,14 +39,18 @@ pub struct CheckOutcome {
 }
 
 /// The answer to `/health`.
-pub fn health(health: &Health) -> Answer {
+pub fn health(health: &Health) -> HealthHttpResponse {
     let body = json::to_string(health);
     // Go's http.Error ends its body with a newline.
-    if health.health == "true" { Answer { status: 200, body } } else { Answer { status: 503, body: body + "\n" } }
+    if health.health == "true" {
+        HealthHttpResponse { status: 200, body }
+    } else {
+        HealthHttpResponse { status: 503, body: body + "\n" }
+    }
 }
 
 /// The answer to `/livez` and `/readyz`, or to one check of theirs. Checks are listed if `verbose`, and whenever one failed.
-pub fn report(checks: &[CheckOutcome], verbose: bool) -> Answer {
+pub fn report(checks: &[CheckOutcome], verbose: bool) -> HealthHttpResponse {
     let mut lines = String::new();
     for CheckOutcome { name, failure } in checks {
         let written = match failure {
@@ -56,10 +60,10 @@ pub fn report(checks: &[CheckOutcome], verbose: bool) -> Answer {
         written.expect("a String takes everything");
     }
     if checks.iter().any(|check| check.failure.is_some()) {
-        return Answer { status: 503, body: lines + "\n" };
+        return HealthHttpResponse { status: 503, body: lines + "\n" };
     }
     let listed = if verbose { lines } else { String::new() };
-    Answer { status: 200, body: listed + "ok\n" }
+    HealthHttpResponse { status: 200, body: listed + "ok\n" }
 }
 
 #[cfg(test)]
@@ -78,11 +82,11 @@ mod tests {
     fn checks_are_listed_when_asked_for_and_when_one_fails() {
         let mut checks =
             vec![CheckOutcome { name: DATA_CORRUPTION, failure: None }, CheckOutcome { name: LINEARIZABLE_READ, failure: None }];
-        assert_eq!(report(&checks, false), Answer { status: 200, body: "ok\n".into() });
+        assert_eq!(report(&checks, false), HealthHttpResponse { status: 200, body: "ok\n".into() });
         let body = "[+]data_corruption ok\n[+]linearizable_read ok\nok\n".into();
-        assert_eq!(report(&checks, true), Answer { status: 200, body });
+        assert_eq!(report(&checks, true), HealthHttpResponse { status: 200, body });
         checks[1].failure = Some("etcdserver: request timed out".into());
         let body = "[+]data_corruption ok\n[-]linearizable_read failed: etcdserver: request timed out\n\n".into();
-        assert_eq!(report(&checks, false), Answer { status: 503, body });
+        assert_eq!(report(&checks, false), HealthHttpResponse { status: 503, body });
     }
 }

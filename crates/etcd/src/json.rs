@@ -75,7 +75,7 @@ impl Health {
 
 /// The answer to `/raft/probing`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Probe {
+pub struct PeerProbeResponse {
     /// Always.
     #[serde(rename = "OK")]
     pub ok: bool,
@@ -226,7 +226,7 @@ mod tests {
         let first = r#"{"header":{"revision":1},"hash":1084519789,"compact_revision":-1}"#;
         assert_eq!(from_slice::<HashKvAnswer>("a checksum", first.as_bytes()).map(|answer| answer.compact_revision), Ok(-1));
         assert_eq!(to_string(&HashKvQuestion { revision: 0 }), "{}");
-        let probe = Probe { ok: true, now: rfc3339(Duration::new(1_700_000_000, 120_000_000)) };
+        let probe = PeerProbeResponse { ok: true, now: rfc3339(Duration::new(1_700_000_000, 120_000_000)) };
         assert_eq!(to_string(&probe), r#"{"OK":true,"Now":"2023-11-14T22:13:20.12Z"}"#);
     }
 

@@ -6,8 +6,8 @@
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use keyspace::{
-    CompactRequest, Compare, DeleteRangeAnswer, DeleteRangeRequest, KeyValue, Op, OpAnswer, Operand, PutAnswer, PutRequest,
-    RangeAnswer, RangeRequest, Relation, SortOrder, SortTarget, TxnAnswer, TxnRequest,
+    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, DeleteRangeRequest, KeyValue, Op,
+    OpAnswer, PutAnswer, PutRequest, RangeAnswer, RangeRequest, SortOrder, SortTarget, TxnAnswer, TxnRequest,
 };
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::range_request;
@@ -16,7 +16,7 @@ use pb::response_op::Response;
 
 /// The fields of every response header, apart from the revision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Header {
+pub struct ResponseHeaderWithoutRevision {
     /// The cluster.
     pub cluster_id: u64,
     /// The member that answers.
@@ -25,36 +25,36 @@ pub struct Header {
     pub raft_term: u64,
 }
 
-impl Header {
+impl ResponseHeaderWithoutRevision {
     /// The header of an answer as of `revision`.
     pub fn at(self, revision: i64) -> pb::ResponseHeader {
-        let Header { cluster_id, member_id, raft_term } = self;
+        let ResponseHeaderWithoutRevision { cluster_id, member_id, raft_term } = self;
         pb::ResponseHeader { cluster_id, member_id, revision, raft_term }
     }
 }
 
 /// The answer to a range.
-pub fn range_response(header: Header, answer: RangeAnswer) -> pb::RangeResponse {
+pub fn range_response(header: ResponseHeaderWithoutRevision, answer: RangeAnswer) -> pb::RangeResponse {
     range_answer(header.at(answer.revision), answer)
 }
 
 /// The answer to a put.
-pub fn put_response(header: Header, answer: PutAnswer) -> pb::PutResponse {
+pub fn put_response(header: ResponseHeaderWithoutRevision, answer: PutAnswer) -> pb::PutResponse {
     put_answer(header.at(answer.revision), answer)
 }
 
 /// The answer to a delete.
-pub fn delete_range_response(header: Header, answer: DeleteRangeAnswer) -> pb::DeleteRangeResponse {
+pub fn delete_range_response(header: ResponseHeaderWithoutRevision, answer: DeleteRangeAnswer) -> pb::DeleteRangeResponse {
     delete_range_answer(header.at(answer.revision), answer)
 }
 
 /// The answer to a transaction.
-pub fn txn_response(header: Header, answer: TxnAnswer) -> pb::TxnResponse {
+pub fn txn_response(header: ResponseHeaderWithoutRevision, answer: TxnAnswer) -> pb::TxnResponse {
     txn_answer(header.at(answer.revision), answer)
 }
 
 /// The answer to a compaction.
-pub fn compaction_response(header: Header, revision: i64) -> pb::CompactionResponse {
+pub fn compaction_response(header: ResponseHeaderWithoutRevision, revision: i64) -> pb::CompactionResponse {
     pb::CompactionResponse { header: Some(header.at(revision)) }
 }
 
@@ -264,11 +264,11 @@ impl From<&Op> for pb::RequestOp {
 impl From<pb::Compare> for Compare {
     fn from(compare: pb::Compare) -> Self {
         let relation = match CompareResult::try_from(compare.result) {
-            Ok(CompareResult::Equal) => Relation::Equal,
-            Ok(CompareResult::Greater) => Relation::Greater,
-            Ok(CompareResult::Less) => Relation::Less,
-            Ok(CompareResult::NotEqual) => Relation::NotEqual,
-            Err(_) => Relation::Undefined(compare.result),
+            Ok(CompareResult::Equal) => CompareOperator::Equal,
+            Ok(CompareResult::Greater) => CompareOperator::Greater,
+            Ok(CompareResult::Less) => CompareOperator::Less,
+            Ok(CompareResult::NotEqual) => CompareOperator::NotEqual,
+            Err(_) => CompareOperator::Undefined(compare.result),
         };
         Compare {
             relation,
@@ -280,38 +280,40 @@ impl From<pb::Compare> for Compare {
 }
 
 /// What to compare with. The target decides: an operand that belongs to another target counts as absent, hence zero.
-fn operand(target: i32, union: Option<TargetUnion>) -> Operand {
+fn operand(target: i32, union: Option<TargetUnion>) -> CompareFieldAndValue {
     match (CompareTarget::try_from(target), union) {
-        (Ok(CompareTarget::Version), Some(TargetUnion::Version(version))) => Operand::Version(version),
-        (Ok(CompareTarget::Version), _) => Operand::Version(0),
-        (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(revision))) => Operand::Create(revision),
-        (Ok(CompareTarget::Create), _) => Operand::Create(0),
-        (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision))) => Operand::Mod(revision),
-        (Ok(CompareTarget::Mod), _) => Operand::Mod(0),
-        (Ok(CompareTarget::Value), Some(TargetUnion::Value(value))) => Operand::Value(value),
-        (Ok(CompareTarget::Value), _) => Operand::Value(bytes::Bytes::new()),
-        (Ok(CompareTarget::Lease), Some(TargetUnion::Lease(lease))) => Operand::Lease(lease),
-        (Ok(CompareTarget::Lease), _) => Operand::Lease(0),
-        (Err(_), _) => Operand::Undefined(target),
+        (Ok(CompareTarget::Version), Some(TargetUnion::Version(version))) => CompareFieldAndValue::Version(version),
+        (Ok(CompareTarget::Version), _) => CompareFieldAndValue::Version(0),
+        (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(revision))) => CompareFieldAndValue::Create(revision),
+        (Ok(CompareTarget::Create), _) => CompareFieldAndValue::Create(0),
+        (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision))) => CompareFieldAndValue::Mod(revision),
+        (Ok(CompareTarget::Mod), _) => CompareFieldAndValue::Mod(0),
+        (Ok(CompareTarget::Value), Some(TargetUnion::Value(value))) => CompareFieldAndValue::Value(value),
+        (Ok(CompareTarget::Value), _) => CompareFieldAndValue::Value(bytes::Bytes::new()),
+        (Ok(CompareTarget::Lease), Some(TargetUnion::Lease(lease))) => CompareFieldAndValue::Lease(lease),
+        (Ok(CompareTarget::Lease), _) => CompareFieldAndValue::Lease(0),
+        (Err(_), _) => CompareFieldAndValue::Undefined(target),
     }
 }
 
 impl From<&Compare> for pb::Compare {
     fn from(compare: &Compare) -> Self {
         let (target, target_union) = match &compare.operand {
-            Operand::Version(version) => (CompareTarget::Version.into(), Some(TargetUnion::Version(*version))),
-            Operand::Create(revision) => (CompareTarget::Create.into(), Some(TargetUnion::CreateRevision(*revision))),
-            Operand::Mod(revision) => (CompareTarget::Mod.into(), Some(TargetUnion::ModRevision(*revision))),
-            Operand::Value(value) => (CompareTarget::Value.into(), Some(TargetUnion::Value(value.clone()))),
-            Operand::Lease(lease) => (CompareTarget::Lease.into(), Some(TargetUnion::Lease(*lease))),
-            Operand::Undefined(number) => (*number, None),
+            CompareFieldAndValue::Version(version) => (CompareTarget::Version.into(), Some(TargetUnion::Version(*version))),
+            CompareFieldAndValue::Create(revision) => {
+                (CompareTarget::Create.into(), Some(TargetUnion::CreateRevision(*revision)))
+            }
+            CompareFieldAndValue::Mod(revision) => (CompareTarget::Mod.into(), Some(TargetUnion::ModRevision(*revision))),
+            CompareFieldAndValue::Value(value) => (CompareTarget::Value.into(), Some(TargetUnion::Value(value.clone()))),
+            CompareFieldAndValue::Lease(lease) => (CompareTarget::Lease.into(), Some(TargetUnion::Lease(*lease))),
+            CompareFieldAndValue::Undefined(number) => (*number, None),
         };
         let result = match compare.relation {
-            Relation::Equal => CompareResult::Equal.into(),
-            Relation::Greater => CompareResult::Greater.into(),
-            Relation::Less => CompareResult::Less.into(),
-            Relation::NotEqual => CompareResult::NotEqual.into(),
-            Relation::Undefined(number) => number,
+            CompareOperator::Equal => CompareResult::Equal.into(),
+            CompareOperator::Greater => CompareResult::Greater.into(),
+            CompareOperator::Less => CompareResult::Less.into(),
+            CompareOperator::NotEqual => CompareResult::NotEqual.into(),
+            CompareOperator::Undefined(number) => number,
         };
         pb::Compare { result, target, key: compare.key.clone(), range_end: compare.range_end.clone(), target_union }
     }

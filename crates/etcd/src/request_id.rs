@@ -16,16 +16,16 @@ const SUFFIX: u64 = (1 << SUFFIX_BITS) - 1;
 
 /// Generates unique ids.
 #[derive(Clone, Debug)]
-pub struct RequestIds {
+pub struct RequestIdGenerator {
     prefix: u64,
     suffix: u64,
 }
 
-impl RequestIds {
+impl RequestIdGenerator {
     /// For a member that starts so long after 1970.
-    pub fn new(member: NodeId, since_1970: Duration) -> RequestIds {
+    pub fn new(member: NodeId, since_1970: Duration) -> RequestIdGenerator {
         let milliseconds = since_1970.as_millis() as u64; // 5 bytes of it count
-        RequestIds { prefix: member.0 << SUFFIX_BITS, suffix: (milliseconds << COUNTER_BITS) & SUFFIX }
+        RequestIdGenerator { prefix: member.0 << SUFFIX_BITS, suffix: (milliseconds << COUNTER_BITS) & SUFFIX }
     }
 
     /// The next id.
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn an_id_is_member_time_and_counter() {
         // etcd's own example: member 0x12, at millisecond 0x3456.
-        let mut ids = RequestIds::new(NodeId(0x12), Duration::from_millis(0x3456));
+        let mut ids = RequestIdGenerator::new(NodeId(0x12), Duration::from_millis(0x3456));
         assert_eq!(ids.next_request(), 0x12_0000_0034_5601);
         assert_eq!(ids.next_request(), 0x12_0000_0034_5602);
         assert!(ids.is_own(0x12_0000_0000_0001) && !ids.is_own(0x13_0000_0034_5602));
@@ -65,21 +65,21 @@ mod tests {
 
     #[test]
     fn a_start_one_millisecond_later_is_ahead() {
-        let first = |milliseconds| RequestIds::new(NodeId(7), Duration::from_millis(milliseconds)).next_request();
+        let first = |milliseconds| RequestIdGenerator::new(NodeId(7), Duration::from_millis(milliseconds)).next_request();
         assert!(first(1001) > first(1000) + 254);
     }
 
     #[test]
     fn the_counter_never_reaches_the_member() {
-        let mut ids = RequestIds { prefix: 0xffff << SUFFIX_BITS, suffix: SUFFIX - 1 };
+        let mut ids = RequestIdGenerator { prefix: 0xffff << SUFFIX_BITS, suffix: SUFFIX - 1 };
         assert_eq!(ids.next_request(), u64::MAX);
         assert_eq!(ids.next_request(), 0xffff << SUFFIX_BITS);
     }
 
     #[test]
     fn leases_are_positive() {
-        let mut ids = RequestIds { prefix: 1 << 63, suffix: SUFFIX };
+        let mut ids = RequestIdGenerator { prefix: 1 << 63, suffix: SUFFIX };
         assert_eq!(ids.next_lease(), 1, "0 is no lease");
-        assert!(RequestIds::new(NodeId(u64::MAX), Duration::MAX).next_lease() > 0);
+        assert!(RequestIdGenerator::new(NodeId(u64::MAX), Duration::MAX).next_lease() > 0);
     }
 }

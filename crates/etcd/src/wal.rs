@@ -16,7 +16,7 @@
 
 mod writer;
 
-pub use writer::{FIRST_SEGMENT, WalWriter};
+pub use writer::{FIRST_SEGMENT, WalSegmentWriter};
 
 use crate::pb::raftpb;
 use bytes::Bytes;
@@ -249,7 +249,7 @@ mod tests {
     const PROMISE: Promise = Promise { epoch: 2, current: 0, vote: Some(NodeId(7)), committed: 1 };
 
     fn written() -> (Vec<u8>, u32) {
-        let mut segment = WalWriter::new(Vec::new(), NodeId(7), 9).unwrap();
+        let mut segment = WalSegmentWriter::new(Vec::new(), NodeId(7), 9).unwrap();
         for record in [entry(2, 1, b"first"), Record::State(PROMISE), entry(2, 2, &[b'x'; 2000])] {
             segment.write(&record).unwrap();
         }
@@ -271,7 +271,7 @@ mod tests {
     fn records_say_what_was_written() {
         let (mut first, checksum) = written();
         first.resize(first.len() + 4096, 0);
-        let mut second = WalWriter::after(checksum);
+        let mut second = WalSegmentWriter::after(checksum);
         second.write(&entry(3, 3, b"")).unwrap();
         let (second, _) = second.written();
         let found = read(&[&first, &second]).unwrap();

@@ -1,9 +1,9 @@
 //! Converts between etcd's Watch messages and the types of [`keyspace`].
 
-use crate::kv::Header;
+use crate::kv::ResponseHeaderWithoutRevision;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
-use keyspace::{Change, CreateWatchRequest, KeyValue, WatchEvent, WatchPayload, WatchResponse};
+use keyspace::{CreateWatchRequest, KeyChange, KeyValue, WatchEvent, WatchPayload, WatchResponse};
 use pb::watch_create_request::FilterType;
 use prost::Message;
 
@@ -24,7 +24,7 @@ pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
 }
 
 /// Builds the watch response that the client gets.
-pub fn watch_response(header: Header, response: &WatchResponse) -> pb::WatchResponse {
+pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchResponse) -> pb::WatchResponse {
     let mut message =
         pb::WatchResponse { header: Some(header.at(response.revision)), watch_id: response.watch_id, ..Default::default() };
     match &response.what {
@@ -48,9 +48,9 @@ pub fn watch_response(header: Header, response: &WatchResponse) -> pb::WatchResp
 
 fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
     let (kind, kv) = match &event.change {
-        Change::Put(kv) => (mvccpb::event::EventType::Put, kv.clone()),
+        KeyChange::Put(kv) => (mvccpb::event::EventType::Put, kv.clone()),
         // Of a deletion the event knows the key and the revision.
-        Change::Delete { key } => {
+        KeyChange::Delete { key } => {
             let kv = KeyValue { key: key.clone(), mod_revision: event.revision.main, ..KeyValue::default() };
             (mvccpb::event::EventType::Delete, kv)
         }
@@ -105,11 +105,11 @@ mod tests {
             version: 1,
             lease: 0,
         };
-        Arc::new(WatchEvent { revision: Revision::new(revision, 0), change: Change::Put(kv.clone()), prev_kv: Some(kv) })
+        Arc::new(WatchEvent { revision: Revision::new(revision, 0), change: KeyChange::Put(kv.clone()), prev_kv: Some(kv) })
     }
 
     fn response(what: WatchPayload) -> pb::WatchResponse {
-        let header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
+        let header = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
         watch_response(header, &WatchResponse { watch_id: 4, revision: 5, what })
     }
 
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_deletion_tells_its_key_and_revision_and_what_was_before_is_told_on_request() {
-        let change = Change::Delete { key: Bytes::from_static(b"k") };
+        let change = KeyChange::Delete { key: Bytes::from_static(b"k") };
         let delete = Arc::new(WatchEvent { revision: Revision::new(7, 0), change, prev_kv: put(5, "v").prev_kv.clone() });
         let events = response(WatchPayload::Events { events: vec![delete.clone()], prev_kv: true, fragment: false }).events;
         assert_eq!(events[0].r#type(), mvccpb::event::EventType::Delete);

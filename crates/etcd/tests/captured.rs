@@ -5,7 +5,8 @@ use consensus::{Entry, EntryKind, NodeId, Position};
 use etcd::codec::{self, DecodedEntry};
 use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
 use keyspace::{
-    Command, Compare, DeleteRangeRequest, LeaseGrantRequest, Op, Operand, PutRequest, RangeRequest, Relation, TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, LeaseGrantRequest, Op, PutRequest, RangeRequest,
+    TxnRequest,
 };
 use raft::Body;
 
@@ -104,8 +105,8 @@ fn entries_say_what_clients_did() {
         compare: vec![Compare {
             key: Bytes::from_static(b"a"),
             range_end: Bytes::new(),
-            relation: Relation::Greater,
-            operand: Operand::Mod(0),
+            relation: CompareOperator::Greater,
+            operand: CompareFieldAndValue::Mod(0),
         }],
         success: vec![
             Op::Put(put(b"b", b"2")),

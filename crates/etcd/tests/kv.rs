@@ -1,14 +1,14 @@
 //! Answers as clients see them, and what is odd in their requests.
 
 use bytes::Bytes;
-use etcd::kv::{self, Header};
+use etcd::kv::{self, ResponseHeaderWithoutRevision};
 use etcd::pb::etcdserverpb::{self as pb, compare, response_op};
 use keyspace::{
-    Compare, DeleteRangeAnswer, KeyValue, OpAnswer, Operand, PutAnswer, RangeAnswer, RangeRequest, Relation, SortOrder,
-    SortTarget, TxnAnswer,
+    Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, KeyValue, OpAnswer, PutAnswer, RangeAnswer, RangeRequest,
+    SortOrder, SortTarget, TxnAnswer,
 };
 
-const HEADER: Header = Header { cluster_id: 1, member_id: 2, raft_term: 3 };
+const HEADER: ResponseHeaderWithoutRevision = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
 
 fn kv(key: &'static [u8]) -> KeyValue {
     KeyValue {
@@ -65,16 +65,16 @@ fn the_target_decides_what_is_compared() {
     let read = |target, union| {
         let compare = pb::Compare { result: 2, target, target_union: union, ..pb::Compare::default() };
         let Compare { relation, operand, .. } = compare.into();
-        assert_eq!(relation, Relation::Less);
+        assert_eq!(relation, CompareOperator::Less);
         operand
     };
-    assert_eq!(read(0, Some(compare::TargetUnion::Version(5))), Operand::Version(5));
-    assert_eq!(read(0, Some(compare::TargetUnion::Lease(5))), Operand::Version(0), "another target's operand");
-    assert_eq!(read(3, None), Operand::Value(Bytes::new()));
-    assert_eq!(read(4, None), Operand::Lease(0));
-    assert_eq!(read(5, None), Operand::Undefined(5));
+    assert_eq!(read(0, Some(compare::TargetUnion::Version(5))), CompareFieldAndValue::Version(5));
+    assert_eq!(read(0, Some(compare::TargetUnion::Lease(5))), CompareFieldAndValue::Version(0), "another target's operand");
+    assert_eq!(read(3, None), CompareFieldAndValue::Value(Bytes::new()));
+    assert_eq!(read(4, None), CompareFieldAndValue::Lease(0));
+    assert_eq!(read(5, None), CompareFieldAndValue::Undefined(5));
     let odd = pb::Compare { result: -1, ..pb::Compare::default() };
-    assert_eq!(Compare::from(odd).relation, Relation::Undefined(-1));
+    assert_eq!(Compare::from(odd).relation, CompareOperator::Undefined(-1));
 }
 
 #[test]

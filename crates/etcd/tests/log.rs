@@ -7,8 +7,9 @@ use etcd::codec::{self, DecodedEntry};
 use etcd::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
 use etcd::pb::membershippb;
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Command, CompactRequest, Compare, DeleteRangeRequest, DowngradeState, LeaseCheckpoint,
-    LeaseGrantRequest, Member, MemberChange, Op, Operand, PutRequest, RangeRequest, Relation, SortOrder, SortTarget, TxnRequest,
+    AlarmAction, AlarmKind, AlarmRequest, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator,
+    DeleteRangeRequest, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, Member, MemberChange, Op, PutRequest, RangeRequest,
+    SortOrder, SortTarget, TxnRequest,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -59,19 +60,19 @@ fn range() -> impl Strategy<Value = RangeRequest> {
 
 fn compare() -> impl Strategy<Value = Compare> {
     let relation = prop_oneof![
-        Just(Relation::Equal),
-        Just(Relation::Greater),
-        Just(Relation::Less),
-        Just(Relation::NotEqual),
-        (4..i32::MAX).prop_map(Relation::Undefined),
+        Just(CompareOperator::Equal),
+        Just(CompareOperator::Greater),
+        Just(CompareOperator::Less),
+        Just(CompareOperator::NotEqual),
+        (4..i32::MAX).prop_map(CompareOperator::Undefined),
     ];
     let operand = prop_oneof![
-        any::<i64>().prop_map(Operand::Version),
-        any::<i64>().prop_map(Operand::Create),
-        any::<i64>().prop_map(Operand::Mod),
-        bytes().prop_map(Operand::Value),
-        any::<i64>().prop_map(Operand::Lease),
-        (5..i32::MAX).prop_map(Operand::Undefined),
+        any::<i64>().prop_map(CompareFieldAndValue::Version),
+        any::<i64>().prop_map(CompareFieldAndValue::Create),
+        any::<i64>().prop_map(CompareFieldAndValue::Mod),
+        bytes().prop_map(CompareFieldAndValue::Value),
+        any::<i64>().prop_map(CompareFieldAndValue::Lease),
+        (5..i32::MAX).prop_map(CompareFieldAndValue::Undefined),
     ];
     (bytes(), bytes(), relation, operand).prop_map(|(key, range_end, relation, operand)| Compare {
         key,

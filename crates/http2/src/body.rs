@@ -1,6 +1,6 @@
 //! The body of a request.
 
-use crate::calls::SharedConnection;
+use crate::calls::SharedConnectionState;
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use std::fmt;
@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 
 /// The body of a request. The client may send more as it is read.
 pub struct RequestBody {
-    pub(crate) shared: Arc<SharedConnection>,
+    pub(crate) shared: Arc<SharedConnectionState>,
     pub(crate) stream: u32,
 }
 

@@ -1,7 +1,7 @@
 //! The calls of a connection. They are futures without tasks: the connection's task polls those that were woken.
 
-use crate::Call;
-use crate::state::{ByStream, State};
+use crate::CallFuture;
+use crate::state::{ByStream, ConnectionState};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,8 +9,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use tokio::task::coop::has_budget_remaining;
 
 /// The state that a connection's task shares with its calls. Both locks are nearly always taken by that task.
-pub(crate) struct SharedConnection {
-    state: Mutex<State>,
+pub(crate) struct SharedConnectionState {
+    state: Mutex<ConnectionState>,
     woken: Mutex<WokenCalls>,
 }
 
@@ -21,17 +21,17 @@ struct WokenCalls {
     task: Option<Waker>,
 }
 
-impl SharedConnection {
-    pub(crate) fn new(state: State) -> SharedConnection {
-        SharedConnection { state: Mutex::new(state), woken: Mutex::default() }
+impl SharedConnectionState {
+    pub(crate) fn new(state: ConnectionState) -> SharedConnectionState {
+        SharedConnectionState { state: Mutex::new(state), woken: Mutex::default() }
     }
 
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, ConnectionState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the state. If that leaves something to write, a sleeping connection is woken.
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut ConnectionState) -> T) -> T {
         let mut state = self.state();
         let was_empty = state.out.is_empty();
         let result = change(&mut state);
@@ -58,7 +58,7 @@ impl SharedConnection {
 }
 
 struct CallWaker {
-    shared: Arc<SharedConnection>,
+    shared: Arc<SharedConnectionState>,
     stream: u32,
 }
 
@@ -74,8 +74,8 @@ impl Wake for CallWaker {
 
 /// The calls that are not finished.
 pub(crate) struct OpenCalls {
-    shared: Arc<SharedConnection>,
-    running: ByStream<(Call, Waker)>,
+    shared: Arc<SharedConnectionState>,
+    running: ByStream<(CallFuture, Waker)>,
     /// Those that were never polled.
     new: VecDeque<u32>,
     /// Those that were woken.
@@ -83,11 +83,11 @@ pub(crate) struct OpenCalls {
 }
 
 impl OpenCalls {
-    pub(crate) fn new(shared: Arc<SharedConnection>) -> OpenCalls {
+    pub(crate) fn new(shared: Arc<SharedConnectionState>) -> OpenCalls {
         OpenCalls { shared, running: ByStream::default(), new: VecDeque::new(), ready: VecDeque::new() }
     }
 
-    pub(crate) fn add(&mut self, stream: u32, call: Call) {
+    pub(crate) fn add(&mut self, stream: u32, call: CallFuture) {
         let waker = Waker::from(Arc::new(CallWaker { shared: self.shared.clone(), stream }));
         self.running.insert(stream, (call, waker));
         self.new.push_back(stream);

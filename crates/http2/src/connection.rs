@@ -1,9 +1,9 @@
 //! The task of a connection: read, run calls, write.
 
-use crate::calls::{OpenCalls, SharedConnection};
+use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::ConnectionError;
-use crate::state::{Event, Phase, State};
-use crate::{Call, Head, RequestBody, Responder, Settings};
+use crate::state::{ConnectionPhase, ConnectionState, Event};
+use crate::{CallFuture, ConnectionSettings, Head, RequestBody, Responder};
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
@@ -41,13 +41,13 @@ pub trait AsyncReadWrite: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> AsyncReadWrite for S {}
 
 /// Creates a call for each request.
-pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> Call + Send>;
+pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> CallFuture + Send>;
 
 /// A client's connection. The future ends with it, and drops the calls that are left.
 pub struct Connection {
     socket: Box<dyn AsyncReadWrite>,
     service: Service,
-    shared: Arc<SharedConnection>,
+    shared: Arc<SharedConnectionState>,
     calls: OpenCalls,
     /// The beginning of a frame.
     partial: Vec<u8>,
@@ -63,8 +63,8 @@ pub struct Connection {
 
 impl Connection {
     /// Serves a client whose [`PREFACE`](crate::PREFACE) has been read from `socket`.
-    pub fn new(socket: Box<dyn AsyncReadWrite>, settings: Settings, service: Service) -> Connection {
-        let shared = Arc::new(SharedConnection::new(State::new(settings)));
+    pub fn new(socket: Box<dyn AsyncReadWrite>, settings: ConnectionSettings, service: Service) -> Connection {
+        let shared = Arc::new(SharedConnectionState::new(ConnectionState::new(settings)));
         Connection {
             socket,
             service,
@@ -81,7 +81,7 @@ impl Connection {
 
     /// Tells the client to go elsewhere. The connection ends when the calls that it has begun have.
     pub fn shut_down(&mut self) {
-        self.shared.change(State::begin_shutdown);
+        self.shared.change(ConnectionState::begin_shutdown);
     }
 
     /// One round. Returns whether there is more to do at once.
@@ -102,7 +102,7 @@ impl Connection {
         // Answers leave even if the calls have used up the task's share.
         let is_written = pin!(unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?.is_ready();
         let mut state = self.shared.state();
-        if state.phase == Phase::Draining && state.streams.is_empty() {
+        if state.phase == ConnectionPhase::Draining && state.streams.is_empty() {
             drop(state);
             self.end(Ok(()));
             return Ok(true);

@@ -195,12 +195,12 @@ impl<'a> Reader<'a> {
 
 /// Headers as they are sent. They refer to nothing that was sent before, so one block serves any number of answers and connections.
 #[derive(Clone, Debug)]
-pub struct HeaderBlock(pub(crate) Vec<u8>);
+pub struct EncodedResponseHeaders(pub(crate) Vec<u8>);
 
-impl HeaderBlock {
+impl EncodedResponseHeaders {
     /// The beginning of an answer.
-    pub fn head(status: StatusCode, headers: &HeaderMap) -> HeaderBlock {
-        let mut block = HeaderBlock(Vec::new());
+    pub fn head(status: StatusCode, headers: &HeaderMap) -> EncodedResponseHeaders {
+        let mut block = EncodedResponseHeaders(Vec::new());
         if status == StatusCode::OK {
             block.0.push(OK);
         } else {
@@ -210,11 +210,11 @@ impl HeaderBlock {
     }
 
     /// The end of an answer.
-    pub fn trailers(headers: &HeaderMap) -> HeaderBlock {
-        HeaderBlock(Vec::new()).with(headers)
+    pub fn trailers(headers: &HeaderMap) -> EncodedResponseHeaders {
+        EncodedResponseHeaders(Vec::new()).with(headers)
     }
 
-    fn with(mut self, headers: &HeaderMap) -> HeaderBlock {
+    fn with(mut self, headers: &HeaderMap) -> EncodedResponseHeaders {
         for (name, value) in headers.iter().filter(|(name, _)| !OF_CONNECTION.contains(&name.as_str())) {
             self.add(name.as_ref(), value.as_bytes());
         }
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn what_it_writes_it_reads() {
         for length in [0, 1, 126, 127, 128, 254, 255, 300, 20_000] {
-            let mut block = HeaderBlock(vec![0x82, 0x84]);
+            let mut block = EncodedResponseHeaders(vec![0x82, 0x84]);
             block.add(b"name", &vec![b'v'; length]);
             let mut table = DynamicTable::default();
             assert_eq!(request(&mut table, &block.0).headers()["name"].as_bytes(), vec![b'v'; length]);

@@ -27,18 +27,18 @@ pub use body::{Cancelled, RequestBody};
 pub use connection::{AsyncReadWrite, Connection, Service};
 pub use frame::PREFACE;
 pub use head::Head;
-pub use hpack::HeaderBlock;
+pub use hpack::EncodedResponseHeaders;
 pub use responder::Responder;
 
 use std::pin::Pin;
 use std::time::Duration;
 
 /// A call that is being answered. It is dropped if its client cancels it or leaves.
-pub type Call = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub type CallFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The limits that apply to a client.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct ConnectionSettings {
     /// So many bytes may wait unread on one stream. At least 65,535.
     pub stream_window: u32,
     /// The same for all streams together.

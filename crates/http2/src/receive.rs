@@ -7,13 +7,13 @@ use crate::frame::{
 };
 use crate::head::HeadBuilder;
 use crate::send::WARNING_PING;
-use crate::state::{Event, Phase, State, Stream, UnfinishedHead, wake};
+use crate::state::{ConnectionPhase, ConnectionState, Event, Stream, UnfinishedHead, wake};
 
 const fn wrong(why: &'static str) -> ConnectionError {
     ConnectionError(ErrorCode::Protocol, why)
 }
 
-impl State {
+impl ConnectionState {
     /// Takes the whole frames with which `bytes` begin. Returns how many bytes those are.
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Result<usize, ConnectionError> {
         let (mut taken, send_window) = (0, self.initial_send_window);
@@ -28,11 +28,11 @@ impl State {
     }
 
     fn on_frame(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        if self.phase == Phase::Greeting {
+        if self.phase == ConnectionPhase::Greeting {
             if frame.kind != SETTINGS {
                 return Err(wrong("the first frame is not SETTINGS"));
             }
-            self.phase = Phase::Open;
+            self.phase = ConnectionPhase::Open;
         }
         if let Some(unfinished) = self.unfinished.take() {
             return self.on_continuation(unfinished, frame);
@@ -123,7 +123,7 @@ impl State {
         match head.finish() {
             None => self.reset(id, ErrorCode::Protocol),
             // The client may try such a call again (§8.7).
-            Some(_) if self.phase == Phase::Draining || self.streams.len() >= self.settings.streams_max as usize => {
+            Some(_) if self.phase == ConnectionPhase::Draining || self.streams.len() >= self.settings.streams_max as usize => {
                 self.reset(id, ErrorCode::RefusedStream);
             }
             Some(head) => {
@@ -177,7 +177,7 @@ impl State {
         let payload = frame.fixed::<8>()?;
         if !frame.has(ACK) {
             frame::write(&mut self.out, PING, ACK, 0, &payload);
-        } else if self.phase == Phase::Warned && payload == WARNING_PING {
+        } else if self.phase == ConnectionPhase::Warned && payload == WARNING_PING {
             self.drain();
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Sends the response of a call.
 
-use crate::calls::SharedConnection;
+use crate::calls::SharedConnectionState;
 use crate::frame::ErrorCode;
-use crate::hpack::HeaderBlock;
+use crate::hpack::EncodedResponseHeaders;
 use bytes::Bytes;
 use http::Response;
 use http::header::CONTENT_LENGTH;
@@ -15,13 +15,13 @@ use tokio::task::coop::consume_budget;
 
 /// Sends a response to the client. If it is dropped before the response has ended, the client gets an internal error.
 pub struct Responder {
-    shared: Arc<SharedConnection>,
+    shared: Arc<SharedConnectionState>,
     stream: u32,
     ended: bool,
 }
 
 impl Responder {
-    pub(crate) fn new(shared: Arc<SharedConnection>, stream: u32) -> Responder {
+    pub(crate) fn new(shared: Arc<SharedConnectionState>, stream: u32) -> Responder {
         Responder { shared, stream, ended: false }
     }
 
@@ -29,12 +29,12 @@ impl Responder {
     pub async fn respond<B: Body<Data = Bytes> + Unpin>(mut self, response: Response<B>) {
         let (mut head, mut body) = response.into_parts();
         if body.is_end_stream() {
-            return self.end_with(&HeaderBlock::head(head.status, &head.headers));
+            return self.end_with(&EncodedResponseHeaders::head(head.status, &head.headers));
         }
         if let Some(length) = body.size_hint().exact() {
             head.headers.entry(CONTENT_LENGTH).or_insert(length.into());
         }
-        self.begin(&HeaderBlock::head(head.status, &head.headers));
+        self.begin(&EncodedResponseHeaders::head(head.status, &head.headers));
         drop(head);
         loop {
             // A body that is always ready leaves other calls their turn.
@@ -44,7 +44,9 @@ impl Responder {
                 Some(Err(_)) => return,
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(data) => data,
-                    Err(frame) => return self.end_with(&HeaderBlock::trailers(&frame.into_trailers().unwrap_or_default())),
+                    Err(frame) => {
+                        return self.end_with(&EncodedResponseHeaders::trailers(&frame.into_trailers().unwrap_or_default()));
+                    }
                 },
             };
             poll_fn(|cx| self.poll_send(cx, &mut data)).await;
@@ -52,13 +54,13 @@ impl Responder {
     }
 
     /// Sends a whole answer at once if the client has room for it. False: nothing was sent.
-    pub fn try_whole(&mut self, head: &HeaderBlock, data: &[u8], trailers: &HeaderBlock) -> bool {
+    pub fn try_whole(&mut self, head: &EncodedResponseHeaders, data: &[u8], trailers: &EncodedResponseHeaders) -> bool {
         self.ended = self.shared.change(|state| state.send_whole(self.stream, head, data, trailers));
         self.ended
     }
 
     /// Begins an answer.
-    pub fn begin(&mut self, head: &HeaderBlock) {
+    pub fn begin(&mut self, head: &EncodedResponseHeaders) {
         self.shared.change(|state| state.send_headers(self.stream, head, false));
     }
 
@@ -68,7 +70,7 @@ impl Responder {
     }
 
     /// Ends an answer with trailers, or sends one that is a head alone.
-    pub fn end_with(mut self, block: &HeaderBlock) {
+    pub fn end_with(mut self, block: &EncodedResponseHeaders) {
         self.ended = true;
         self.shared.change(|state| state.send_headers(self.stream, block, true));
     }

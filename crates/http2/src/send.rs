@@ -4,8 +4,8 @@ use crate::frame::{
     self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
     MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
-use crate::hpack::{EMPTY_TABLE, HeaderBlock};
-use crate::state::{FIRST_WINDOW, Phase, State, wake};
+use crate::hpack::{EMPTY_TABLE, EncodedResponseHeaders};
+use crate::state::{ConnectionPhase, ConnectionState, FIRST_WINDOW, wake};
 use bytes::{Buf, Bytes};
 use std::task::{Poll, Waker};
 
@@ -15,7 +15,7 @@ const BUFFERED_MAX: usize = 64 << 10;
 /// The answer to this ping shows that the client has read the GOAWAY before it.
 pub(crate) const WARNING_PING: [u8; 8] = *b"good-bye";
 
-impl State {
+impl ConnectionState {
     /// A server's preface (RFC 9113 §3.4).
     pub(crate) fn send_preface(&mut self) {
         let mut payload = Vec::new();
@@ -34,7 +34,7 @@ impl State {
     }
 
     /// Sends headers. Flow control does not hold them back (§5.2.1).
-    pub(crate) fn send_headers(&mut self, id: u32, HeaderBlock(block): &HeaderBlock, ends_stream: bool) {
+    pub(crate) fn send_headers(&mut self, id: u32, EncodedResponseHeaders(block): &EncodedResponseHeaders, ends_stream: bool) {
         if !self.streams.contains_key(&id) {
             return;
         }
@@ -75,7 +75,13 @@ impl State {
     }
 
     /// Sends a whole answer if there is room for all of it, or else nothing.
-    pub(crate) fn send_whole(&mut self, id: u32, head: &HeaderBlock, data: &[u8], trailers: &HeaderBlock) -> bool {
+    pub(crate) fn send_whole(
+        &mut self,
+        id: u32,
+        head: &EncodedResponseHeaders,
+        data: &[u8],
+        trailers: &EncodedResponseHeaders,
+    ) -> bool {
         let Some(stream) = self.streams.get(&id) else { return true };
         if data.len() > self.room() || data.len() as i64 > stream.send_window + self.initial_send_window {
             return false;
@@ -130,8 +136,8 @@ impl State {
 
     /// The first step of an end that loses no call (§6.8): calls that are on their way are still taken.
     pub(crate) fn begin_shutdown(&mut self) {
-        if matches!(self.phase, Phase::Greeting | Phase::Open) {
-            self.phase = Phase::Warned;
+        if matches!(self.phase, ConnectionPhase::Greeting | ConnectionPhase::Open) {
+            self.phase = ConnectionPhase::Warned;
             self.go_away(NUMBER_MAX, ErrorCode::NoError, "");
             frame::write(&mut self.out, PING, 0, 0, &WARNING_PING);
         }
@@ -139,7 +145,7 @@ impl State {
 
     /// The second step.
     pub(crate) fn drain(&mut self) {
-        self.phase = Phase::Draining;
+        self.phase = ConnectionPhase::Draining;
         self.go_away(self.last_stream, ErrorCode::NoError, "");
     }
 

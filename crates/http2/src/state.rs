@@ -1,6 +1,6 @@
 //! The state of a connection and its streams. `receive` and `send` change it.
 
-use crate::Settings;
+use crate::ConnectionSettings;
 use crate::frame::{self, ErrorCode, RST_STREAM, WINDOW_UPDATE};
 use crate::head::Head;
 use crate::hpack::DynamicTable;
@@ -17,9 +17,9 @@ pub(crate) type ByStream<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 /// A connection.
 ///
 /// Invariant: a stream is in `streams` from its headers until its answer has ended or either side has reset it.
-pub(crate) struct State {
-    pub(crate) settings: Settings,
-    pub(crate) phase: Phase,
+pub(crate) struct ConnectionState {
+    pub(crate) settings: ConnectionSettings,
+    pub(crate) phase: ConnectionPhase,
     pub(crate) streams: ByStream<Stream>,
     /// The newest stream that the client has opened.
     pub(crate) last_stream: u32,
@@ -29,7 +29,7 @@ pub(crate) struct State {
     /// What the calls' owner has not been told yet.
     pub(crate) events: Vec<Event>,
     /// What the client may send.
-    pub(crate) window: Window,
+    pub(crate) window: ReceiveWindow,
     /// Frames that wait for the socket.
     pub(crate) out: Vec<u8>,
     /// So many bytes of data may be sent on all streams together.
@@ -44,7 +44,7 @@ pub(crate) struct State {
 
 /// The phase of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Phase {
+pub(crate) enum ConnectionPhase {
     /// The client's settings have not arrived.
     Greeting,
     Open,
@@ -60,7 +60,7 @@ pub(crate) struct Stream {
     pub(crate) unread: BytesMut,
     /// The client has sent all.
     pub(crate) ended: bool,
-    pub(crate) window: Window,
+    pub(crate) window: ReceiveWindow,
     /// Updates of the client's window minus what was sent.
     pub(crate) send_window: i64,
     /// So many bytes wait in `blocked`; 0: it is not there.
@@ -82,7 +82,7 @@ pub(crate) enum Event {
 }
 
 /// The flow-control window for data from the client, on a stream or on the connection (§5.2).
-pub(crate) struct Window {
+pub(crate) struct ReceiveWindow {
     size: u32,
     /// Bytes that have arrived since the client last got room for them …
     arrived: u32,
@@ -90,9 +90,9 @@ pub(crate) struct Window {
     read: u32,
 }
 
-impl Window {
-    pub(crate) fn new(size: u32) -> Window {
-        Window { size, arrived: 0, read: 0 }
+impl ReceiveWindow {
+    pub(crate) fn new(size: u32) -> ReceiveWindow {
+        ReceiveWindow { size, arrived: 0, read: 0 }
     }
 
     /// Whether so many bytes more were allowed.
@@ -116,23 +116,23 @@ impl Window {
 
 impl Stream {
     pub(crate) fn new(window: u32, ended: bool) -> Stream {
-        let (unread, window) = (BytesMut::new(), Window::new(window));
+        let (unread, window) = (BytesMut::new(), ReceiveWindow::new(window));
         Stream { unread, ended, window, send_window: 0, blocked_bytes: 0, reader: None, writer: None }
     }
 }
 
-impl State {
-    pub(crate) fn new(settings: Settings) -> State {
+impl ConnectionState {
+    pub(crate) fn new(settings: ConnectionSettings) -> ConnectionState {
         assert!(settings.stream_window.min(settings.connection_window) >= FIRST_WINDOW, "windows only grow: {settings:?}");
-        let mut state = State {
+        let mut state = ConnectionState {
             settings,
-            phase: Phase::Greeting,
+            phase: ConnectionPhase::Greeting,
             streams: ByStream::default(),
             last_stream: 0,
             table: DynamicTable::default(),
             unfinished: None,
             events: Vec::new(),
-            window: Window::new(settings.connection_window),
+            window: ReceiveWindow::new(settings.connection_window),
             out: Vec::new(),
             send_window: FIRST_WINDOW.into(),
             initial_send_window: FIRST_WINDOW.into(),

@@ -1,7 +1,7 @@
 //! The rules of RFC 9113, and where Go's server does not keep them.
 
 use crate::support::*;
-use http2::{KeepAlive, Settings};
+use http2::{ConnectionSettings, KeepAlive};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -131,7 +131,7 @@ async fn a_mistake_on_one_stream_ends_that_one() {
 
 #[tokio::test]
 async fn calls_are_dropped_when_they_are_cancelled_or_their_client_leaves() {
-    let (mut client, server) = Client::connect(Settings { streams_max: 2, ..USUAL }).await;
+    let (mut client, server) = Client::connect(ConnectionSettings { streams_max: 2, ..USUAL }).await;
     client.say(&[ask(1, "/never"), ask(3, "/never"), ask(5, "/never")].concat()).await;
     assert_eq!(client.answer(5).await, Err(REFUSED_STREAM));
     client.settle().await;
@@ -164,7 +164,7 @@ async fn no_more_is_sent_than_both_windows_allow_and_a_setting_changes_those_of_
 
 #[tokio::test]
 async fn what_nobody_will_read_gives_its_room_back() {
-    let (mut client, _server) = Client::connect(Settings { connection_window: 65_535, ..USUAL }).await;
+    let (mut client, _server) = Client::connect(ConnectionSettings { connection_window: 65_535, ..USUAL }).await;
     for stream in (1..40).step_by(2) {
         let data = frame(DATA, 0, stream, &[0; 16_384]);
         client.say(&[open(stream, "/never"), data.clone(), frame(RST_STREAM, 0, stream, &[0; 4]), data].concat()).await;
@@ -206,7 +206,7 @@ async fn a_connection_that_is_shut_down_answers_what_was_on_its_way() {
 #[tokio::test]
 async fn a_client_stays_while_it_answers_pings_and_no_longer() {
     let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(1) };
-    let (mut client, server) = Client::connect(Settings { pings: Some(pings), ..USUAL }).await;
+    let (mut client, server) = Client::connect(ConnectionSettings { pings: Some(pings), ..USUAL }).await;
     let began = std::time::Instant::now();
     for _ in 0..5 {
         let ping = client.until(|frame| frame.kind == PING).await;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::{HeaderMap, Response};
 use http_body_util::{BodyExt, Full};
-use http2::{Connection, PREFACE, Service, Settings};
+use http2::{Connection, ConnectionSettings, PREFACE, Service};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
@@ -23,8 +23,13 @@ pub(crate) const END_STREAM: u8 = 1;
 pub(crate) const ACK: u8 = 1;
 pub(crate) const END_HEADERS: u8 = 4;
 
-pub(crate) const USUAL: Settings =
-    Settings { stream_window: 65_535, connection_window: 1 << 20, streams_max: u32::MAX, head_bytes_max: 64 << 10, pings: None };
+pub(crate) const USUAL: ConnectionSettings = ConnectionSettings {
+    stream_window: 65_535,
+    connection_window: 1 << 20,
+    streams_max: u32::MAX,
+    head_bytes_max: 64 << 10,
+    pings: None,
+};
 
 /// The server's side.
 pub(crate) struct Server {
@@ -60,7 +65,7 @@ fn service(waiting: &Arc<()>) -> Service {
     })
 }
 
-pub(crate) fn serve(settings: Settings) -> (DuplexStream, Server) {
+pub(crate) fn serve(settings: ConnectionSettings) -> (DuplexStream, Server) {
     let (client, mut socket) = duplex(8 << 10);
     let (waiting, shut_down) = (Arc::new(()), Arc::new(Notify::new()));
     let (service, told) = (service(&waiting), shut_down.clone());
@@ -106,7 +111,7 @@ pub(crate) struct Client(pub(crate) DuplexStream);
 
 impl Client {
     /// Greets, and reads the server's greeting.
-    pub(crate) async fn connect(settings: Settings) -> (Client, Server) {
+    pub(crate) async fn connect(settings: ConnectionSettings) -> (Client, Server) {
         let (socket, server) = serve(settings);
         let mut client = Client(socket);
         client.say(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await;

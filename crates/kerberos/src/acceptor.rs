@@ -1,11 +1,11 @@
 //! The server side of a Kerberos login (RFC 4752 §3.2; Java: `GssKrb5Server`). It needs keys, but no KDC.
 
 use crate::library::{Context, CredentialUsage, Library};
-use crate::{Fault, Keytab, NO_LAYER, TOKEN_BYTES_MAX, behind_layers};
+use crate::{Fault, KeytabPathAndPrincipal, NO_LAYER, TOKEN_BYTES_MAX, behind_layers};
 
 /// Accepts tickets for one principal.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Acceptor(pub Keytab);
+pub struct Acceptor(pub KeytabPathAndPrincipal);
 
 /// The server's state of a login in progress.
 pub struct ServerHandshake {

@@ -2,7 +2,7 @@
 
 use crate::library::{Context, Credential, CredentialUsage, Library, Name};
 use crate::names::whole;
-use crate::{Fault, Keytab, NO_LAYER, behind_layers};
+use crate::{Fault, KeytabPathAndPrincipal, NO_LAYER, behind_layers};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -12,15 +12,15 @@ const NO_KEYS: &str = "MEMORY:quorate-no-keys";
 /// Gets service tickets. It tries the ticket cache first, then the keytab (Java: `Krb5LoginModule`, in the same order).
 #[derive(Debug)]
 pub struct Initiator {
-    cache: Option<Cache>,
-    keys: Option<Keytab>,
+    cache: Option<ExternalTicketCache>,
+    keys: Option<KeytabPathAndPrincipal>,
     /// A cache in memory, for tickets that were fetched with the keytab. Locked while the library may fill it anew.
     memory: Mutex<String>,
 }
 
 /// A ticket cache that another program, such as `kinit`, fills and renews. It is read for each login.
 #[derive(Debug)]
-struct Cache {
+struct ExternalTicketCache {
     /// `None`: the user's default cache.
     place: Option<String>,
     /// `None`: the principal found in the cache.
@@ -38,21 +38,25 @@ pub struct ClientHandshake {
 
 impl Initiator {
     /// One that has keys.
-    pub fn with_keys(keys: Keytab) -> Initiator {
+    pub fn with_keys(keys: KeytabPathAndPrincipal) -> Initiator {
         Initiator { cache: None, keys: Some(keys), memory: Mutex::new(new_memory()) }
     }
 
     /// One that looks into a cache first.
-    pub fn with_cache(place: Option<&str>, principal: Option<&str>, keys: Option<Keytab>) -> Result<Initiator, Fault> {
+    pub fn with_cache(
+        place: Option<&str>,
+        principal: Option<&str>,
+        keys: Option<KeytabPathAndPrincipal>,
+    ) -> Result<Initiator, Fault> {
         let library = Library::get()?;
         let principal = principal.map(|principal| whole(library, principal)).transpose()?;
-        let cache = Some(Cache { place: place.map(str::to_owned), principal });
+        let cache = Some(ExternalTicketCache { place: place.map(str::to_owned), principal });
         Ok(Initiator { cache, keys, memory: Mutex::new(new_memory()) })
     }
 
     /// Who it is, if that does not depend on what is in a cache.
     pub fn principal(&self) -> Option<&str> {
-        self.keys.as_ref().map(Keytab::principal).or_else(|| self.cache.as_ref()?.principal.as_deref())
+        self.keys.as_ref().map(KeytabPathAndPrincipal::principal).or_else(|| self.cache.as_ref()?.principal.as_deref())
     }
 
     /// Why it could not log in now, as far as that is known without the KDC.
@@ -84,7 +88,7 @@ impl Initiator {
     }
 }
 
-impl Cache {
+impl ExternalTicketCache {
     fn credential(&self, library: Library) -> Result<Credential, Fault> {
         let place = self.place.as_deref();
         let refused = || Fault::refused(format!("kinit should keep a ticket in {}", place.unwrap_or("the default ticket cache")));
@@ -98,7 +102,7 @@ impl Cache {
 }
 
 /// The ticket that the keys have brought, or a new one once it has expired. So nothing has to run in between (Java: the thread of `Login`).
-fn by_keys(library: Library, keys: &Keytab, memory: &mut String) -> Result<Credential, Fault> {
+fn by_keys(library: Library, keys: &KeytabPathAndPrincipal, memory: &mut String) -> Result<Credential, Fault> {
     let refused = || Fault::refused(format!("{} gets no ticket with its keytab", keys.principal()));
     let name = library.name(keys.principal()).map_err(refused())?;
     // With keys at hand the library would ask the KDC after half of a ticket's time, and wait for it. With none named it takes the user's.

@@ -13,14 +13,14 @@ use std::path::{Path, PathBuf};
 
 /// A keytab, and a principal that it had keys of at the start. It is read for each login, so keys can be replaced in it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Keytab {
+pub struct KeytabPathAndPrincipal {
     path: PathBuf,
     principal: String,
 }
 
-impl Keytab {
+impl KeytabPathAndPrincipal {
     /// Looks whether the keys are there. It asks no KDC.
-    pub fn find(path: &Path, principal: &str) -> Result<Keytab, Fault> {
+    pub fn find(path: &Path, principal: &str) -> Result<KeytabPathAndPrincipal, Fault> {
         let no_keytab = |why: String| Fault::NoKeytab { path: path.to_owned(), why };
         let bytes = std::fs::read(path).map_err(|error| no_keytab(error.to_string()))?;
         let present =
@@ -29,7 +29,7 @@ impl Keytab {
         if !present.contains(&principal) {
             return Err(Fault::NoKey { path: path.to_owned(), principal, present: present.into_iter().collect() });
         }
-        Ok(Keytab { path: path.to_owned(), principal })
+        Ok(KeytabPathAndPrincipal { path: path.to_owned(), principal })
     }
 
     /// Whose they are, with the realm.

@@ -23,7 +23,7 @@ mod names;
 pub use acceptor::{Acceptor, Authenticated, HandshakeStep, ServerHandshake};
 pub use fault::Fault;
 pub use initiator::{ClientHandshake, Initiator};
-pub use keytab::Keytab;
+pub use keytab::KeytabPathAndPrincipal;
 pub use names::{NameRules, Principal, default_realm};
 
 /// The longest token. A ticket of Active Directory names all groups of its user, in at most 64 KiB.

@@ -3,7 +3,10 @@
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use keyspace::{Command, Compare, Keyspace, MemoryValues, Op, Operand, PutRequest, Query, RangeRequest, Relation, TxnRequest};
+use keyspace::{
+    Command, Compare, CompareFieldAndValue, CompareOperator, Keyspace, MemoryValues, Op, PutRequest, Query, RangeRequest,
+    TxnRequest,
+};
 use std::hint::black_box;
 
 #[global_allocator]
@@ -75,8 +78,12 @@ fn commands(criterion: &mut Criterion) {
         bencher.iter(|| {
             number += 1;
             let key = key(scattered(number));
-            let absent =
-                Compare { relation: Relation::Equal, operand: Operand::Create(0), key: key.clone(), range_end: Bytes::new() };
+            let absent = Compare {
+                relation: CompareOperator::Equal,
+                operand: CompareFieldAndValue::Create(0),
+                key: key.clone(),
+                range_end: Bytes::new(),
+            };
             let put = || Op::Put(PutRequest { key: key.clone(), value: store.value.clone(), ..PutRequest::default() });
             let txn = TxnRequest { compare: vec![absent], success: vec![put()], failure: vec![put()] };
             store.apply(Command::Txn(txn));

@@ -1,8 +1,8 @@
 //! Queries and response types.
 
 use crate::{
-    Alarm, AuthAnswer, DowngradeState, KeyspaceError, LeaseCounts, Member, Privilege, RangeRequest, Renewal, StoredPasswordHash,
-    TxnRequest,
+    Alarm, AuthAnswer, DowngradeState, KeyspaceError, LeaseCounts, Member, PermissionQuery, RangeRequest, Renewal,
+    StoredPasswordHash, TxnRequest,
 };
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use consensus::Position;
 
 /// The answer to a command or a query.
-pub type Response = Result<Answer, KeyspaceError>;
+pub type AnswerOrError = Result<Answer, KeyspaceError>;
 
 /// A read.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,7 +52,7 @@ pub enum Query {
     /// What a user's password is to be compared with.
     Credentials(Bytes),
     /// Whether who asks has a right. Only within [`Query::By`]: otherwise everybody has it.
-    May(Privilege),
+    May(PermissionQuery),
     /// A query of an authenticated user. Permissions are checked when it is answered. Never nested.
     By {
         /// Who; empty: he did not say.

@@ -8,8 +8,8 @@
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Answer, Caller, Command, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseCheckpoint, LeaseGrantRequest, Response, Revision,
-    Values,
+    Answer, AnswerOrError, Caller, Command, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseCheckpoint, LeaseGrantRequest,
+    Revision, ValueStore,
 };
 use consensus::{Instant, Position};
 
@@ -38,7 +38,7 @@ enum RemainingWork {
     Revoke(i64),
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Whether a command is half done. Not the moment to take the changes to a disk.
     pub fn is_unfinished(&self) -> bool {
         self.unfinished.is_some()
@@ -49,7 +49,7 @@ impl<V: Values> Keyspace<V> {
         assert!(self.applied < position, "entries are applied once and in order: {position} after {}", self.applied);
     }
 
-    pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<Response> {
+    pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<AnswerOrError> {
         self.check_next(position);
         let (caller, command) = match command {
             Command::By(caller, command) => (Some(caller), *command),
@@ -71,14 +71,14 @@ impl<V: Values> Keyspace<V> {
         }
     }
 
-    pub(crate) fn continue_command(&mut self) -> Option<Response> {
+    pub(crate) fn continue_command(&mut self) -> Option<AnswerOrError> {
         self.room = self.keys_per_part;
         let unfinished = self.unfinished.take().expect("a command is half done");
         self.go_on(unfinished)
     }
 
     /// Does what is left of a command, as far as one part goes.
-    fn go_on(&mut self, UnfinishedCommand { position, keys, began, at, mut work }: UnfinishedCommand) -> Option<Response> {
+    fn go_on(&mut self, UnfinishedCommand { position, keys, began, at, mut work }: UnfinishedCommand) -> Option<AnswerOrError> {
         let mut write = WriteInProgress::resume(self, at);
         let answer = match &mut work {
             RemainingWork::Done(_) => unreachable!("there was more to do"),

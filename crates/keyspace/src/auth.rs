@@ -28,7 +28,7 @@ pub use answer::{AuthAnswer, StoredPasswordHash};
 pub(crate) use authorize::root;
 pub use error::AuthError;
 pub use login_event::LoginEvent;
-pub use request::{AuthRequest, Caller, PasswordHash, Privilege};
+pub use request::{AuthRequest, Caller, PasswordHash, PermissionQuery};
 pub use role::{Permission, PermissionKind, Role};
 
 use alloc::sync::Arc;
@@ -96,13 +96,13 @@ impl AuthStore {
 
 /// The auth store, and the queue of login events.
 #[derive(Debug, Default)]
-pub(crate) struct Auth {
+pub(crate) struct AuthStoreAndEvents {
     /// Views share it.
     pub(crate) store: Arc<AuthStore>,
     pub(crate) account: LoginEventQueue,
 }
 
-impl Auth {
+impl AuthStoreAndEvents {
     /// Carries out what was found to be permitted. `at`: the entry that says it.
     pub(crate) fn apply(&mut self, at: Position, request: AuthRequest) -> Result<AuthAnswer, AuthError> {
         if let AuthRequest::Authenticate { user, token } = request {

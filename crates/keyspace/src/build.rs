@@ -7,7 +7,7 @@ use crate::history::{KeyHistory, KeyRevision};
 use crate::restore::{MAX_COUNT, SnapshotHead};
 use crate::row::{decode_lease, decode_mark};
 use crate::sweep::Sweep;
-use crate::{Keyspace, Revision, Values};
+use crate::{Keyspace, Revision, ValueStore};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -48,11 +48,11 @@ pub struct KeyspaceBuilder {
     leases: Vec<(i64, Bytes)>,
     /// All keys, one behind the other.
     keys: Vec<u8>,
-    marks: Vec<Row>,
+    marks: Vec<PendingIndexEntry>,
 }
 
 #[derive(Debug)]
-struct Row {
+struct PendingIndexEntry {
     key: usize,
     length: usize,
     mark: KeyRevision,
@@ -81,13 +81,13 @@ impl KeyspaceBuilder {
         if mark.version > MAX_COUNT {
             return Err(wrong("a version"));
         }
-        self.marks.push(Row { key: self.keys.len(), length: key.len(), mark, lease });
+        self.marks.push(PendingIndexEntry { key: self.keys.len(), length: key.len(), mark, lease });
         self.keys.extend_from_slice(key);
         Ok(())
     }
 
     /// The machine, over the values that these were the marks of.
-    pub fn finish<V: Values>(self, values: V) -> Result<Keyspace<V>, RowError> {
+    pub fn finish<V: ValueStore>(self, values: V) -> Result<Keyspace<V>, RowError> {
         let KeyspaceBuilder { head, leases, keys, marks } = self;
         let compacted = head.compacted;
         let mut keyspace = Keyspace::with(values);
@@ -99,7 +99,7 @@ impl KeyspaceBuilder {
         let order = sorted(&keys, &marks);
         let mut current: Option<(&[u8], KeyHistory)> = None;
         for number in order {
-            let Row { key, length, mark, lease } = marks[number as usize];
+            let PendingIndexEntry { key, length, mark, lease } = marks[number as usize];
             let key = &keys[key..key + length];
             match &mut current {
                 Some((last, history)) if *last == key => {
@@ -136,14 +136,14 @@ impl KeyspaceBuilder {
 ///
 /// Most keys share a beginning (`/registry/…`), and differ soon after it: those few bytes are compared first, where they lie
 /// together.
-fn sorted(keys: &[u8], marks: &[Row]) -> Vec<u32> {
-    let key = |row: &Row| &keys[row.key..row.key + row.length];
+fn sorted(keys: &[u8], marks: &[PendingIndexEntry]) -> Vec<u32> {
+    let key = |row: &PendingIndexEntry| &keys[row.key..row.key + row.length];
     let first = marks.first().map(key).unwrap_or_default();
     let common = marks
         .iter()
         .map(key)
         .fold(first.len(), |common, key| first[..common].iter().zip(key).take_while(|(a, b)| a == b).count());
-    let digits = |row: &Row| {
+    let digits = |row: &PendingIndexEntry| {
         let rest = &key(row)[common..];
         let mut digits = [0; 8];
         let count = rest.len().min(8);
@@ -158,7 +158,7 @@ fn sorted(keys: &[u8], marks: &[Row]) -> Vec<u32> {
     order.into_iter().map(|(_, number)| number).collect()
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Attaches keys to their leases, and sees whether a compaction has left something to sweep up. For an index that was just made.
     pub(crate) fn attach_keys(&mut self) -> Result<(), ()> {
         let Keyspace { index, leases, compacted, .. } = self;

@@ -111,7 +111,7 @@ impl LeaseCounts {
 
 /// The lease timers, with their settings and counters.
 #[derive(Debug, Default)]
-pub(crate) struct LeaseExpiry {
+pub(crate) struct LeaseExpiryTracker {
     pub(crate) settings: LeaseSettings,
     pub(crate) tally: LeaseCounts,
     now: Instant,
@@ -143,7 +143,7 @@ struct LeaseTimer {
     expired: bool,
 }
 
-impl LeaseExpiry {
+impl LeaseExpiryTracker {
     pub(crate) fn tell_time(&mut self, now: Instant) {
         self.now = now;
     }

@@ -8,14 +8,14 @@
 //! flushes holds the machine of some position, and the log says what came after it. The next flush waits until the last one is
 //! durable.
 
-use crate::{ChangeList, Keyspace, Revision, UnwrittenChanges, Values};
+use crate::{KeyChangeList, Keyspace, Revision, UnwrittenChanges, ValueStore};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
 /// The changes since the last flush.
 #[derive(Clone, Debug)]
-pub struct Flush {
+pub struct FlushBatch {
     /// The last entry whose effect it holds.
     pub applied: Position,
     /// Everything small, whole: the beginning of a snapshot.
@@ -23,19 +23,19 @@ pub struct Flush {
     /// Leases that were made or changed, as rows, or ended.
     pub leases: Vec<(i64, Option<Bytes>)>,
     /// Changes that were made and not swept up since.
-    pub changes: ChangeList,
+    pub changes: KeyChangeList,
     /// Changes of earlier flushes that were swept up, in order.
     pub removed: Vec<Revision>,
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// What changed since this was last called. [`Keyspace::flushed`] is to follow before the next call.
     ///
     /// Of machines whose values write behind it, alone: what has no place to be kept has no account of what is new.
-    pub fn flush(&mut self) -> Flush {
+    pub fn flush(&mut self) -> FlushBatch {
         assert!(!self.is_unfinished(), "what is flushed stands for one moment, and not for the middle of a command");
         let UnwrittenChanges { changes, removed } = self.values.take_unwritten();
-        Flush { applied: self.applied, head: self.head().into(), leases: self.leases.take_touched(), changes, removed }
+        FlushBatch { applied: self.applied, head: self.head().into(), leases: self.leases.take_touched(), changes, removed }
     }
 
     /// What was last flushed is durable.

@@ -22,8 +22,8 @@
 mod row;
 
 use crate::checksum::Checksum;
-use crate::view::View;
-use crate::{Change, HashKv, KeyRange, Keyspace, KeyspaceError, ReadValues, Revision, Values};
+use crate::view::BorrowedKeyspaceView;
+use crate::{HashKv, KeyChange, KeyRange, Keyspace, KeyspaceError, ReadValues, Revision, ValueStore};
 use alloc::vec::Vec;
 use bytes::Bytes;
 pub use row::etcd_row;
@@ -81,7 +81,7 @@ enum Stage {
     Known(HashKv),
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Begins to take the checksum of the history up to a revision; 0: now. To be ended by [`Keyspace::end_hash`].
     pub fn begin_hash(&mut self, asked: i64) -> Result<HashInProgress, KeyspaceError> {
         let mut hashing = match self.hashes.iter().find(|known| known.hash.hash_revision == asked) {
@@ -202,7 +202,7 @@ impl<V: Values> Keyspace<V> {
     }
 }
 
-impl<V: ReadValues> View<'_, V> {
+impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     pub(crate) fn hash_on(&self, hashing: &mut HashInProgress, budget: &mut usize) -> Option<HashKv> {
         if let Stage::Exists(from) = &hashing.stage {
             let from = from.clone();
@@ -277,12 +277,12 @@ impl<V: ReadValues> View<'_, V> {
     }
 
     /// Whether a change at or below the compaction counts.
-    fn is_hashed(&self, hashing: &HashInProgress, at: Revision, change: &Change, exists: bool) -> bool {
+    fn is_hashed(&self, hashing: &HashInProgress, at: Revision, change: &KeyChange, exists: bool) -> bool {
         let Some(history) = self.index.history(change.key()) else { return false };
         if matches!(hashing.of, HashSubject::Whole(_)) {
             return history.needs(at, hashing.compacted);
         }
-        let deleted_there = at.main == hashing.compacted && matches!(change, Change::Delete { .. });
+        let deleted_there = at.main == hashing.compacted && matches!(change, KeyChange::Delete { .. });
         if exists {
             history.hashed(hashing.upto).is_some_and(|mark| mark.at == at)
         } else {

@@ -59,12 +59,12 @@ mod watch;
 mod write;
 
 pub use answer::{
-    Answer, DeleteRangeAnswer, HashKv, KeyValue, MembersAnswer, OpAnswer, OperationCounts, PutAnswer, Query, RangeAnswer,
-    Response, Status, TimeToLiveAnswer, TxnAnswer,
+    Answer, AnswerOrError, DeleteRangeAnswer, HashKv, KeyValue, MembersAnswer, OpAnswer, OperationCounts, PutAnswer, Query,
+    RangeAnswer, Status, TimeToLiveAnswer, TxnAnswer,
 };
 pub use auth::{
-    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind, Privilege, ROOT,
-    Role, StoredPasswordHash, User,
+    AuthAnswer, AuthError, AuthRequest, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind, PermissionQuery,
+    ROOT, Role, StoredPasswordHash, User,
 };
 pub use build::{KeyspaceBuilder, RowError};
 pub use check::{MAX_TXN_OPS, check_delete_range, check_put, check_range, check_txn};
@@ -73,7 +73,7 @@ pub use command::{
 };
 pub use error::KeyspaceError;
 pub use expiry::{LeaseCounts, LeaseSettings, Renewal, TTL_BUCKETS};
-pub use flush::Flush;
+pub use flush::FlushBatch;
 use hash::CompactionHash;
 pub use hash::{HashInProgress, etcd_row};
 pub use leases::StoredLeaseTtl as LeaseTerms;
@@ -81,34 +81,34 @@ pub use members::Member;
 pub use range::KeyRange;
 pub use read_view::{RangeCursor, ReadView};
 pub use request::{
-    CompactRequest, Compare, DeleteRangeRequest, Op, Operand, PutRequest, RangeRequest, Relation, SortOrder, SortTarget,
-    TxnRequest,
+    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op, PutRequest, RangeRequest, SortOrder,
+    SortTarget, TxnRequest,
 };
 pub use restore::SnapshotHead;
 pub use revision::Revision;
 pub use shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
-pub use values::{Change, ChangeList, MemoryValues, ReadValues, SharedValues, UnwrittenChanges, Values};
+pub use values::{FreezableValueStore, KeyChange, KeyChangeList, MemoryValues, ReadValues, UnwrittenChanges, ValueStore};
 pub use watch::{
-    CreateWatchRequest, Page, PageRequest, StreamId, WatchEvent, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings,
-    Watches,
+    CreateWatchRequest, Page, PageRequest, StreamId, WatchDispatcher, WatchEvent, WatchPayload, WatchRefusal, WatchResponse,
+    WatchServerSettings,
 };
 
 use crate::alarms::Alarms;
 use crate::apply::UnfinishedCommand;
-use crate::auth::Auth;
-use crate::expiry::LeaseExpiry;
+use crate::auth::AuthStoreAndEvents;
+use crate::expiry::LeaseExpiryTracker;
 use crate::index::Index;
 use crate::leases::Leases;
 use crate::members::Members;
 use crate::sweep::Sweep;
-use crate::view::{RangeFetch, View};
+use crate::view::{BorrowedKeyspaceView, RangeFetch};
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Configuration, Instant, LongQuery, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
+use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
 use core::convert::Infallible;
 use core::fmt;
 
@@ -128,12 +128,12 @@ pub struct Keyspace<V = MemoryValues> {
     index: Index,
     values: V,
     leases: Leases,
-    expiry: LeaseExpiry,
+    expiry: LeaseExpiryTracker,
     members: Members,
     alarms: Alarms,
     cluster_version: Option<String>,
     downgrade: DowngradeState,
-    auth: Auth,
+    auth: AuthStoreAndEvents,
     /// A command that is applied in parts.
     unfinished: Option<UnfinishedCommand>,
     /// Answers that are not complete, by what holds back the sweep for them.
@@ -158,20 +158,20 @@ pub struct Keyspace<V = MemoryValues> {
     fetches_all: bool,
 }
 
-impl<V: Values + Default> Keyspace<V> {
+impl<V: ValueStore + Default> Keyspace<V> {
     /// The empty store, as a new cluster begins.
     pub fn new() -> Keyspace<V> {
         Keyspace::with(V::default())
     }
 }
 
-impl<V: Values + Default> Default for Keyspace<V> {
+impl<V: ValueStore + Default> Default for Keyspace<V> {
     fn default() -> Keyspace<V> {
         Keyspace::new()
     }
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// The empty store, whose changes go into `values`.
     pub fn with(values: V) -> Keyspace<V> {
         let mut leases = Leases::default();
@@ -185,12 +185,12 @@ impl<V: Values> Keyspace<V> {
             index: Index::default(),
             values,
             leases,
-            expiry: LeaseExpiry::default(),
+            expiry: LeaseExpiryTracker::default(),
             members: Members::default(),
             alarms: Alarms::default(),
             cluster_version: None,
             downgrade: DowngradeState::default(),
-            auth: Auth::default(),
+            auth: AuthStoreAndEvents::default(),
             unfinished: None,
             unanswered: SmallMap::new(),
             tally: OperationCounts::default(),
@@ -208,7 +208,7 @@ impl<V: Values> Keyspace<V> {
     }
 
     /// The same machine over values of another kind, which hold the same.
-    pub fn map_values<W: Values>(self, map: impl FnOnce(V) -> W) -> Keyspace<W> {
+    pub fn map_values<W: ValueStore>(self, map: impl FnOnce(V) -> W) -> Keyspace<W> {
         Keyspace {
             applied: self.applied,
             revision: self.revision,
@@ -343,8 +343,8 @@ impl<V: Values> Keyspace<V> {
         }
     }
 
-    fn view(&self) -> View<'_, V> {
-        View {
+    fn view(&self) -> BorrowedKeyspaceView<'_, V> {
+        BorrowedKeyspaceView {
             index: &self.index,
             values: &self.values,
             revision: self.revision,
@@ -355,11 +355,11 @@ impl<V: Values> Keyspace<V> {
     }
 }
 
-impl<V: Values> StateMachine for Keyspace<V> {
+impl<V: ValueStore> StateMachine for Keyspace<V> {
     type Request = Command;
     type Command = Command;
     type Query = Query;
-    type Response = Response;
+    type Response = AnswerOrError;
     type Event = Infallible;
     type Cursor = SnapshotCursor;
 
@@ -379,7 +379,7 @@ impl<V: Values> StateMachine for Keyspace<V> {
         self.expiry.abandon();
     }
 
-    fn apply(&mut self, position: Position, command: Command, events: &mut Vec<Infallible>) -> Response {
+    fn apply(&mut self, position: Position, command: Command, events: &mut Vec<Infallible>) -> AnswerOrError {
         let mut response = self.begin_apply(position, command, events);
         loop {
             match response {
@@ -389,11 +389,11 @@ impl<V: Values> StateMachine for Keyspace<V> {
         }
     }
 
-    fn begin_apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Option<Response> {
+    fn begin_apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
         self.begin_command(position, command)
     }
 
-    fn continue_apply(&mut self, _events: &mut Vec<Infallible>) -> Option<Response> {
+    fn continue_apply(&mut self, _events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
         self.continue_command()
     }
 
@@ -411,7 +411,7 @@ impl<V: Values> StateMachine for Keyspace<V> {
         (self.applied.epoch > FIRST_TERM).then(|| self.members.configuration())
     }
 
-    fn read(&self, query: Query) -> Response {
+    fn read(&self, query: Query) -> AnswerOrError {
         let revision = self.revision;
         match query {
             Query::Range(request) => self.view().range(&request).map(Answer::Range),
@@ -438,19 +438,19 @@ impl<V: Values> StateMachine for Keyspace<V> {
         }
     }
 
-    fn attend(&mut self, query: Query) -> Response {
+    fn attend(&mut self, query: Query) -> AnswerOrError {
         if let Query::LeaseRenew { id } = query { self.renew(id) } else { self.read(query) }
     }
 
-    fn begin_attend(&mut self, query: Query) -> Result<Response, LongQuery> {
+    fn begin_attend(&mut self, query: Query) -> Result<AnswerOrError, LongQueryId> {
         self.begin_answer(query)
     }
 
-    fn continue_attend(&mut self, query: LongQuery) -> Option<Response> {
+    fn continue_attend(&mut self, query: LongQueryId) -> Option<AnswerOrError> {
         self.continue_answer(query)
     }
 
-    fn end_attend(&mut self, query: LongQuery) {
+    fn end_attend(&mut self, query: LongQueryId) {
         self.end_answer(query);
     }
 
@@ -462,7 +462,7 @@ impl<V: Values> StateMachine for Keyspace<V> {
         sizes::of_query(query)
     }
 
-    fn response_weight(response: &Response) -> usize {
+    fn response_weight(response: &AnswerOrError) -> usize {
         sizes::of_response(response)
     }
 
@@ -501,13 +501,13 @@ impl<V: Values> StateMachine for Keyspace<V> {
     }
 }
 
-impl<V: Values + Default> Restore for Keyspace<V> {
+impl<V: ValueStore + Default> Restore for Keyspace<V> {
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Keyspace<V>, RestoreError> {
         Keyspace::restore_into(V::default(), chunks)
     }
 }
 
-impl<V: Values> fmt::Debug for Keyspace<V> {
+impl<V: ValueStore> fmt::Debug for Keyspace<V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Keyspace")
             .field("applied", &self.applied)

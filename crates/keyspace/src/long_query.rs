@@ -4,8 +4,8 @@
 //! applied until it is complete. Only a sweep has to wait for it.
 
 use crate::view::RangeFetch;
-use crate::{Answer, KeyValue, Keyspace, KeyspaceError, Query, Response, Values};
-use consensus::{LongQuery, StateMachine};
+use crate::{Answer, AnswerOrError, KeyValue, Keyspace, KeyspaceError, Query, ValueStore};
+use consensus::{LongQueryId, StateMachine};
 
 /// So many values are fetched at once: they may be large.
 pub(crate) const FETCHED_AT_ONCE: usize = 64;
@@ -20,8 +20,8 @@ pub(crate) fn fetching_costs(kv: &KeyValue) -> usize {
     FETCHED * (1 + kv.value.len() / VALUE_BYTES)
 }
 
-impl<V: Values> Keyspace<V> {
-    pub(crate) fn begin_answer(&mut self, query: Query) -> Result<Response, LongQuery> {
+impl<V: ValueStore> Keyspace<V> {
+    pub(crate) fn begin_answer(&mut self, query: Query) -> Result<AnswerOrError, LongQueryId> {
         match query {
             Query::By { user, revision, query } => match self.judge_query(&user, revision, &query) {
                 Ok(()) => self.begin_answer(*query),
@@ -36,18 +36,18 @@ impl<V: Values> Keyspace<V> {
         }
     }
 
-    pub(crate) fn continue_answer(&mut self, LongQuery(pin): LongQuery) -> Option<Response> {
+    pub(crate) fn continue_answer(&mut self, LongQueryId(pin): LongQueryId) -> Option<AnswerOrError> {
         let found = self.unanswered.remove(&pin).expect("an answer was begun");
         self.fetch(found, Some(pin)).ok()
     }
 
-    pub(crate) fn end_answer(&mut self, LongQuery(pin): LongQuery) {
+    pub(crate) fn end_answer(&mut self, LongQueryId(pin): LongQueryId) {
         self.unanswered.remove(&pin);
         self.pins.remove(&pin);
     }
 
     /// Fetches a part. `pin` holds the sweep back; an answer that is complete at once needs none.
-    fn fetch(&mut self, mut found: RangeFetch, pin: Option<u64>) -> Result<Response, LongQuery> {
+    fn fetch(&mut self, mut found: RangeFetch, pin: Option<u64>) -> Result<AnswerOrError, LongQueryId> {
         if found.fetch(&self.values, &mut self.keys_per_part.clone()) {
             if let Some(pin) = pin {
                 self.pins.remove(&pin);
@@ -56,10 +56,10 @@ impl<V: Values> Keyspace<V> {
         }
         let pin = pin.unwrap_or_else(|| self.pin(self.compacted));
         self.unanswered.insert(pin, found);
-        Err(LongQuery(pin))
+        Err(LongQueryId(pin))
     }
 
-    pub(crate) fn renew(&mut self, id: i64) -> Response {
+    pub(crate) fn renew(&mut self, id: i64) -> AnswerOrError {
         let terms = self.leases.get(id).ok_or(KeyspaceError::LeaseNotFound)?;
         Ok(Answer::LeaseRenewal(self.expiry.renew(id, terms, self.applied.index)))
     }

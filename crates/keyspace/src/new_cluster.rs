@@ -2,10 +2,10 @@
 
 use crate::members::Members;
 use crate::restore::MAX_COUNT;
-use crate::{CompactRequest, DowngradeState, Keyspace, KeyspaceError, Member, Values};
+use crate::{CompactRequest, DowngradeState, Keyspace, KeyspaceError, Member, ValueStore};
 use consensus::{Position, SmallSet};
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Makes this the beginning of a cluster of these members, whose log goes on after `beginning`. What clients have written stays: keys,
     /// revisions and leases, and the alarms. What the old members agreed on about themselves goes.
     pub fn refound(&mut self, beginning: Position, members: impl IntoIterator<Item = Member>) {

@@ -12,10 +12,10 @@ use crate::auth::AuthStore;
 use crate::index::Index;
 use crate::leases::Leases;
 use crate::long_query::FETCHED_AT_ONCE;
-use crate::view::View;
+use crate::view::BorrowedKeyspaceView;
 use crate::{
-    Answer, HashInProgress, HashKv, KeyRange, Keyspace, KeyspaceError, Op, Query, RangeRequest, ReadValues, Response,
-    SharedValues,
+    Answer, AnswerOrError, FreezableValueStore, HashInProgress, HashKv, KeyRange, Keyspace, KeyspaceError, Op, Query,
+    RangeRequest, ReadValues,
 };
 use alloc::sync::Arc;
 use consensus::Position;
@@ -37,7 +37,7 @@ pub struct ReadView<V> {
     fetches_all: bool,
 }
 
-impl<V: SharedValues> Keyspace<V> {
+impl<V: FreezableValueStore> Keyspace<V> {
     /// The keys as they are now. Of a command that is half done it shows nothing.
     pub fn read_view(&self) -> ReadView<V::Frozen> {
         ReadView {
@@ -77,7 +77,7 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Answers a query about keys, as the machine would have.
-    pub fn read(&self, query: &Query) -> Response {
+    pub fn read(&self, query: &Query) -> AnswerOrError {
         match self.judge(query)? {
             Query::Range(request) => self.view().range(request).map(Answer::Range),
             Query::Txn(request) => self.view().txn(request).map(Answer::Txn),
@@ -126,8 +126,8 @@ impl<V: ReadValues> ReadView<V> {
         self.judge(query)
     }
 
-    fn view(&self) -> View<'_, V> {
-        View {
+    fn view(&self) -> BorrowedKeyspaceView<'_, V> {
+        BorrowedKeyspaceView {
             index: &self.index,
             values: &self.values,
             revision: self.revision,

@@ -124,15 +124,15 @@ pub struct Compare {
     /// Where the range ends; see [`crate::KeyRange`].
     pub range_end: Bytes,
     /// How the key's property (left) and the operand (right) must relate.
-    pub relation: Relation,
+    pub relation: CompareOperator,
     /// Which property, and the operand. A client that names one property and sends the operand of another compares with zero or
     /// the empty value.
-    pub operand: Operand,
+    pub operand: CompareFieldAndValue,
 }
 
 /// The operator of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Relation {
+pub enum CompareOperator {
     /// =
     Equal,
     /// >
@@ -147,7 +147,7 @@ pub enum Relation {
 
 /// The property that is compared, with what it is compared to.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Operand {
+pub enum CompareFieldAndValue {
     /// How often the key was written since its creation; 0 if there is none.
     Version(i64),
     /// When it was created; 0 if there is none.

@@ -10,7 +10,7 @@ use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
 use crate::members::Members;
 use crate::snapshot::{MAGIC, VERSION, alarm_number, kind};
-use crate::{Alarm, AlarmKind, AuthStore, Change, DowngradeState, KeyValue, Keyspace, Member, Revision, Values};
+use crate::{Alarm, AlarmKind, AuthStore, DowngradeState, KeyChange, KeyValue, Keyspace, Member, Revision, ValueStore};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::{Buf, Bytes};
@@ -19,7 +19,7 @@ use consensus::{Position, RestoreError, SmallSet};
 /// Revisions and versions are counted on from what is restored; this leaves room.
 pub(crate) const MAX_COUNT: i64 = i64::MAX / 2;
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// The machine that a snapshot holds, from its pieces in order (their borders may have moved). Its changes go into `values`, one
     /// by one.
     pub fn restore_into(values: V, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Keyspace<V>, RestoreError> {
@@ -187,7 +187,7 @@ impl SnapshotHead {
         Ok(())
     }
 
-    pub(crate) fn put_into<V: Values>(self, keyspace: &mut Keyspace<V>) {
+    pub(crate) fn put_into<V: ValueStore>(self, keyspace: &mut Keyspace<V>) {
         let SnapshotHead { applied, revision, compacted, members, removed, alarms, guard, downgrade, cluster_version, auth } =
             self;
         (keyspace.applied, keyspace.revision, keyspace.compacted) = (applied, revision, compacted);
@@ -206,7 +206,7 @@ struct RestoreInProgress<V> {
     next: Revision,
 }
 
-impl<V: Values> RestoreInProgress<V> {
+impl<V: ValueStore> RestoreInProgress<V> {
     fn lease(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.i64()?;
         frame.check(id != 0 && self.last_lease.is_none_or(|last| last < id), "leases in order")?;
@@ -225,14 +225,14 @@ impl<V: Values> RestoreInProgress<V> {
         let value = Bytes::copy_from_slice(&frame.bytes()?);
         let (create_revision, mod_revision, version) = (mark.created, at.main, mark.version);
         let kv = KeyValue { key, create_revision, mod_revision, version, value, lease };
-        self.keyspace.values.put(at, Change::Put(kv));
+        self.keyspace.values.put(at, KeyChange::Put(kv));
         Ok(())
     }
 
     fn deletion(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let at = self.revision(frame)?;
         let key = self.change(frame, KeyRevision::deletion(at), 0)?;
-        self.keyspace.values.put(at, Change::Delete { key });
+        self.keyspace.values.put(at, KeyChange::Delete { key });
         Ok(())
     }
 

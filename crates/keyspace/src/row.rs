@@ -16,14 +16,14 @@ use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
 use crate::snapshot::{frame, kind, text};
 use crate::varint::{put_varint, take_varint};
-use crate::{Change, KeyValue, Revision};
+use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
 use bytes::{Buf, BufMut, Bytes};
 
 /// Appends a change.
-pub fn encode_change(change: &Change, out: &mut Vec<u8>) {
+pub fn encode_change(change: &KeyChange, out: &mut Vec<u8>) {
     match change {
-        Change::Put(kv) => {
+        KeyChange::Put(kv) => {
             out.push(kind::PUT);
             out.put_i64_le(kv.create_revision);
             out.put_i64_le(kv.version);
@@ -31,7 +31,7 @@ pub fn encode_change(change: &Change, out: &mut Vec<u8>) {
             text(&kv.key, out);
             text(&kv.value, out);
         }
-        Change::Delete { key } => {
+        KeyChange::Delete { key } => {
             out.push(kind::DELETION);
             text(key, out);
         }
@@ -39,7 +39,7 @@ pub fn encode_change(change: &Change, out: &mut Vec<u8>) {
 }
 
 /// The change at `at`. It shares the row's memory.
-pub fn decode_change(at: Revision, mut row: Bytes) -> Option<Change> {
+pub fn decode_change(at: Revision, mut row: Bytes) -> Option<KeyChange> {
     let change = match row.try_get_u8().ok()? {
         kind::PUT => {
             let create_revision = row.try_get_i64_le().ok()?;
@@ -47,9 +47,9 @@ pub fn decode_change(at: Revision, mut row: Bytes) -> Option<Change> {
             let lease = row.try_get_i64_le().ok()?;
             let key = take_text(&mut row)?;
             let value = take_text(&mut row)?;
-            Change::Put(KeyValue { key, create_revision, mod_revision: at.main, version, value, lease })
+            KeyChange::Put(KeyValue { key, create_revision, mod_revision: at.main, version, value, lease })
         }
-        kind::DELETION => Change::Delete { key: take_text(&mut row)? },
+        kind::DELETION => KeyChange::Delete { key: take_text(&mut row)? },
         _ => return None,
     };
     row.is_empty().then_some(change)
@@ -61,16 +61,16 @@ fn take_text(row: &mut Bytes) -> Option<Bytes> {
 }
 
 /// Appends the mark of a change.
-pub fn encode_mark(change: &Change, out: &mut Vec<u8>) {
+pub fn encode_mark(change: &KeyChange, out: &mut Vec<u8>) {
     match change {
-        Change::Put(kv) => {
+        KeyChange::Put(kv) => {
             out.push(kind::PUT);
             for number in [kv.create_revision, kv.version, kv.lease] {
                 put_varint(number as u64, out);
             }
             out.extend_from_slice(&kv.key);
         }
-        Change::Delete { key } => {
+        KeyChange::Delete { key } => {
             out.push(kind::DELETION);
             out.extend_from_slice(key);
         }
@@ -144,7 +144,7 @@ pub const SNAPSHOT_END_BYTES: u64 = 9;
 mod tests {
     use super::*;
 
-    fn changes() -> [Change; 2] {
+    fn changes() -> [KeyChange; 2] {
         let kv = KeyValue {
             key: Bytes::from_static(b"key"),
             create_revision: 300,
@@ -153,7 +153,7 @@ mod tests {
             value: Bytes::from_static(b"value"),
             lease: -7,
         };
-        [Change::Put(kv), Change::Delete { key: Bytes::from_static(b"gone") }]
+        [KeyChange::Put(kv), KeyChange::Delete { key: Bytes::from_static(b"gone") }]
     }
 
     #[test]
@@ -166,7 +166,7 @@ mod tests {
             encode_mark(&change, &mut mark);
             let (found, lease, key) = decode_mark(at, &mark).unwrap();
             assert_eq!((found.at, key), (at, &change.key()[..]));
-            if let Change::Put(kv) = &change {
+            if let KeyChange::Put(kv) = &change {
                 assert_eq!((found.created, found.version, lease), (kv.create_revision, kv.version, kv.lease));
             }
             let mut out = Vec::new();

@@ -1,8 +1,8 @@
 //! Size estimates of queries and answers. They limit how much is held or answered at once.
 
 use crate::{
-    Answer, Command, Compare, KeyValue, Op, OpAnswer, Operand, Privilege, Query, RangeAnswer, RangeRequest, Response,
-    TimeToLiveAnswer, TxnRequest,
+    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, KeyValue, Op, OpAnswer, PermissionQuery, Query, RangeAnswer,
+    RangeRequest, TimeToLiveAnswer, TxnRequest,
 };
 
 /// To look for a key takes about as long as to copy so many bytes …
@@ -55,7 +55,7 @@ impl Command {
 }
 
 /// See [`consensus::StateMachine::response_weight`].
-pub(crate) fn of_response(response: &Response) -> usize {
+pub(crate) fn of_response(response: &AnswerOrError) -> usize {
     let Ok(answer) = response else { return 0 };
     let searched = match answer {
         Answer::Range(range) => search(range),
@@ -71,7 +71,7 @@ pub(crate) fn of_query(query: &Query) -> usize {
     match query.asked() {
         Query::Range(range) => range.bytes(),
         Query::Txn(txn) => txn_request_bytes(txn),
-        Query::May(Privilege::Write(command)) => match &**command {
+        Query::May(PermissionQuery::Write(command)) => match &**command {
             Command::Txn(txn) => txn_request_bytes(txn),
             _ => 0,
         },
@@ -85,7 +85,7 @@ pub(crate) fn takes_turns(query: &Query) -> bool {
     match query.asked() {
         Query::Range(range) => !(range.keys_only && range.range_end.is_empty()),
         Query::Txn(_) | Query::Lease { keys: true, .. } | Query::Leases | Query::HashKv { .. } => true,
-        Query::May(right) => !matches!(right, Privilege::LoggedIn | Privilege::Root | Privilege::RenewLease(_)),
+        Query::May(right) => !matches!(right, PermissionQuery::LoggedIn | PermissionQuery::Root | PermissionQuery::RenewLease(_)),
         Query::Lease { keys: false, .. }
         | Query::LeaseRenew { .. }
         | Query::LeaseCounts
@@ -144,7 +144,7 @@ fn txn_request_bytes(txn: &TxnRequest) -> usize {
 }
 
 fn compare_bytes(compare: &Compare) -> usize {
-    let operand = if let Operand::Value(value) = &compare.operand { value.len() } else { 0 };
+    let operand = if let CompareFieldAndValue::Value(value) = &compare.operand { value.len() } else { 0 };
     size_of::<Compare>() + compare.key.len() + compare.range_end.len() + operand
 }
 
@@ -184,8 +184,8 @@ mod tests {
         let long = Bytes::from(vec![b'k'; 10_000]);
         let range = RangeRequest { key: long.clone(), range_end: long.clone(), ..RangeRequest::default() };
         assert!(of_query(&Query::Range(range.clone())) > 20_000);
-        let operand = Operand::Value(long.clone());
-        let compare = Compare { key: long, range_end: Bytes::new(), relation: crate::Relation::Equal, operand };
+        let operand = CompareFieldAndValue::Value(long.clone());
+        let compare = Compare { key: long, range_end: Bytes::new(), relation: crate::CompareOperator::Equal, operand };
         let txn = TxnRequest { compare: vec![compare], success: vec![Op::Range(range)], failure: vec![] };
         assert!(of_query(&Query::Txn(txn)) > 40_000);
     }

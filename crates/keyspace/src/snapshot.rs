@@ -31,7 +31,7 @@
 use crate::auth::frames;
 use crate::checksum::Checksum;
 use crate::leases::StoredLeaseTtl;
-use crate::{AlarmKind, Change, Keyspace, Member, Revision, SnapshotHead, Values};
+use crate::{AlarmKind, KeyChange, Keyspace, Member, Revision, SnapshotHead, ValueStore};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -92,7 +92,7 @@ enum Stage {
     Ended,
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     pub(crate) fn begin(&mut self) -> SnapshotCursor {
         assert!(!self.is_unfinished(), "a snapshot begins between two commands");
         let pin = self.next_pin;
@@ -245,9 +245,9 @@ fn lease_frame(id: i64, terms: StoredLeaseTtl, out: &mut Vec<u8>) {
     });
 }
 
-fn change_frame(at: Revision, change: &Change, out: &mut Vec<u8>) {
+fn change_frame(at: Revision, change: &KeyChange, out: &mut Vec<u8>) {
     match change {
-        Change::Put(kv) => frame(kind::PUT, out, |out| {
+        KeyChange::Put(kv) => frame(kind::PUT, out, |out| {
             revision_bytes(at, out);
             out.extend(kv.create_revision.to_le_bytes());
             out.extend(kv.version.to_le_bytes());
@@ -255,7 +255,7 @@ fn change_frame(at: Revision, change: &Change, out: &mut Vec<u8>) {
             text(&kv.key, out);
             text(&kv.value, out);
         }),
-        Change::Delete { key } => frame(kind::DELETION, out, |out| {
+        KeyChange::Delete { key } => frame(kind::DELETION, out, |out| {
             revision_bytes(at, out);
             text(key, out);
         }),

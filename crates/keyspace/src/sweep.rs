@@ -14,7 +14,7 @@
 //! A snapshot in progress holds the sweep back if it began before the compaction: it may still need what would be swept up. So does
 //! a checksum in progress.
 
-use crate::{CompactRequest, Keyspace, KeyspaceError, Values};
+use crate::{CompactRequest, Keyspace, KeyspaceError, ValueStore};
 use bytes::Bytes;
 
 /// A round over the index.
@@ -36,7 +36,7 @@ impl Sweep {
     }
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     pub(crate) fn compact(&mut self, request: CompactRequest) -> Result<(), KeyspaceError> {
         if request.revision <= self.compacted {
             return Err(KeyspaceError::Compacted);

@@ -7,11 +7,11 @@
 //! 3. All ranges on the path are checked: their revisions must be readable now.
 //! 4. The path is walked. Nothing can fail any more.
 
-use crate::view::{RangeFetch, View};
+use crate::view::{BorrowedKeyspaceView, RangeFetch};
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Compare, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, OpAnswer, Operand, RangeAnswer, RangeRequest, ReadValues, Relation,
-    TxnAnswer, TxnRequest, Values,
+    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, OpAnswer, RangeAnswer,
+    RangeRequest, ReadValues, TxnAnswer, TxnRequest, ValueStore,
 };
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -30,7 +30,7 @@ pub(crate) struct TxnCursor {
     found: Option<RangeFetch>,
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Decides which way a transaction goes: nothing can fail any more.
     pub(crate) fn decide(&self, request: TxnRequest) -> Result<TxnCursor, KeyspaceError> {
         let path = self.checked_path(&request)?;
@@ -78,7 +78,7 @@ fn next<'a>(path: &mut impl Iterator<Item = &'a bool>) -> bool {
     *path.next().expect("a path has a step for each transaction that it reaches")
 }
 
-impl<V: Values> WriteInProgress<'_, V> {
+impl<V: ValueStore> WriteInProgress<'_, V> {
     /// Takes the steps of a transaction, as many as the budget has room for. `None` if there are more.
     pub(crate) fn walk(&mut self, walk: &mut TxnCursor) -> Option<TxnAnswer> {
         let TxnCursor { request, path, answers, deletion, found } = walk;
@@ -133,7 +133,7 @@ fn assemble<'a>(
     TxnAnswer { revision: 0, succeeded, responses: responses.collect() }
 }
 
-impl<V: ReadValues> View<'_, V> {
+impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     /// Answers a transaction that only reads.
     pub(crate) fn txn(&self, request: &TxnRequest) -> Result<TxnAnswer, KeyspaceError> {
         let (succeeded, ranges) = self.ranges_to_read(request)?;
@@ -186,8 +186,8 @@ impl<V: ReadValues> View<'_, V> {
                 ..KeyValue::default()
             };
             let is_known = match compare.operand {
-                Operand::Value(_) => false,
-                Operand::Lease(_) => history.lease_at(mark).is_some(),
+                CompareFieldAndValue::Value(_) => false,
+                CompareFieldAndValue::Lease(_) => history.lease_at(mark).is_some(),
                 _ => true,
             };
             let kv = if is_known { known } else { self.fetch(mark) };
@@ -195,24 +195,24 @@ impl<V: ReadValues> View<'_, V> {
                 return false;
             }
         }
-        found || (!matches!(compare.operand, Operand::Value(_)) && relates(&KeyValue::default(), compare))
+        found || (!matches!(compare.operand, CompareFieldAndValue::Value(_)) && relates(&KeyValue::default(), compare))
     }
 }
 
 fn relates(kv: &KeyValue, compare: &Compare) -> bool {
     let ordering = match &compare.operand {
-        Operand::Version(version) => kv.version.cmp(version),
-        Operand::Create(revision) => kv.create_revision.cmp(revision),
-        Operand::Mod(revision) => kv.mod_revision.cmp(revision),
-        Operand::Value(value) => kv.value.cmp(value),
-        Operand::Lease(lease) => kv.lease.cmp(lease),
-        Operand::Undefined(_) => Ordering::Equal,
+        CompareFieldAndValue::Version(version) => kv.version.cmp(version),
+        CompareFieldAndValue::Create(revision) => kv.create_revision.cmp(revision),
+        CompareFieldAndValue::Mod(revision) => kv.mod_revision.cmp(revision),
+        CompareFieldAndValue::Value(value) => kv.value.cmp(value),
+        CompareFieldAndValue::Lease(lease) => kv.lease.cmp(lease),
+        CompareFieldAndValue::Undefined(_) => Ordering::Equal,
     };
     match compare.relation {
-        Relation::Equal => ordering.is_eq(),
-        Relation::NotEqual => ordering.is_ne(),
-        Relation::Greater => ordering.is_gt(),
-        Relation::Less => ordering.is_lt(),
-        Relation::Undefined(_) => true,
+        CompareOperator::Equal => ordering.is_eq(),
+        CompareOperator::NotEqual => ordering.is_ne(),
+        CompareOperator::Greater => ordering.is_gt(),
+        CompareOperator::Less => ordering.is_lt(),
+        CompareOperator::Undefined(_) => true,
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// The change of one key at one revision.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Change {
+pub enum KeyChange {
     /// It was written. `mod_revision` is the revision's `main`.
     Put(KeyValue),
     /// It was deleted.
@@ -17,29 +17,29 @@ pub enum Change {
     },
 }
 
-impl Change {
+impl KeyChange {
     /// The key that changed.
     pub fn key(&self) -> &Bytes {
         match self {
-            Change::Put(kv) => &kv.key,
-            Change::Delete { key } => key,
+            KeyChange::Put(kv) => &kv.key,
+            KeyChange::Delete { key } => key,
         }
     }
 
     /// How many bytes it takes in memory: an estimate.
     pub fn bytes(&self) -> u64 {
         let value = match self {
-            Change::Put(kv) => kv.value.len(),
-            Change::Delete { .. } => 0,
+            KeyChange::Put(kv) => kv.value.len(),
+            KeyChange::Delete { .. } => 0,
         };
         (OVERHEAD + self.key().len() + value) as u64
     }
 }
 
-impl Counted for Change {}
+impl Counted for KeyChange {}
 
 /// What a change takes beside its key and value: the numbers, and the node of the map.
-const OVERHEAD: usize = size_of::<(Revision, Change)>();
+const OVERHEAD: usize = size_of::<(Revision, KeyChange)>();
 
 /// Read access to changes by revision.
 ///
@@ -47,15 +47,15 @@ const OVERHEAD: usize = size_of::<(Revision, Change)>();
 /// member.
 pub trait ReadValues {
     /// The change at `at`.
-    fn get(&self, at: Revision) -> Option<Change>;
+    fn get(&self, at: Revision) -> Option<KeyChange>;
 
     /// The changes at each of these, in their order: for a store that finds many at once better than one by one.
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<Change>> {
+    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
         ats.iter().map(|at| self.get(*at)).collect()
     }
 
     /// All changes from `from` on, in order.
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)>;
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
 
     /// Whether everything could be read so far. If not, what was answered since means nothing.
     fn is_whole(&self) -> bool {
@@ -67,12 +67,12 @@ pub trait ReadValues {
 ///
 /// Changes come in order of revision and never change again; they go when a compaction has made them unreadable. What was put can be
 /// got at once, however the store delays its own writes: the machine reads what it wrote a step ago.
-pub trait Values: ReadValues {
+pub trait ValueStore: ReadValues {
     /// Whether the machine hands over what changed ([`crate::Keyspace::flush`]), and so keeps account of it.
     const WRITES_BEHIND: bool = false;
 
     /// Keeps a change. `at` is greater than every revision before it.
-    fn put(&mut self, at: Revision, change: Change);
+    fn put(&mut self, at: Revision, change: KeyChange);
 
     /// Forgets a change that is there.
     fn remove(&mut self, at: Revision);
@@ -106,7 +106,7 @@ pub trait Values: ReadValues {
 }
 
 /// A store that can be read on other threads.
-pub trait SharedValues: Values {
+pub trait FreezableValueStore: ValueStore {
     /// A point-in-time view of the store.
     type Frozen: ReadValues + Send + Sync;
 
@@ -118,26 +118,26 @@ pub trait SharedValues: Values {
 #[derive(Clone, Debug, Default)]
 pub struct UnwrittenChanges {
     /// What was put and is still there.
-    pub changes: ChangeList,
+    pub changes: KeyChangeList,
     /// What was written before and is to go, in order.
     pub removed: Vec<Revision>,
 }
 
 /// Changes in the order of their revisions. The list shares them with a map, so a million are handed over as quickly as one.
 #[derive(Clone, Debug, Default)]
-pub struct ChangeList {
-    map: SharedMap<Revision, Change>,
+pub struct KeyChangeList {
+    map: SharedMap<Revision, KeyChange>,
     from: Revision,
 }
 
-impl ChangeList {
+impl KeyChangeList {
     /// The changes that `map` has now, from `from` on.
-    pub fn shared_with(map: &SharedMap<Revision, Change>, from: Revision) -> ChangeList {
-        ChangeList { map: map.clone(), from }
+    pub fn shared_with(map: &SharedMap<Revision, KeyChange>, from: Revision) -> KeyChangeList {
+        KeyChangeList { map: map.clone(), from }
     }
 
     /// The changes, oldest first.
-    pub fn iter(&self) -> impl Iterator<Item = &(Revision, Change)> {
+    pub fn iter(&self) -> impl Iterator<Item = &(Revision, KeyChange)> {
         self.map.from(&self.from)
     }
 }
@@ -145,22 +145,22 @@ impl ChangeList {
 /// Changes in memory.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryValues {
-    changes: SharedMap<Revision, Change>,
+    changes: SharedMap<Revision, KeyChange>,
     bytes: u64,
 }
 
 impl ReadValues for MemoryValues {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         self.changes.get(&at).map(|(_, change)| change.clone())
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         self.changes.from(&from).cloned()
     }
 }
 
-impl Values for MemoryValues {
-    fn put(&mut self, at: Revision, change: Change) {
+impl ValueStore for MemoryValues {
+    fn put(&mut self, at: Revision, change: KeyChange) {
         debug_assert!(self.changes.from(&at).next().is_none(), "changes go forward");
         self.bytes += change.bytes();
         self.changes.insert(&at, change);
@@ -177,7 +177,7 @@ impl Values for MemoryValues {
     }
 }
 
-impl SharedValues for MemoryValues {
+impl FreezableValueStore for MemoryValues {
     type Frozen = MemoryValues;
 
     fn freeze(&self) -> MemoryValues {

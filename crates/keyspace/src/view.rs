@@ -3,13 +3,15 @@
 use crate::history::KeyRevision;
 use crate::index::Index;
 use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
-use crate::{Change, KeyRange, KeyValue, KeyspaceError, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget};
+use crate::{
+    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget,
+};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::cmp::Ordering;
 
 /// A reader's view of the keyspace.
-pub(crate) struct View<'a, V> {
+pub(crate) struct BorrowedKeyspaceView<'a, V> {
     pub(crate) index: &'a Index,
     pub(crate) values: &'a V,
     /// The newest revision; within a transaction that has written, the one being made.
@@ -29,7 +31,7 @@ pub(crate) struct FoundKey<'a> {
     lease: Option<i64>,
 }
 
-impl<V: ReadValues> View<'_, V> {
+impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     /// Answers a range.
     pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeAnswer, KeyspaceError> {
         if request.range_end.is_empty() && !request.keys_only && request.is_in_key_order() {
@@ -209,9 +211,9 @@ impl RangeFetch {
 }
 
 /// What the values hold where the index holds a put.
-pub(crate) fn fetched(at: Revision, change: Option<Change>) -> KeyValue {
+pub(crate) fn fetched(at: Revision, change: Option<KeyChange>) -> KeyValue {
     match change {
-        Some(Change::Put(kv)) => kv,
+        Some(KeyChange::Put(kv)) => kv,
         other => panic!("the index holds a put at {at}, the values {other:?}"),
     }
 }

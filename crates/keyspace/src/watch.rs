@@ -12,10 +12,10 @@
 //!      └──── replay ───────▶ behind: nothing but a cursor ◀─────────────┘
 //! ```
 //!
-//! * *Synced* watchers lie in an index by their keys. After every turn [`Watches::advance`] looks at what is new and tells those
+//! * *Synced* watchers lie in an index by their keys. After every turn [`WatchDispatcher::advance`] looks at what is new and tells those
 //!   whom it concerns ([`tell`]).
 //! * Watchers that are *behind*, because they start in the past or their stream had no room, cost a cursor and nothing else. When
-//!   there is room, [`Watches::replay`] reads the history for them in pages, stream by stream, and one page serves all whose cursors
+//!   there is room, [`WatchDispatcher::replay`] reads the history for them in pages, stream by stream, and one page serves all whose cursors
 //!   lie in it. At the head they are synced again.
 //! * A cursor below the last compaction cannot be served: the watcher is cancelled and told so.
 //!
@@ -46,7 +46,7 @@ use core::time::Duration;
 use interest::{WatchIndex, WatchTarget};
 use response::NOBODY;
 use stream::Stream;
-use watcher::{SyncState, Watcher, Watchers};
+use watcher::{SyncState, Watcher, WatcherSlots};
 
 /// Settings of the watches.
 #[derive(Clone, Debug)]
@@ -83,13 +83,13 @@ impl Default for WatchServerSettings {
 /// Invariants: a synced watcher has been told everything up to `head` and lies in `synced`; one that is behind has a cursor at or
 /// below it; a stream that has room and watchers that are behind waits in `turns`.
 #[derive(Debug)]
-pub struct Watches {
+pub struct WatchDispatcher {
     options: WatchServerSettings,
     chance: Chance,
     /// Everything up to this revision was looked at.
     head: i64,
     streams: BTreeMap<StreamId, Stream>,
-    watchers: Watchers,
+    watchers: WatcherSlots,
     /// How many bytes their keys have.
     key_bytes: usize,
     synced: WatchIndex,
@@ -107,15 +107,15 @@ pub struct Watches {
     out: Vec<(StreamId, WatchResponse)>,
 }
 
-impl Watches {
+impl WatchDispatcher {
     /// No watches, over a machine whose newest revision is `head`. The seed spreads progress notifications.
-    pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> Watches {
-        Watches {
+    pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> WatchDispatcher {
+        WatchDispatcher {
             options,
             chance: Chance::new(seed),
             head,
             streams: BTreeMap::new(),
-            watchers: Watchers::default(),
+            watchers: WatcherSlots::default(),
             key_bytes: 0,
             synced: WatchIndex::default(),
             replaying: WatchIndex::default(),
@@ -207,7 +207,7 @@ impl Watches {
         self.out.drain(..)
     }
 
-    /// When to call [`Watches::advance`] and [`Watches::replay`] if nothing else comes first; the clock's start: at once.
+    /// When to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`] if nothing else comes first; the clock's start: at once.
     pub fn deadline(&self) -> Instant {
         if self.asked.is_none() && !self.turns.is_empty() {
             return Instant::ZERO;

@@ -2,10 +2,10 @@
 
 use crate::index::DeletedKey;
 use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
-use crate::view::{View, fetched};
+use crate::view::{BorrowedKeyspaceView, fetched};
 use crate::{
-    Change, DeleteRangeAnswer, DeleteRangeRequest, KeyRange, KeyValue, Keyspace, KeyspaceError, PutAnswer, PutRequest, Revision,
-    Values,
+    DeleteRangeAnswer, DeleteRangeRequest, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError, PutAnswer, PutRequest,
+    Revision, ValueStore,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -26,7 +26,7 @@ pub(crate) struct DeletionProgress {
     prev_kvs: Vec<KeyValue>,
 }
 
-impl<'a, V: Values> WriteInProgress<'a, V> {
+impl<'a, V: ValueStore> WriteInProgress<'a, V> {
     pub(crate) fn begin(keyspace: &'a mut Keyspace<V>) -> WriteInProgress<'a, V> {
         let at = Revision::new(keyspace.revision + 1, 0);
         WriteInProgress::resume(keyspace, at)
@@ -48,8 +48,8 @@ impl<'a, V: Values> WriteInProgress<'a, V> {
     }
 
     /// What this write sees: everything before it, and its own changes.
-    pub(crate) fn view(&self) -> View<'_, V> {
-        View { revision: self.revision(), ..self.keyspace.view() }
+    pub(crate) fn view(&self) -> BorrowedKeyspaceView<'_, V> {
+        BorrowedKeyspaceView { revision: self.revision(), ..self.keyspace.view() }
     }
 
     /// Makes the revision, if there is one to make; returns the newest.
@@ -138,7 +138,7 @@ impl<'a, V: Values> WriteInProgress<'a, V> {
         let budget = most.min(*room);
         let mut left = budget;
         let (count, next) = index.delete(range, self.at, &mut left, |DeletedKey { key, at, written, lease }| {
-            values.put(at, Change::Delete { key: key.clone() });
+            values.put(at, KeyChange::Delete { key: key.clone() });
             if lease != 0 {
                 leases.detach(lease, key);
             }
@@ -168,7 +168,7 @@ impl<'a, V: Values> WriteInProgress<'a, V> {
             value,
             lease,
         };
-        values.put(self.at, Change::Put(kv));
+        values.put(self.at, KeyChange::Put(kv));
         self.at.sub += 1;
     }
 
@@ -177,7 +177,7 @@ impl<'a, V: Values> WriteInProgress<'a, V> {
     }
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Why a put of its own is refused. Within a transaction the two are checked the other way round, as in etcd.
     pub(crate) fn check_put(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         self.check_lease(request)?;

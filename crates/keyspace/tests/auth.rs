@@ -4,8 +4,9 @@ use crate::kit::{Machine, bytes, compare, delete, put, range, txn};
 use bytes::Bytes;
 use consensus::{Restore, StateMachine};
 use keyspace::{
-    Answer, AuthAnswer, AuthError, AuthRequest, Caller, Command, Keyspace, KeyspaceError, LoginEvent, Op, Operand, PasswordHash,
-    Permission, PermissionKind, Privilege, PutRequest, Query, RangeRequest, Relation, Response, SnapshotHead, TxnRequest,
+    Answer, AnswerOrError, AuthAnswer, AuthError, AuthRequest, Caller, Command, CompareFieldAndValue, CompareOperator, Keyspace,
+    KeyspaceError, LoginEvent, Op, PasswordHash, Permission, PermissionKind, PermissionQuery, PutRequest, Query, RangeRequest,
+    SnapshotHead, TxnRequest,
 };
 
 pub(crate) fn permission(kind: PermissionKind, key: &str, range_end: &str) -> Permission {
@@ -36,17 +37,17 @@ pub(crate) fn add_role(machine: &mut Machine, name: &str, permissions: &[Permiss
     }
 }
 
-pub(crate) fn by(machine: &mut Machine, user: &str, command: Command) -> Response {
+pub(crate) fn by(machine: &mut Machine, user: &str, command: Command) -> AnswerOrError {
     let caller = Caller { user: bytes(user), revision: machine.keyspace.auth().revision };
     machine.apply(Command::By(caller, Box::new(command)))
 }
 
-fn read_by(machine: &Machine, user: &str, query: Query) -> Response {
+fn read_by(machine: &Machine, user: &str, query: Query) -> AnswerOrError {
     machine.keyspace.read(Query::By { user: bytes(user), revision: None, query: Box::new(query) })
 }
 
-const DENIED: Response = Err(KeyspaceError::Auth(AuthError::PermissionDenied));
-const NOBODY: Response = Err(KeyspaceError::Auth(AuthError::UserEmpty));
+const DENIED: AnswerOrError = Err(KeyspaceError::Auth(AuthError::PermissionDenied));
+const NOBODY: AnswerOrError = Err(KeyspaceError::Auth(AuthError::UserEmpty));
 
 /// `root`, `alice`, who reads a to c and writes b, and `bob`, who may do nothing; rights are judged.
 fn machine() -> Machine {
@@ -126,7 +127,8 @@ fn each_part_of_a_request_needs_its_right() {
         }
     };
     let within = |op| Command::Txn(txn(vec![], vec![Op::Txn(txn(vec![], vec![], vec![op]))], vec![]));
-    let compares = |key| Command::Txn(txn(vec![compare(key, Operand::Version(0), Relation::Equal)], vec![], vec![]));
+    let compares =
+        |key| Command::Txn(txn(vec![compare(key, CompareFieldAndValue::Version(0), CompareOperator::Equal)], vec![], vec![]));
     let deletes = |key, end, prev_kv| keyspace::DeleteRangeRequest { prev_kv, ..delete(key, end) };
     for (command, alice) in [
         (Command::Put(put("b", "x")), true),
@@ -167,7 +169,8 @@ fn who_was_known_before_a_change_has_to_be_known_anew() {
     assert_eq!(machine.keyspace.read(query(Some(before.revision + 2))), old, "this member is behind");
     assert!(machine.keyspace.read(query(None)).is_ok());
     // Only for keys: root goes on with the token that it has.
-    let may = Query::By { user: bytes("root"), revision: Some(before.revision), query: Box::new(Query::May(Privilege::Root)) };
+    let may =
+        Query::By { user: bytes("root"), revision: Some(before.revision), query: Box::new(Query::May(PermissionQuery::Root)) };
     assert!(machine.keyspace.read(may).is_ok());
     let everybody = Query::By { user: Bytes::new(), revision: Some(0), query: Box::new(Query::Range(range("b", ""))) };
     assert_eq!(machine.keyspace.read(everybody), NOBODY);
@@ -199,23 +202,28 @@ fn rights_can_be_asked_for() {
     by(&mut machine, "root", Command::Put(PutRequest { lease: 1, ..put("c", "x") })).unwrap();
     let txn = TxnRequest { success: vec![Op::Put(put("b", ""))], ..TxnRequest::default() };
     let rights = [
-        Privilege::LoggedIn,
-        Privilege::ReadLease(1),
-        Privilege::ReadLeases,
-        Privilege::Write(Box::new(Command::Txn(txn))),
-        Privilege::RenewLease(1),
-        Privilege::Root,
+        PermissionQuery::LoggedIn,
+        PermissionQuery::ReadLease(1),
+        PermissionQuery::ReadLeases,
+        PermissionQuery::Write(Box::new(Command::Txn(txn))),
+        PermissionQuery::RenewLease(1),
+        PermissionQuery::Root,
     ];
     let has = |user: &str| {
-        let may = |right: &Privilege| read_by(&machine, user, Query::May(right.clone())) == Ok(Answer::Done);
+        let may = |right: &PermissionQuery| read_by(&machine, user, Query::May(right.clone())) == Ok(Answer::Done);
         rights.iter().map(may).collect::<Vec<_>>()
     };
     assert_eq!(has("root"), [true; 6]);
     assert_eq!(has("alice"), [true, true, true, true, false, false]);
     assert_eq!(has("bob"), [true, false, false, false, false, false]);
     let nobody = |right| Query::By { user: Bytes::new(), revision: Some(0), query: Box::new(Query::May(right)) };
-    for right in [Privilege::LoggedIn, Privilege::ReadLease(7), Privilege::RenewLease(7), Privilege::ReadLeases, Privilege::Root]
-    {
+    for right in [
+        PermissionQuery::LoggedIn,
+        PermissionQuery::ReadLease(7),
+        PermissionQuery::RenewLease(7),
+        PermissionQuery::ReadLeases,
+        PermissionQuery::Root,
+    ] {
         assert_eq!(machine.keyspace.read(nobody(right)), NOBODY);
     }
 }

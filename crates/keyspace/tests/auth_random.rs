@@ -5,8 +5,8 @@ use crate::kit::Machine;
 use bytes::Bytes;
 use consensus::StateMachine;
 use keyspace::{
-    Answer, AuthError, AuthRequest, Command, Compare, DeleteRangeRequest, KeyspaceError, Op, Operand, Permission, PermissionKind,
-    PutRequest, Query, RangeRequest, Relation, TxnRequest,
+    Answer, AuthError, AuthRequest, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceError,
+    Op, Permission, PermissionKind, PutRequest, Query, RangeRequest, TxnRequest,
 };
 use proptest::prelude::*;
 
@@ -53,7 +53,7 @@ fn op() -> impl Strategy<Value = Op> {
         3 => range().prop_map(|(key, range_end)| Op::Range(RangeRequest { key, range_end, ..RangeRequest::default() })),
     ];
     let compare = range().prop_map(|(key, range_end)| {
-        let (relation, operand) = (Relation::Equal, Operand::Version(0));
+        let (relation, operand) = (CompareOperator::Equal, CompareFieldAndValue::Version(0));
         Compare { key, range_end, relation, operand }
     });
     let compare = compare.boxed();

@@ -2,8 +2,8 @@
 
 use crate::kit::{bytes, compare, delete, put, range, txn};
 use keyspace::{
-    KeyspaceError, MAX_TXN_OPS, Op, Operand, PutRequest, Relation, TxnRequest, check_delete_range, check_put, check_range,
-    check_txn,
+    CompareFieldAndValue, CompareOperator, KeyspaceError, MAX_TXN_OPS, Op, PutRequest, TxnRequest, check_delete_range, check_put,
+    check_range, check_txn,
 };
 
 fn refused(request: &TxnRequest) -> Option<KeyspaceError> {
@@ -40,7 +40,7 @@ fn what_is_to_be_kept_must_not_be_sent() {
 #[test]
 fn a_transaction_has_at_most_so_many_operations_and_its_levels_share_them() {
     let ranges = |count| (0..count).map(|_| Op::Range(range("a", ""))).collect::<Vec<_>>();
-    let compares = |count| vec![compare("a", Operand::Version(0), Relation::Equal); count];
+    let compares = |count| vec![compare("a", CompareFieldAndValue::Version(0), CompareOperator::Equal); count];
     assert_eq!(refused(&txn(compares(128), ranges(128), ranges(128))), None);
     for request in [txn(compares(129), vec![], vec![]), then(ranges(129)), txn(vec![], vec![], ranges(129))] {
         assert_eq!(refused(&request), Some(KeyspaceError::TooManyOps));
@@ -53,7 +53,7 @@ fn a_transaction_has_at_most_so_many_operations_and_its_levels_share_them() {
 
 #[test]
 fn the_first_fault_is_named() {
-    let no_key = compare("", Operand::Version(0), Relation::Equal);
+    let no_key = compare("", CompareFieldAndValue::Version(0), CompareOperator::Equal);
     let too_many = then(vec![Op::Empty; 129]);
     assert_eq!(refused(&too_many), Some(KeyspaceError::TooManyOps), "the number before what they are");
     assert_eq!(refused(&txn(vec![no_key], vec![Op::Empty], vec![])), Some(KeyspaceError::EmptyKey));

@@ -2,7 +2,7 @@
 
 use crate::kit::{Machine, delete, put, txn};
 use consensus::StateMachine;
-use keyspace::{Answer, Command, HashKv, KeyspaceError, Op, PutRequest, Query, Response};
+use keyspace::{Answer, AnswerOrError, Command, HashKv, KeyspaceError, Op, PutRequest, Query};
 
 fn hash(machine: &Machine, revision: i64) -> Result<HashKv, KeyspaceError> {
     match machine.keyspace.read(Query::HashKv { revision })? {
@@ -17,7 +17,7 @@ fn seen(machine: &Machine, revision: i64) -> (i64, u32, i64) {
     (hash.revision, hash.hash, hash.compact_revision)
 }
 
-fn revoke(machine: &mut Machine, id: i64) -> Response {
+fn revoke(machine: &mut Machine, id: i64) -> AnswerOrError {
     machine.apply(Command::LeaseRevoke { id })
 }
 

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Answer, Command, CompactRequest, Compare, DeleteRangeAnswer, DeleteRangeRequest, KeyspaceError, LeaseGrantRequest, Op,
-    Operand, PutAnswer, PutRequest, Query, RangeAnswer, RangeRequest, Relation, Response, TxnAnswer, TxnRequest,
+    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer,
+    DeleteRangeRequest, KeyspaceError, LeaseGrantRequest, Op, PutAnswer, PutRequest, Query, RangeAnswer, RangeRequest, TxnAnswer,
+    TxnRequest,
 };
 
 pub(crate) fn bytes(text: &str) -> Bytes {
@@ -28,7 +29,7 @@ pub(crate) fn all() -> RangeRequest {
     range("\0", "\0")
 }
 
-pub(crate) fn compare(key: &str, operand: Operand, relation: Relation) -> Compare {
+pub(crate) fn compare(key: &str, operand: CompareFieldAndValue, relation: CompareOperator) -> Compare {
     Compare { key: bytes(key), range_end: Bytes::new(), relation, operand }
 }
 
@@ -43,7 +44,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn apply(&mut self, command: Command) -> Response {
+    pub(crate) fn apply(&mut self, command: Command) -> AnswerOrError {
         let Position { epoch, index } = self.keyspace.applied();
         self.keyspace.apply(Position::new(epoch, index + 1), command, &mut Vec::new())
     }

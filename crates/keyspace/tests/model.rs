@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use keyspace::{
-    Answer, Command, Compare, DeleteRangeAnswer, DeleteRangeRequest, KeyValue, KeyspaceError, Op, OpAnswer, Operand, PutAnswer,
-    PutRequest, RangeAnswer, RangeRequest, Relation, Response, SortOrder, SortTarget, TxnAnswer, TxnRequest,
+    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, DeleteRangeRequest,
+    KeyValue, KeyspaceError, Op, OpAnswer, PutAnswer, PutRequest, RangeAnswer, RangeRequest, SortOrder, SortTarget, TxnAnswer,
+    TxnRequest,
 };
 use std::collections::BTreeMap;
 
@@ -63,7 +64,7 @@ impl Model {
         self.revision()
     }
 
-    pub(crate) fn apply(&mut self, command: Command) -> Response {
+    pub(crate) fn apply(&mut self, command: Command) -> AnswerOrError {
         match command {
             Command::Put(request) => {
                 if request.lease != 0 && !self.leases.contains_key(&request.lease) {
@@ -288,26 +289,26 @@ fn delete(now: &mut Now, request: &DeleteRangeRequest) -> DeleteRangeAnswer {
 fn holds(state: &State, compare: &Compare) -> bool {
     let mut kvs = within(state, &compare.key, &compare.range_end);
     if kvs.is_empty() {
-        if matches!(compare.operand, Operand::Value(_)) {
+        if matches!(compare.operand, CompareFieldAndValue::Value(_)) {
             return false;
         }
         kvs.push(KeyValue::default());
     }
     kvs.iter().all(|kv| {
         let ordering = match &compare.operand {
-            Operand::Version(to) => kv.version.cmp(to),
-            Operand::Create(to) => kv.create_revision.cmp(to),
-            Operand::Mod(to) => kv.mod_revision.cmp(to),
-            Operand::Lease(to) => kv.lease.cmp(to),
-            Operand::Value(to) => kv.value.cmp(to),
-            Operand::Undefined(_) => panic!("the model knows only what the protocol defines"),
+            CompareFieldAndValue::Version(to) => kv.version.cmp(to),
+            CompareFieldAndValue::Create(to) => kv.create_revision.cmp(to),
+            CompareFieldAndValue::Mod(to) => kv.mod_revision.cmp(to),
+            CompareFieldAndValue::Lease(to) => kv.lease.cmp(to),
+            CompareFieldAndValue::Value(to) => kv.value.cmp(to),
+            CompareFieldAndValue::Undefined(_) => panic!("the model knows only what the protocol defines"),
         };
         match compare.relation {
-            Relation::Equal => ordering.is_eq(),
-            Relation::NotEqual => ordering.is_ne(),
-            Relation::Greater => ordering.is_gt(),
-            Relation::Less => ordering.is_lt(),
-            Relation::Undefined(_) => true,
+            CompareOperator::Equal => ordering.is_eq(),
+            CompareOperator::NotEqual => ordering.is_ne(),
+            CompareOperator::Greater => ordering.is_gt(),
+            CompareOperator::Less => ordering.is_lt(),
+            CompareOperator::Undefined(_) => true,
         }
     })
 }

@@ -3,11 +3,11 @@
 use crate::kit::{Machine, all, bytes};
 use crate::model::Model;
 use bytes::Bytes;
-use consensus::{LongQuery, Position, Restore, StateMachine};
+use consensus::{LongQueryId, Position, Restore, StateMachine};
 use keyspace::{
-    Answer, Command, CompactRequest, Compare, DeleteRangeRequest, Keyspace, KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS,
-    MemoryValues, Op, Operand, PutRequest, Query, RangeAnswer, RangeRequest, ReadView, Relation, Response, SnapshotCursor,
-    SortOrder, SortTarget, TxnRequest, check_txn,
+    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Keyspace,
+    KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query, RangeAnswer, RangeRequest, ReadView,
+    SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
 };
 use proptest::prelude::*;
 
@@ -106,13 +106,18 @@ fn range() -> BoxedStrategy<RangeRequest> {
 }
 
 fn compare() -> BoxedStrategy<Compare> {
-    let relation = prop_oneof![Just(Relation::Equal), Just(Relation::NotEqual), Just(Relation::Greater), Just(Relation::Less)];
+    let relation = prop_oneof![
+        Just(CompareOperator::Equal),
+        Just(CompareOperator::NotEqual),
+        Just(CompareOperator::Greater),
+        Just(CompareOperator::Less)
+    ];
     let operand = prop_oneof![
-        number().prop_map(Operand::Version),
-        number().prop_map(Operand::Create),
-        number().prop_map(Operand::Mod),
-        number().prop_map(Operand::Lease),
-        value().prop_map(Operand::Value),
+        number().prop_map(CompareFieldAndValue::Version),
+        number().prop_map(CompareFieldAndValue::Create),
+        number().prop_map(CompareFieldAndValue::Mod),
+        number().prop_map(CompareFieldAndValue::Lease),
+        value().prop_map(CompareFieldAndValue::Value),
     ];
     (key(), range_end(), relation, operand)
         .prop_map(|(key, range_end, relation, operand)| Compare { key, range_end, relation, operand })
@@ -188,8 +193,12 @@ fn compare_keys(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
         prop_assert_eq!(machine.range(request.clone()), model.range(&request));
     }
     for kv in model.range(&all()).unwrap().kvs {
-        let on_its_lease =
-            Compare { key: kv.key, range_end: Bytes::new(), relation: Relation::Equal, operand: Operand::Lease(kv.lease) };
+        let on_its_lease = Compare {
+            key: kv.key,
+            range_end: Bytes::new(),
+            relation: CompareOperator::Equal,
+            operand: CompareFieldAndValue::Lease(kv.lease),
+        };
         let txn = TxnRequest { compare: vec![on_its_lease], ..TxnRequest::default() };
         let answer = machine.keyspace.read(Query::Txn(txn));
         prop_assert!(matches!(&answer, Ok(Answer::Txn(txn)) if txn.succeeded), "{:?}", answer);
@@ -202,7 +211,7 @@ fn compare_keys(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
 }
 
 /// Applies a command in parts. Whoever looks in between sees what was there before, also when a compaction is swept up meanwhile.
-fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Result<Response, TestCaseError> {
+fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Result<AnswerOrError, TestCaseError> {
     let Position { epoch, index } = machine.keyspace.applied();
     let mut response = machine.keyspace.begin_apply(Position::new(epoch, index + 1), command, &mut Vec::new());
     loop {
@@ -217,7 +226,7 @@ fn apply_in_parts(machine: &mut Machine, model: &Model, command: Command) -> Res
 }
 
 /// Does a part of each answer. What was applied and swept up since it was begun changes nothing about it.
-fn continue_answers(machine: &mut Machine, long: &mut Vec<(LongQuery, Response)>) -> Result<(), TestCaseError> {
+fn continue_answers(machine: &mut Machine, long: &mut Vec<(LongQueryId, AnswerOrError)>) -> Result<(), TestCaseError> {
     for (query, expected) in std::mem::take(long) {
         match machine.keyspace.continue_attend(query) {
             Some(answer) => prop_assert_eq!(answer, expected),

@@ -3,7 +3,7 @@
 use crate::kit::{Machine, all, put};
 use bytes::Bytes;
 use consensus::StateMachine;
-use keyspace::{Keyspace, KeyspaceBuilder, MemoryValues, Query, ReadValues, Revision, SnapshotHead, Values, row};
+use keyspace::{Keyspace, KeyspaceBuilder, MemoryValues, Query, ReadValues, Revision, SnapshotHead, ValueStore, row};
 use proptest::prelude::*;
 
 /// The head of a machine whose newest revision is 6.

@@ -59,7 +59,7 @@ fn restore(chunks: &[Bytes]) -> Machine {
 }
 
 /// All that can be asked of a machine, revision by revision.
-fn everything(machine: &Machine) -> Vec<keyspace::Response> {
+fn everything(machine: &Machine) -> Vec<keyspace::AnswerOrError> {
     let ask = |query| machine.keyspace.read(query);
     let mut answers = vec![ask(Query::Members), ask(Query::Leases)];
     if let Ok(Answer::Leases { ids, .. }) = ask(Query::Leases) {

@@ -3,8 +3,8 @@
 use crate::kit::{Machine, all, bytes, compare, delete, keys, put, range, txn};
 use consensus::StateMachine;
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Compare, KeyspaceError, Op, OpAnswer, Operand, PutRequest, Query,
-    RangeRequest, Relation, TxnAnswer, TxnRequest,
+    AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Compare, CompareFieldAndValue, CompareOperator, KeyspaceError, Op,
+    OpAnswer, PutRequest, Query, RangeRequest, TxnAnswer, TxnRequest,
 };
 
 /// a at revision 2, written again at 4 under lease 7; b at 3.
@@ -24,13 +24,13 @@ fn holds(machine: &mut Machine, compare: Compare) -> bool {
 #[test]
 fn every_property_compares_in_every_way() {
     let mut machine = machine();
-    use Relation::{Equal, Greater, Less, NotEqual};
-    type Property = (&'static str, fn(i64) -> Operand, i64);
+    use CompareOperator::{Equal, Greater, Less, NotEqual};
+    type Property = (&'static str, fn(i64) -> CompareFieldAndValue, i64);
     let properties: [Property; 4] = [
-        ("version", Operand::Version, 2),
-        ("create", Operand::Create, 2),
-        ("mod", Operand::Mod, 4),
-        ("lease", Operand::Lease, 7),
+        ("version", CompareFieldAndValue::Version, 2),
+        ("create", CompareFieldAndValue::Create, 2),
+        ("mod", CompareFieldAndValue::Mod, 4),
+        ("lease", CompareFieldAndValue::Lease, 7),
     ];
     for (name, operand, is) in properties {
         for (relation, than_less, than_same, than_more) in [
@@ -44,7 +44,8 @@ fn every_property_compares_in_every_way() {
         }
     }
     for (relation, expected) in [(Equal, [false, true, false]), (Greater, [true, false, false]), (Less, [false, false, true])] {
-        let results = ["2", "3", "30"].map(|to| holds(&mut machine, compare("a", Operand::Value(bytes(to)), relation)));
+        let results =
+            ["2", "3", "30"].map(|to| holds(&mut machine, compare("a", CompareFieldAndValue::Value(bytes(to)), relation)));
         assert_eq!(results, expected, "value {relation:?}");
     }
 }
@@ -52,11 +53,11 @@ fn every_property_compares_in_every_way() {
 #[test]
 fn a_key_that_is_not_there_compares_as_zero_but_has_no_value() {
     let mut machine = machine();
-    assert!(holds(&mut machine, compare("x", Operand::Create(0), Relation::Equal)));
-    assert!(holds(&mut machine, compare("x", Operand::Version(1), Relation::Less)));
-    assert!(holds(&mut machine, compare("x", Operand::Lease(7), Relation::NotEqual)));
-    for relation in [Relation::Equal, Relation::NotEqual, Relation::Undefined(9)] {
-        assert!(!holds(&mut machine, compare("x", Operand::Value(bytes("")), relation)));
+    assert!(holds(&mut machine, compare("x", CompareFieldAndValue::Create(0), CompareOperator::Equal)));
+    assert!(holds(&mut machine, compare("x", CompareFieldAndValue::Version(1), CompareOperator::Less)));
+    assert!(holds(&mut machine, compare("x", CompareFieldAndValue::Lease(7), CompareOperator::NotEqual)));
+    for relation in [CompareOperator::Equal, CompareOperator::NotEqual, CompareOperator::Undefined(9)] {
+        assert!(!holds(&mut machine, compare("x", CompareFieldAndValue::Value(bytes("")), relation)));
     }
 }
 
@@ -64,25 +65,28 @@ fn a_key_that_is_not_there_compares_as_zero_but_has_no_value() {
 fn a_range_compares_if_all_its_keys_do() {
     let mut machine = machine();
     let over_all = |operand, relation| Compare { range_end: bytes("\0"), ..compare("\0", operand, relation) };
-    assert!(holds(&mut machine, over_all(Operand::Mod(2), Relation::Greater)));
-    assert!(!holds(&mut machine, over_all(Operand::Mod(3), Relation::Greater)));
-    assert!(!holds(&mut machine, over_all(Operand::Value(bytes("3")), Relation::Equal)));
-    assert!(holds(&mut machine, Compare { range_end: bytes("z"), ..compare("x", Operand::Create(0), Relation::Equal) }));
+    assert!(holds(&mut machine, over_all(CompareFieldAndValue::Mod(2), CompareOperator::Greater)));
+    assert!(!holds(&mut machine, over_all(CompareFieldAndValue::Mod(3), CompareOperator::Greater)));
+    assert!(!holds(&mut machine, over_all(CompareFieldAndValue::Value(bytes("3")), CompareOperator::Equal)));
+    assert!(holds(
+        &mut machine,
+        Compare { range_end: bytes("z"), ..compare("x", CompareFieldAndValue::Create(0), CompareOperator::Equal) }
+    ));
 }
 
 #[test]
 fn numbers_that_the_protocol_does_not_define_compare_as_in_etcd() {
     let mut machine = machine();
-    assert!(holds(&mut machine, compare("a", Operand::Version(99), Relation::Undefined(9))));
-    assert!(holds(&mut machine, compare("a", Operand::Undefined(9), Relation::Equal)));
-    assert!(!holds(&mut machine, compare("a", Operand::Undefined(9), Relation::Less)));
+    assert!(holds(&mut machine, compare("a", CompareFieldAndValue::Version(99), CompareOperator::Undefined(9))));
+    assert!(holds(&mut machine, compare("a", CompareFieldAndValue::Undefined(9), CompareOperator::Equal)));
+    assert!(!holds(&mut machine, compare("a", CompareFieldAndValue::Undefined(9), CompareOperator::Less)));
 }
 
 #[test]
 fn compares_are_anded_and_choose_the_branch() {
     let mut machine = machine();
-    let yes = || compare("a", Operand::Version(2), Relation::Equal);
-    let no = || compare("a", Operand::Version(3), Relation::Equal);
+    let yes = || compare("a", CompareFieldAndValue::Version(2), CompareOperator::Equal);
+    let no = || compare("a", CompareFieldAndValue::Version(3), CompareOperator::Equal);
     for (compares, expected) in
         [(vec![], true), (vec![yes(), yes()], true), (vec![yes(), no()], false), (vec![no(), yes()], false)]
     {
@@ -148,7 +152,7 @@ fn a_transaction_that_changes_nothing_makes_no_revision() {
 fn nested_comparisons_see_the_state_before_the_first_step() {
     let mut machine = machine();
     let inner = |key| {
-        let absent = compare(key, Operand::Create(0), Relation::Equal);
+        let absent = compare(key, CompareFieldAndValue::Create(0), CompareOperator::Equal);
         Op::Txn(txn(
             vec![absent],
             vec![Op::Put(put(&format!("{key}2"), "absent"))],
@@ -165,7 +169,7 @@ fn nested_comparisons_see_the_state_before_the_first_step() {
 #[test]
 fn deep_nesting_follows_its_path() {
     let mut machine = Machine::default();
-    let no = || compare("nothing", Operand::Version(1), Relation::Equal);
+    let no = || compare("nothing", CompareFieldAndValue::Version(1), CompareOperator::Equal);
     let mut request = txn(vec![], vec![Op::Put(put("deep", "")), Op::Range(all())], vec![]);
     for level in 0..50 {
         let decoy = Op::Txn(txn(vec![], vec![Op::Put(put(&format!("decoy{level}"), ""))], vec![]));
@@ -261,7 +265,7 @@ fn only_ranges_make_a_transaction_read_only_and_all_of_them_make_it_serializable
 fn a_wrapped_transaction_does_and_answers_what_it_would_by_itself() {
     let at = |revision| Op::Range(RangeRequest { revision, ..all() });
     let put_in = |key: &str| Op::Txn(txn(vec![], vec![Op::Put(put(key, "new"))], vec![]));
-    let no = compare("a", Operand::Version(9), Relation::Equal);
+    let no = compare("a", CompareFieldAndValue::Version(9), CompareOperator::Equal);
     for (request, expected) in [
         (txn(vec![], vec![at(3), Op::Put(put("c", "new"))], vec![]), true),
         (txn(vec![], vec![at(2), Op::Put(put("c", "new"))], vec![]), true),

@@ -3,8 +3,8 @@
 use crate::kit::{all, bytes, delete, put, txn};
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Answer, Change, Command, KeyValue, Keyspace, LeaseGrantRequest, MemoryValues, Op, OpAnswer, PutRequest, Query, RangeAnswer,
-    RangeRequest, ReadValues, Revision, SortOrder, SortTarget, Values,
+    Answer, Command, KeyChange, KeyValue, Keyspace, LeaseGrantRequest, MemoryValues, Op, OpAnswer, PutRequest, Query,
+    RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget, ValueStore,
 };
 use std::cell::Cell;
 
@@ -16,18 +16,18 @@ struct Counting {
 }
 
 impl ReadValues for Counting {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         self.read.set(self.read.get() + 1);
         self.values.get(at)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         self.values.scan(from).inspect(|_| self.read.set(self.read.get() + 1))
     }
 }
 
-impl Values for Counting {
-    fn put(&mut self, at: Revision, change: Change) {
+impl ValueStore for Counting {
+    fn put(&mut self, at: Revision, change: KeyChange) {
         self.values.put(at, change);
     }
 

@@ -6,8 +6,8 @@ use consensus::{Instant, Position, StateMachine};
 use core::cell::Cell;
 use core::time::Duration;
 use keyspace::{
-    Change, Command, CreateWatchRequest, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, Values,
-    WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings, Watches,
+    Command, CreateWatchRequest, KeyChange, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, ValueStore,
+    WatchDispatcher, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings,
 };
 
 const ONE: StreamId = StreamId(1);
@@ -16,13 +16,13 @@ const TWO: StreamId = StreamId(2);
 /// A machine whose driver has watches.
 struct Member {
     machine: Machine,
-    watches: Watches,
+    watches: WatchDispatcher,
     now: Instant,
 }
 
 impl Member {
     fn new(options: WatchServerSettings) -> Member {
-        let mut watches = Watches::new(1, options, 7);
+        let mut watches = WatchDispatcher::new(1, options, 7);
         watches.open(Instant::ZERO, ONE);
         watches.open(Instant::ZERO, TWO);
         Member { machine: Machine::default(), watches, now: Instant::ZERO }
@@ -65,18 +65,18 @@ struct Counting {
 }
 
 impl ReadValues for Counting {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         self.gets.set(self.gets.get() + 1);
         self.values.get(at)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         self.values.scan(from)
     }
 }
 
-impl Values for Counting {
-    fn put(&mut self, at: Revision, change: Change) {
+impl ValueStore for Counting {
+    fn put(&mut self, at: Revision, change: KeyChange) {
         self.values.put(at, change);
     }
 
@@ -107,8 +107,8 @@ fn short(response: &WatchResponse) -> String {
             let event = |event: &keyspace::WatchEvent| {
                 let key = str::from_utf8(event.change.key()).unwrap();
                 let now = match &event.change {
-                    Change::Put(kv) => format!("{key}={}", str::from_utf8(&kv.value).unwrap()),
-                    Change::Delete { .. } => format!("-{key}"),
+                    KeyChange::Put(kv) => format!("{key}={}", str::from_utf8(&kv.value).unwrap()),
+                    KeyChange::Delete { .. } => format!("-{key}"),
                 };
                 let before = event.prev_kv.as_ref().filter(|_| *prev_kv);
                 let before = before.map_or(String::new(), |kv| format!("(was {})", str::from_utf8(&kv.value).unwrap()));
@@ -364,7 +364,7 @@ fn no_more_of_what_was_there_before_is_read_than_there_is_room_for() {
     let value = "x".repeat(300_000);
     (0..40).for_each(|number| apply(Command::Put(put(&format!("{number}"), &value))));
     (0..40).for_each(|number| apply(Command::DeleteRange(delete(&format!("{number}"), ""))));
-    let mut watches = Watches::new(keyspace.revision(), WatchServerSettings::default(), 7);
+    let mut watches = WatchDispatcher::new(keyspace.revision(), WatchServerSettings::default(), 7);
     watches.open(Instant::ZERO, ONE);
     watches.create(Instant::ZERO, ONE, CreateWatchRequest { prev_kv: true, ..watch("", "\0", 42) });
     keyspace.values().gets.set(0);

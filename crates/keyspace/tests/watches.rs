@@ -9,8 +9,8 @@ use bytes::Bytes;
 use consensus::{Chance, Instant, Position, Restore, StateMachine};
 use core::time::Duration;
 use keyspace::{
-    Change, Command, CompactRequest, CreateWatchRequest, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest,
-    ReadValues, Revision, StreamId, TxnRequest, Values, WatchPayload, WatchResponse, WatchServerSettings, Watches,
+    Command, CompactRequest, CreateWatchRequest, KeyChange, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest,
+    ReadValues, Revision, StreamId, TxnRequest, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
 };
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,17 +23,17 @@ struct Store {
 }
 
 impl ReadValues for Store {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         self.values.get(at)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         self.values.scan(from)
     }
 }
 
-impl Values for Store {
-    fn put(&mut self, at: Revision, change: Change) {
+impl ValueStore for Store {
+    fn put(&mut self, at: Revision, change: KeyChange) {
         self.values.put(at, change);
     }
 
@@ -54,7 +54,7 @@ impl Values for Store {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Happened {
     at: Revision,
-    change: Change,
+    change: KeyChange,
     before: Option<KeyValue>,
 }
 
@@ -93,7 +93,7 @@ struct World {
     /// Everything that ever happened, and what is there.
     history: Vec<Happened>,
     present: BTreeMap<Bytes, KeyValue>,
-    watches: Watches,
+    watches: WatchDispatcher,
     clients: BTreeMap<StreamId, Client>,
     next_stream: u64,
     reading: Option<PageRequest>,
@@ -115,7 +115,7 @@ impl World {
             ..WatchServerSettings::default()
         };
         World {
-            watches: Watches::new(1, options.clone(), chance.draw()),
+            watches: WatchDispatcher::new(1, options.clone(), chance.draw()),
             chance,
             options,
             now: Instant::ZERO,
@@ -173,11 +173,11 @@ impl World {
         let before = self.present.clone();
         for (at, change) in self.leader.values().scan(from) {
             let key = change.key().clone();
-            let creation = matches!(&change, Change::Put(kv) if kv.create_revision == kv.mod_revision);
+            let creation = matches!(&change, KeyChange::Put(kv) if kv.create_revision == kv.mod_revision);
             let before = if creation { None } else { before.get(&key).cloned() };
             match &change {
-                Change::Put(kv) => self.present.insert(key, kv.clone()),
-                Change::Delete { .. } => self.present.remove(&key),
+                KeyChange::Put(kv) => self.present.insert(key, kv.clone()),
+                KeyChange::Delete { .. } => self.present.remove(&key),
             };
             self.history.push(Happened { at, change, before });
         }
@@ -404,15 +404,15 @@ fn expected<'a>(watcher: &Watcher, history: &'a [Happened], upto: i64) -> Vec<&'
             KeyRange::Span(first, end) => first <= key && end.is_none_or(|end| key < end),
         };
         let filtered = match happened.change {
-            Change::Put(_) => *no_put,
-            Change::Delete { .. } => *no_delete,
+            KeyChange::Put(_) => *no_put,
+            KeyChange::Delete { .. } => *no_delete,
         };
         within && !filtered && (watcher.next..=upto).contains(&happened.at.main)
     };
     history.iter().filter(wanted).collect()
 }
 
-fn judge<V: Values>(
+fn judge<V: ValueStore>(
     client: &mut Client,
     response: WatchResponse,
     history: &[Happened],
@@ -469,7 +469,7 @@ fn judge<V: Values>(
             assert!(revision <= head && !events.is_empty());
             let expected = expected(watcher, history, revision);
             // Of the very revision of a compaction only each key's last change is kept.
-            let kept = |at: Revision, change: &Change| {
+            let kept = |at: Revision, change: &KeyChange| {
                 let superseded = |happened: &Happened| {
                     happened.at.main == at.main && happened.at > at && happened.change.key() == change.key()
                 };
@@ -512,12 +512,12 @@ fn whoever_watches_is_told_everything_once_and_in_order() {
 #[test]
 fn the_keys_of_all_watchers_have_so_much_room_and_give_it_back() {
     let options = WatchServerSettings { keys_total: 10, ..WatchServerSettings::default() };
-    let mut watches = Watches::new(1, options, 1);
+    let mut watches = WatchDispatcher::new(1, options, 1);
     let (one, other) = (StreamId(1), StreamId(2));
     for stream in [one, other] {
         watches.open(Instant::ZERO, stream);
     }
-    let create = |watches: &mut Watches, stream, key: &str, end: &str| {
+    let create = |watches: &mut WatchDispatcher, stream, key: &str, end: &str| {
         watches.create(
             Instant::ZERO,
             stream,

@@ -8,5 +8,5 @@ mod requests;
 
 pub use connection::Connection;
 pub use drive::{LoadClient, drive};
-pub use lists::ListClients;
-pub use requests::{Kind, Requests};
+pub use lists::BackgroundListLoad;
+pub use requests::{Kind, RequestWorkload};

@@ -18,7 +18,7 @@ use std::rc::Rc;
 pub type LoadFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a>>;
 
 /// A progress callback. Its argument is the number of additional requests made.
-pub type Progress = Rc<dyn Fn(u64)>;
+pub type ProgressCallback = Rc<dyn Fn(u64)>;
 
-/// The number of requests between two calls of a [`Progress`] callback.
+/// The number of requests between two calls of a [`ProgressCallback`] callback.
 const PROGRESS_EVERY: u64 = 500;

@@ -1,13 +1,13 @@
 //! A load for ZooKeeper: one client with a given number of requests in flight.
 
-use crate::{LoadFuture, PROGRESS_EVERY, Progress, RequestStats};
+use crate::{LoadFuture, PROGRESS_EVERY, ProgressCallback, RequestStats};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::time::Instant;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp};
+use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper::client::{self, RequestWithHeader};
 use zookeeper::opcode;
 
@@ -28,7 +28,7 @@ pub enum Kind {
 }
 
 /// The requests of one client.
-pub struct Requests {
+pub struct ClientWorkload {
     /// Which.
     pub kind: Kind,
     /// The client's node.
@@ -41,13 +41,13 @@ pub struct Requests {
     pub value: Bytes,
 }
 
-impl Requests {
+impl ClientWorkload {
     /// Makes them in a session that has begun on `stream`. `received` is what was read from there and not used.
     pub fn run<'a>(
         self,
         (stream, received): (&'a mut Stream, &'a mut BytesMut),
         counts: &'a RefCell<RequestStats>,
-        progress: Progress,
+        progress: ProgressCallback,
     ) -> LoadFuture<'a, ()> {
         Box::pin(self.drive(stream, received, counts, progress))
     }
@@ -58,7 +58,7 @@ impl Requests {
         stream: &mut Stream,
         received: &mut BytesMut,
         counts: &RefCell<RequestStats>,
-        progress: Progress,
+        progress: ProgressCallback,
     ) -> Result<(), String> {
         let mut under_way: VecDeque<Instant> = VecDeque::with_capacity(self.window);
         let (mut sent, mut answered) = (0, 0);
@@ -102,7 +102,10 @@ impl Requests {
     fn encode(&self, number: u64, out: &mut BytesMut) {
         let xid = i32::try_from(number % (1 << 30)).expect("it is below 2^30") + 1000;
         let set = || {
-            RequestWithHeader::write(xid, Op::SetData { path: self.node.clone(), data: Some(self.value.clone()), version: -1 })
+            RequestWithHeader::write(
+                xid,
+                WriteOp::SetData { path: self.node.clone(), data: Some(self.value.clone()), version: -1 },
+            )
         };
         let get = || RequestWithHeader::read(xid, QueryOp::GetData { path: self.node.clone() }, false);
         let call = match self.kind {
@@ -117,9 +120,9 @@ impl Requests {
 }
 
 /// Creates a node that everybody may change.
-pub fn create(path: String, value: &Bytes) -> Op {
+pub fn create(path: String, value: &Bytes) -> WriteOp {
     let anyone = Id { scheme: "world".to_owned(), id: "anyone".to_owned() };
-    Op::Create {
+    WriteOp::Create {
         path,
         data: Some(value.clone()),
         acl: vec![Acl { permissions: Permissions::ALL, id: anyone }],

@@ -26,12 +26,12 @@ pub(crate) fn failover(options: &cli::FailoverArgs) -> ExitCode {
 }
 
 /// Loads ZooKeeper servers and says what they could do.
-pub(crate) fn zookeeper(options: &cli::ZooKeeperBench) -> ExitCode {
+pub(crate) fn zookeeper(options: &cli::ZooKeeperBenchArgs) -> ExitCode {
     report(zookeeper::measure(options))
 }
 
 /// Loads etcd members and says what they could do.
-pub(crate) fn etcd(load: &cli::etcd::Load) -> ExitCode {
+pub(crate) fn etcd(load: &cli::etcd::WorkloadCommand) -> ExitCode {
     report(etcd::measure(load))
 }
 
@@ -58,7 +58,7 @@ fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode
 }
 
 /// What moves a bar.
-fn moving(bar: &ProgressBar) -> load::Progress {
+fn moving(bar: &ProgressBar) -> load::ProgressCallback {
     let bar = bar.clone();
     std::rc::Rc::new(move |steps| bar.inc(steps))
 }

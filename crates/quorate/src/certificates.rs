@@ -10,7 +10,7 @@
 use crate::client::DevTlsFiles;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tls::{CertificateParams, Connector, Issuer, KeyPair, Settings, TlsError};
+use tls::{CertificateAndKeyPaths, CertificateParams, Connector, Issuer, Settings, TlsError};
 
 /// Ten years: a cluster to play with shall not end by itself.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
@@ -62,7 +62,7 @@ impl CertificateFolder {
     /// The TLS connector for clients that query the members' status.
     pub(crate) fn connector(certificates: Option<&CertificateFolder>) -> Result<Connector, String> {
         let settings = certificates.map_or_else(Settings::default, |CertificateFolder(folder)| Settings {
-            own: Some(KeyPair { certificate: folder.join("client.pem"), key: folder.join("client-key.pem") }),
+            own: Some(CertificateAndKeyPaths { certificate: folder.join("client.pem"), key: folder.join("client-key.pem") }),
             authorities: Some(folder.join("ca.pem")),
             ..Settings::default()
         });

@@ -9,14 +9,14 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// The result of a check: named facts about what a server would do, and warnings.
-pub(crate) struct CheckReport {
+pub(crate) struct ConfigFactsAndWarnings {
     pub(crate) facts: Vec<(&'static str, String)>,
     /// What the operator should know; the server says the same in its log.
     pub(crate) warnings: Vec<String>,
 }
 
 /// Why a server would not start, and with which exit code it would end.
-pub(crate) struct Refusal {
+pub(crate) struct StartupRefusal {
     pub(crate) why: String,
     pub(crate) code: u8,
 }
@@ -35,7 +35,7 @@ enum ConfigFormat {
 /// Says it.
 pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
     match look(options) {
-        Ok(CheckReport { facts, warnings }) => {
+        Ok(ConfigFactsAndWarnings { facts, warnings }) => {
             let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
             let facts = facts.iter().map(|(name, fact)| format!("{name:width$}  {fact}\n"));
             let told: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
@@ -43,25 +43,26 @@ pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
             let _ = std::io::stdout().write_all(told.as_bytes());
             ExitCode::SUCCESS
         }
-        Err(Refusal { why, code }) => {
+        Err(StartupRefusal { why, code }) => {
             eprintln!("quorate: it would not start: {why}");
             ExitCode::from(code)
         }
     }
 }
 
-fn look(options: &cli::CheckArgs) -> Result<CheckReport, Refusal> {
+fn look(options: &cli::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let Some(path) = &options.file else {
         let environment: Vec<(String, String)> = environment.filter(|(name, _)| name.starts_with("ETCD_")).collect();
         if environment.is_empty() && options.flags.is_empty() {
             let why = "nothing was given to check: name an etcd.yml, a zoo.cfg or a file of ETCD_* variables, set such variables, or give \
                        etcd's flags behind --";
-            return Err(Refusal { why: why.to_owned(), code: 2 });
+            return Err(StartupRefusal { why: why.to_owned(), code: 2 });
         }
         return member::dry_run(&options.flags, environment);
     };
-    let bytes = text::read(path).map_err(|error| Refusal { why: format!("cannot read {}: {error}", path.display()), code: 2 })?;
+    let bytes =
+        text::read(path).map_err(|error| StartupRefusal { why: format!("cannot read {}: {error}", path.display()), code: 2 })?;
     let content = String::from_utf8_lossy(&bytes);
     match form(path, &content) {
         // Flags count for nothing beside it, which is said.
@@ -76,7 +77,7 @@ fn look(options: &cli::CheckArgs) -> Result<CheckReport, Refusal> {
         }
         ConfigFormat::ZooCfg if !options.flags.is_empty() => {
             let why = format!("{} is ZooKeeper's, and etcd's flags stand behind --", path.display());
-            Err(Refusal { why, code: 2 })
+            Err(StartupRefusal { why, code: 2 })
         }
         ConfigFormat::ZooCfg => zookeeper::dry_run(path),
     }

@@ -10,10 +10,10 @@ mod tls;
 
 pub(crate) use self::tls::TlsArgs;
 pub(crate) use bench::{
-    BenchCommand, FailoverArgs, FailoverServerKind, ZooKeeperBench, ZooKeeperServer, ZooKeeperWorkload, etcd,
+    BenchCommand, FailoverArgs, FailoverServerKind, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload, etcd,
 };
 pub(crate) use client::{
-    ClientArgs, CompactArgs, DelArgs, GetArgs, KeyRangeArgs, LeaseCommand, LeaseId, MemberCommand, Order, OutputForm, PutArgs,
+    ClientArgs, CompactArgs, DelArgs, GetArgs, KeyRangeArgs, LeaseCommand, LeaseIdArg, MemberCommand, Order, OutputForm, PutArgs,
     SortBy, TxnArgs, WatchArgs, lease_id,
 };
 pub(crate) use login::{AuthCommand, LoginArgs, Permission, RoleCommand, Secret, UserCommand};
@@ -78,7 +78,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         reach: crate::zk::ConnectionArgs,
         #[command(subcommand)]
-        action: crate::zk::Action,
+        action: crate::zk::ZkSubcommand,
     },
     /// How each member is
     Status(ClientArgs),

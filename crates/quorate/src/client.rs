@@ -19,9 +19,9 @@ mod txn;
 mod watch;
 mod writes;
 
-pub(crate) use actions::Action;
-pub(crate) use endpoints::{DevState, DevTlsFiles, Product, dev_endpoints, forget_dev, remember_dev};
-pub(crate) use member::{MemberEndpoint, http_connector};
+pub(crate) use actions::EtcdClientCommand;
+pub(crate) use endpoints::{DevEndpointsFile, DevTlsFiles, Product, dev_endpoints, forget_dev, remember_dev};
+pub(crate) use member::{MemberUrlAndTls, http_connector};
 pub(crate) use members::{add_member, remove_member};
 pub(crate) use reach::{channel, reach, status_of};
 pub(crate) use show::Table;
@@ -30,7 +30,7 @@ pub(crate) use writes::write_key;
 use std::process::ExitCode;
 
 /// Does one thing, prints its result, and says on standard error what went wrong.
-pub(crate) fn run(action: Action) -> ExitCode {
+pub(crate) fn run(action: EtcdClientCommand) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -9,7 +9,7 @@
 //!   /docker-entrypoint.sh                              etcd if there are ETCD_* variables, else ZooKeeper
 //! ```
 
-use crate::zookeeper::{Files, container_files};
+use crate::zookeeper::{EntrypointFiles, container_files};
 use rustix::process::{WaitOptions, getuid, wait};
 use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -37,8 +37,8 @@ pub(crate) fn enter(words: &[String]) -> ExitCode {
     if is_server || !concerns_etcd(&words) {
         let files = container_files();
         // A zoo.cfg that was mounted stays whose it is.
-        let new = files.as_ref().map(Files::config).filter(|path| !path.exists());
-        if let Err(why) = files.as_ref().map_or(Ok(()), Files::write) {
+        let new = files.as_ref().map(EntrypointFiles::config).filter(|path| !path.exists());
+        if let Err(why) = files.as_ref().map_or(Ok(()), EntrypointFiles::write) {
             eprintln!("quorate: {why}");
         }
         if is_server && getuid().is_root() {

@@ -31,7 +31,7 @@ pub(crate) use report::{Decision, MemberReport, StatusClient};
 
 use crate::certificates::CertificateFolder;
 use crate::cli;
-use crate::client::{DevState, Product, forget_dev, remember_dev};
+use crate::client::{DevEndpointsFile, Product, forget_dev, remember_dev};
 use crate::processes::this_program;
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -100,7 +100,7 @@ async fn supervise(options: &cli::DevArgs, members: Vec<plan::MemberPlan>) -> Re
             return Err(why);
         }
     }
-    if let Err(error) = remember_dev(kind(options), &DevState { pid: std::process::id(), endpoints, tls }) {
+    if let Err(error) = remember_dev(kind(options), &DevEndpointsFile { pid: std::process::id(), endpoints, tls }) {
         eprintln!("quorate dev: other commands need --endpoints, because the members' addresses cannot be noted ({error})");
     }
     let shown = if options.json {

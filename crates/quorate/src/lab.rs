@@ -72,17 +72,17 @@ async fn serve(options: &cli::LabArgs) -> Result<(), String> {
     // Without a reader nobody misses it.
     let _ = writeln!(std::io::stdout(), "http://127.0.0.1:{port}/  Open this in a browser. Ctrl-C ends it.");
     tokio::select! {
-        () = web::accept(listener, Arc::new(Lab { port })) => {}
+        () = web::accept(listener, Arc::new(LabHttpHandler { port })) => {}
         () = signals.asked_to_end() => {}
     }
     Ok(())
 }
 
-struct Lab {
+struct LabHttpHandler {
     port: u16,
 }
 
-impl web::HttpHandler for Lab {
+impl web::HttpHandler for LabHttpHandler {
     async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let headers = request.headers();
         if !web::is_addressed(self.port, headers) || !web::is_own_origin(self.port, headers) {
@@ -116,7 +116,7 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>, RequestErr
             Ok(whole(StatusCode::OK, kind, text))
         }
         (&Method::POST, "/play") => {
-            let script: play::Script = read(request, SCRIPT_BYTES_MAX).await?;
+            let script: play::PlayScriptRequest = read(request, SCRIPT_BYTES_MAX).await?;
             at_work(move || json(&play::script(&script))).await
         }
         (&Method::POST, "/keep") => {

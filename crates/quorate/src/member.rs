@@ -15,7 +15,7 @@ mod value;
 
 use crate::signals::{self, Signals};
 use crate::{ending, logging};
-use etcd_server::{Config, FatalError, Member, StartOrFatalError};
+use etcd_server::{Config, FatalError, MemberHandle, StartOrFatalError};
 use fault::ConfigFault;
 use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
@@ -110,7 +110,7 @@ fn serve(config: Config) -> ExitCode {
 async fn live(config: Config) -> Result<(), StartOrFatalError> {
     let mut signals = Signals::listen();
     let mut member = tokio::select! {
-        started = Member::start(config) => started?,
+        started = MemberHandle::start(config) => started?,
         () = signals.asked_to_end() => {
             signals::give_up_starting();
             return Ok(());

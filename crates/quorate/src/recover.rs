@@ -3,7 +3,7 @@
 use crate::cli;
 use crate::member::log_folder;
 use etcd::json::rfc3339;
-use etcd_server::{LastMember, give_to_etcd, look_at_last_member, recover_last_member};
+use etcd_server::{StoppedMemberSummary, give_to_etcd, look_at_last_member, recover_last_member};
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
@@ -79,8 +79,8 @@ fn recover(options: &cli::RecoverArgs) -> Result<String, String> {
     Ok(format!("{}\n\n{next}", tell(&found)))
 }
 
-fn tell(found: &LastMember) -> String {
-    let LastMember { identity, member, others, last, committed, written, .. } = found;
+fn tell(found: &StoppedMemberSummary) -> String {
+    let StoppedMemberSummary { identity, member, others, last, committed, written, .. } = found;
     let written = written.and_then(|written| written.duration_since(UNIX_EPOCH).ok());
     // Whole seconds are enough for a person.
     let written = written.map(|since| format!(", written at {}", rfc3339(Duration::from_secs(since.as_secs()))));

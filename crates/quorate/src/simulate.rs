@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn mechanisms_are_switched_off_by_name() {
         let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("both are known").off;
-        assert_eq!(off, [sim::Mechanism::PreVote, sim::Mechanism::Lease]);
+        assert_eq!(off, [sim::SwitchableMechanism::PreVote, sim::SwitchableMechanism::Lease]);
         let unknown = settings(&options("--seed 1 --off gravity"), 1).expect_err("nobody can");
         assert!(unknown.contains("gravity") && unknown.contains("check-quorum"), "{unknown}");
     }

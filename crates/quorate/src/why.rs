@@ -8,7 +8,7 @@ mod places;
 mod running;
 
 use crate::cli;
-use cause::Cause;
+use cause::LeadershipLossCause;
 use jiff::{SignedDuration, Timestamp};
 use journals::{Entry, Journals};
 use leader_period::{EvidenceStrength, LeaderPeriod};
@@ -64,7 +64,7 @@ fn story(journals: &Journals, all: bool) -> Result<String, String> {
         return Err(format!("nobody has been elected in what the journals of {} hold", members.join(", ")));
     };
     // The last leader may be gone without a successor.
-    let end = Cause::of(journals, last, None);
+    let end = LeadershipLossCause::of(journals, last, None);
     let mut stories: Vec<String> = journals.remarks.iter().map(|remark| format!("{remark}\n")).collect();
     if all || end.is_none() {
         let begin = if all { 0 } else { reigns.len() - 1 };
@@ -96,7 +96,7 @@ fn told(journals: &Journals, reigns: &[LeaderPeriod], place: usize, is_short: bo
         return format!("{leads}\n{new}\n{also}");
     };
     // The cause comes first: an operator who checks the next morning finds the answer in the first line.
-    let cause = Cause::of(journals, before, Some(reign));
+    let cause = LeadershipLossCause::of(journals, before, Some(reign));
     let mut story = cause.as_ref().map(why).unwrap_or_default();
     let too = if before.leader == reign.leader { ", too" } else { "" };
     story += &format!("{leads} Before, {} led{too}.\n", before.leader);
@@ -136,18 +136,18 @@ fn leads(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>)
 }
 
 /// Why there is no leader.
-fn nobody(journals: &Journals, last: &LeaderPeriod, cause: &Cause) -> String {
+fn nobody(journals: &Journals, last: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
     let from = cause.from.unwrap_or(last.at);
     let until = format!("Nobody leads, as far as these journals go. {} led until {}.\n", last.leader, shown(from));
     why(cause) + &until + &around(journals, last, cause) + &lines(journals, from, Timestamp::MAX)
 }
 
-fn why(cause: &Cause) -> String {
+fn why(cause: &LeadershipLossCause) -> String {
     format!("Why: {}.\n", cause.sentence.trim_end_matches('.'))
 }
 
 /// What else is to be known of a leader's end, and what is not.
-fn around(journals: &Journals, gone: &LeaderPeriod, cause: &Cause) -> String {
+fn around(journals: &Journals, gone: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
     let mut story = String::new();
     let mut own = journals.between(gone.at, Timestamp::MAX).rev().filter(|entry| entry.member == gone.leader);
     if let Some((entry, why)) = own.next().and_then(|last| Some((last, last.text.strip_prefix("did not start: ")?))) {

@@ -20,7 +20,7 @@ mod writes;
 pub(crate) use encryption::ZkTlsArgs;
 
 pub(crate) use connection::{ClientError, Connection, Session};
-pub(crate) use options::{Action, ConnectionArgs};
+pub(crate) use options::{ConnectionArgs, ZkSubcommand};
 pub(crate) use script::run as run_script;
 pub(crate) use status::srvr;
 pub(crate) use writes::write_node;
@@ -38,7 +38,7 @@ const SESSION: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Does it, and says plainly what went wrong.
-pub(crate) fn run(reach: &ConnectionArgs, action: &Action) -> ExitCode {
+pub(crate) fn run(reach: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
         Ok(runtime) => runtime.block_on(attempt(reach, action)),
@@ -53,14 +53,14 @@ pub(crate) fn run(reach: &ConnectionArgs, action: &Action) -> ExitCode {
     }
 }
 
-async fn attempt(reach: &ConnectionArgs, action: &Action) -> Result<(), String> {
+async fn attempt(reach: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
     // A wrong file is not worth a second try.
     reach.encryption.connector()?;
     match action {
         // Servers that serve nobody can still be asked how they are.
-        Action::Status => return status::status(&servers(reach), reach).await,
-        Action::Copy(options) => return copy::run(options, reach).await,
-        Action::Watch { path, recursive } => {
+        ZkSubcommand::Status => return status::status(&servers(reach), reach).await,
+        ZkSubcommand::Copy(options) => return copy::run(options, reach).await,
+        ZkSubcommand::Watch { path, recursive } => {
             return watch::watch(reach, path, *recursive).await.map_err(actions::Failure::sentence);
         }
         _ => {}
@@ -68,7 +68,7 @@ async fn attempt(reach: &ConnectionArgs, action: &Action) -> Result<(), String> 
     let mut connection = connect(reach).await?;
     let done = match action {
         // A watch has no timeout.
-        Action::Config(options) if options.watch => actions::perform(&mut connection, reach, action).await,
+        ZkSubcommand::Config(options) if options.watch => actions::perform(&mut connection, reach, action).await,
         other => match tokio::time::timeout(reach.timeout, actions::perform(&mut connection, reach, other)).await {
             Ok(done) => done,
             Err(_) => Err(actions::Failure::Told(format!("no answer within {} s", reach.timeout.as_secs_f64()))),

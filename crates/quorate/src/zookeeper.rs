@@ -22,7 +22,7 @@ mod value;
 use crate::{ending, logging, signals, zk};
 use arguments::CommandLine;
 use fault::Fault;
-use sources::KeyValues;
+use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -31,7 +31,7 @@ use tokio::runtime::{Builder, Runtime};
 use zookeeper_server::{Config, FatalError, StartError, StartOrFatalError};
 
 pub(crate) use compatibility::key_table;
-pub(crate) use container::Files;
+pub(crate) use container::EntrypointFiles;
 pub(crate) use dry_run::dry_run;
 
 /// How long a server may take to say how it is.
@@ -57,16 +57,16 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// What a container's variables say in the place of files, if this is an image like ZooKeeper's own.
-pub(crate) fn container_files() -> Option<Files> {
-    Files::of(&variable)
+pub(crate) fn container_files() -> Option<EntrypointFiles> {
+    EntrypointFiles::of(&variable)
 }
 
 /// What is said by a file; or by a container's variables, where it is missing.
-fn given(path: &Path) -> Result<KeyValues, Fault> {
+fn given(path: &Path) -> Result<ConfiguredValues, Fault> {
     let flags = flags::read(path.parent(), &variable)?;
     match container_files().filter(|_| !path.exists()) {
-        Some(files) => KeyValues::of_variables(&files, flags),
-        None => KeyValues::read(path, flags),
+        Some(files) => ConfiguredValues::of_variables(&files, flags),
+        None => ConfiguredValues::read(path, flags),
     }
 }
 
@@ -86,7 +86,9 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
             id.map_err(Fault::Rule).and_then(|()| given(&path)).and_then(start)
         }
         Ok(CommandLine::Status(path)) => given(&path).and_then(|given| status(&path, given)),
-        Ok(CommandLine::Keys(keys)) => flags::read(None, &variable).and_then(|flags| KeyValues::of(keys, flags)).and_then(start),
+        Ok(CommandLine::Keys(keys)) => {
+            flags::read(None, &variable).and_then(|flags| ConfiguredValues::of(keys, flags)).and_then(start)
+        }
         Err(fault) => Err(fault),
     };
     started.unwrap_or_else(|fault| {
@@ -96,7 +98,7 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
 }
 
 /// What `zkServer.sh status` says of the server with this file, in its words: probes read them.
-fn status(path: &Path, mut given: KeyValues) -> Result<ExitCode, Fault> {
+fn status(path: &Path, mut given: ConfiguredValues) -> Result<ExitCode, Fault> {
     kerberos_login::use_krb5_conf(&given)?;
     let config = config::config(&mut given, &mut Vec::new())?;
     eprintln!("Using config: {}", path.display());
@@ -122,7 +124,7 @@ fn status(path: &Path, mut given: KeyValues) -> Result<ExitCode, Fault> {
     }
 }
 
-fn start(mut given: KeyValues) -> Result<ExitCode, Fault> {
+fn start(mut given: ConfiguredValues) -> Result<ExitCode, Fault> {
     kerberos_login::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let mut config = config::config(&mut given, &mut warnings)?;
@@ -138,7 +140,7 @@ fn start(mut given: KeyValues) -> Result<ExitCode, Fault> {
 }
 
 /// How the log is to be written: as ZooKeeper's, unless something else is said.
-fn log(given: &KeyValues, config: &Config) -> Result<logging::Settings, Fault> {
+fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, Fault> {
     let one_of = |key: &'static str, words: &[&str]| match given.text(key).to_lowercase() {
         word if words.contains(&word.as_str()) => Ok(word),
         _ => Err(given.wrong(key, &format!("should be {}", words.join(" or ")))),

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Consensus, Entry, Fetch, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Promise,
+    Append, Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Promise,
 };
 use raft::{Config, Message, Raft, Recovered};
 use std::collections::{BTreeMap, VecDeque};
@@ -115,7 +115,7 @@ impl Cluster {
         let recovered = self.disks.entry(id).or_default().recovered();
         let raft = Raft::new(Config::new(id), recovered, incarnation, self.now);
         for (&peer, member) in &self.running {
-            let connected = |peer, incarnation| Input::Connected { peer, link: Link::Peer, incarnation };
+            let connected = |peer, incarnation| Input::Connected { peer, link: LinkKind::Peer, incarnation };
             self.events.push_back((id, connected(peer, member.incarnation)));
             self.events.push_back((peer, connected(id, incarnation)));
         }
@@ -128,7 +128,7 @@ impl Cluster {
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for &peer in self.running.keys() {
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: Link::Peer, how: LinkLoss::Refused }));
+            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Peer, how: LinkLoss::Refused }));
         }
     }
 

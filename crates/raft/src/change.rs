@@ -21,7 +21,7 @@
 use crate::members::Members;
 use crate::mutant::Mutant;
 use crate::role::{DeferredCandidacy, Role};
-use crate::{CampaignReason, Decision, Ineligibility, Joint, Outputs, Progress, Raft, StepDownReason};
+use crate::{CampaignReason, Decision, Ineligibility, Joint, Progress, Raft, RaftOutput, StepDownReason};
 use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -194,7 +194,7 @@ impl Raft {
     /// assert_eq!(proposed, ["", "replace"]);
     /// assert!(raft.joint().is_some() && raft.last() == Position::new(1, 3));
     /// ```
-    pub fn reconfigure_jointly(&mut self, now: Instant, joint: Joint, out: &mut Vec<Outputs>) {
+    pub fn reconfigure_jointly(&mut self, now: Instant, joint: Joint, out: &mut Vec<RaftOutput>) {
         self.change_members(now, Members::Two(Box::new(joint)), out);
     }
 
@@ -212,7 +212,7 @@ impl Raft {
         self.restart_election_timer();
     }
 
-    pub(crate) fn change_members(&mut self, now: Instant, mut members: Members, out: &mut Vec<Outputs>) {
+    pub(crate) fn change_members(&mut self, now: Instant, mut members: Members, out: &mut Vec<RaftOutput>) {
         if let Members::Two(joint) = &members
             && self.config.is_bent(Mutant::LeavesJointEarly)
         {

@@ -155,12 +155,12 @@ use core::mem;
 use disk::PersistTracker;
 use history::TermHistory;
 use members::Members;
-use read::PendingReads;
+use read::OwnPendingReads;
 use retention::SnapshotLogPin;
 use role::{FollowerState, Role};
 use vote::VoteRequest;
 
-type Outputs = Output<Message, Decision>;
+type RaftOutput = Output<Message, Decision>;
 
 /// Terms and indexes above this come from nobody sane; up to here one can add to them without care.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -206,7 +206,7 @@ pub struct Raft {
     applying: Option<u64>,
     /// Reads of old entries that are open.
     fetches: SmallMap<Reader, Fetch>,
-    reads: PendingReads,
+    reads: OwnPendingReads,
 
     /// The newest snapshot.
     snapshot: Snapshot,
@@ -222,7 +222,7 @@ pub struct Raft {
     /// What this step says to peers.
     outbox: Vec<(NodeId, Message)>,
     /// What this step asks for.
-    out: Vec<Outputs>,
+    out: Vec<RaftOutput>,
 }
 
 impl Raft {
@@ -241,7 +241,7 @@ impl Raft {
             "log {base}..={last} does not reach what is applied: {applied}"
         );
         let mut chance = Chance::new(seed);
-        let reads = PendingReads::new(chance.draw());
+        let reads = OwnPendingReads::new(chance.draw());
         let committed = promise.committed.max(applied.index).min(last);
         let waiting = FollowerState {
             leader: None,
@@ -298,7 +298,7 @@ impl Consensus for Raft {
     type Message = Message;
     type Decision = Decision;
 
-    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<Outputs>) {
+    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<RaftOutput>) {
         mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
         self.notice_absence();
@@ -334,7 +334,7 @@ impl Consensus for Raft {
         }
     }
 
-    fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<Outputs>) {
+    fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<RaftOutput>) {
         self.change_members(now, Members::One(configuration), out);
     }
 

@@ -32,11 +32,11 @@ pub(crate) const HEARTBEATS_TO_ASK_AGAIN: u32 = 5;
 
 /// This member's own pending reads.
 #[derive(Clone, Debug)]
-pub(crate) struct PendingReads {
+pub(crate) struct OwnPendingReads {
     /// In nobody's question yet.
     waiting: Vec<ReadId>,
     /// Asked of a leader.
-    asked: Option<ReadIndexRequest>,
+    asked: Option<SentReadIndexRequest>,
     /// Until this index is applied.
     confirmed: BTreeMap<u64, Vec<ReadId>>,
     /// How many there are in all, a leader's open round included.
@@ -46,7 +46,7 @@ pub(crate) struct PendingReads {
 }
 
 #[derive(Clone, Debug)]
-struct ReadIndexRequest {
+struct SentReadIndexRequest {
     leader: NodeId,
     context: Bytes,
     since: Instant,
@@ -73,9 +73,9 @@ struct ReadIndexRound {
     questions: Vec<(NodeId, Bytes)>,
 }
 
-impl PendingReads {
-    pub(crate) fn new(attempts: u64) -> PendingReads {
-        PendingReads { waiting: Vec::new(), asked: None, confirmed: BTreeMap::new(), count: 0, attempts }
+impl OwnPendingReads {
+    pub(crate) fn new(attempts: u64) -> OwnPendingReads {
+        OwnPendingReads { waiting: Vec::new(), asked: None, confirmed: BTreeMap::new(), count: 0, attempts }
     }
 
     /// When to ask again.
@@ -251,7 +251,7 @@ impl Raft {
         }
         let context = self.unique_context();
         let reads = mem::take(&mut self.reads.waiting);
-        self.reads.asked = Some(ReadIndexRequest { leader, context: context.clone(), since: self.now, reads });
+        self.reads.asked = Some(SentReadIndexRequest { leader, context: context.clone(), since: self.now, reads });
         self.send_beside_terms(leader, Body::ReadIndex { context });
     }
 

@@ -3,7 +3,7 @@
 //! The simulator does this with the real replica and storage. This small one finds the protocol's own mistakes in a second.
 
 use crate::support::{Cluster, id, millis};
-use consensus::{Chance, Consensus as _, Entry, Input, Link, LinkLoss, NodeId, ReadId, Role, Ticket};
+use consensus::{Chance, Consensus as _, Entry, Input, LinkKind, LinkLoss, NodeId, ReadId, Role, Ticket};
 use raft::{Config, Message};
 use std::collections::BTreeMap;
 
@@ -208,8 +208,8 @@ impl World {
         for other in (1..=self.count).filter(|&other| other != number) {
             let incarnation = |world: &World, number| world.incarnations.get(&number).copied().unwrap_or(1);
             let (its, theirs) = (incarnation(self, number), incarnation(self, other));
-            self.step(other, Input::Connected { peer: id(number), link: Link::Peer, incarnation: its });
-            self.step(number, Input::Connected { peer: id(other), link: Link::Peer, incarnation: theirs });
+            self.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: its });
+            self.step(number, Input::Connected { peer: id(other), link: LinkKind::Peer, incarnation: theirs });
         }
     }
 
@@ -240,7 +240,7 @@ impl World {
         let refused = self.chance.one_in(1, 2);
         for other in (1..=self.count).filter(|&other| other != number) {
             let how = if refused { LinkLoss::Refused } else { LinkLoss::Lost };
-            self.step(other, Input::Disconnected { peer: id(number), link: Link::Peer, how });
+            self.step(other, Input::Disconnected { peer: id(number), link: LinkKind::Peer, how });
         }
     }
 
@@ -506,7 +506,7 @@ pub(crate) fn run(seed: u64, bend: &dyn Fn(&mut Config)) -> [usize; 3] {
     let mut world = World::new(seed, bend);
     for number in 1..=world.count {
         for other in (1..=world.count).filter(|&other| other != number) {
-            world.step(other, Input::Connected { peer: id(number), link: Link::Peer, incarnation: 1 });
+            world.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: 1 });
         }
         if world.chance.one_in(2, 3) {
             world.cluster.slow.insert(id(number));

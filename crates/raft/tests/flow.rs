@@ -2,7 +2,7 @@
 
 use crate::support::{Cluster, Disk, Single, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Fetch, Input, Link, NodeId, Output, Position, Reader, Role, Snapshot};
+use consensus::{Configuration, Consensus as _, Fetch, Input, LinkKind, NodeId, Output, Position, Reader, Role, Snapshot};
 use raft::{Body, Config, Message, Progress, ReplicationMode};
 
 /// Member 1 of three leads term 1, and both others hold its first entry.
@@ -65,7 +65,7 @@ fn appends_are_split_by_size_and_held_back_by_the_window() {
 #[test]
 fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
     let mut leader = leader(|_| {});
-    leader.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::LinkLoss::Lost });
+    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Lost });
     propose(&mut leader, &["a"]);
     assert_eq!(to(&leader, 2), [(1, 1)]);
     propose(&mut leader, &["b"]);
@@ -81,7 +81,7 @@ fn a_follower_that_came_back_is_probed_with_each_answered_heartbeat() {
 #[test]
 fn another_process_under_the_same_name_is_known_by_nothing() {
     let mut leader = leader(|_| {});
-    let connected = |incarnation| Input::Connected { peer: id(2), link: Link::Peer, incarnation };
+    let connected = |incarnation| Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation };
     for (incarnation, matched) in [(0, 1), (7, 0), (7, 1), (0, 1), (8, 0)] {
         leader.step(connected(incarnation));
         assert_eq!(progress(&leader, 2).matched(), matched, "incarnation {incarnation}");
@@ -94,8 +94,8 @@ fn a_follower_that_lost_its_log_is_believed_the_second_time() {
     let mut leader = leader(|_| {});
     propose(&mut leader, &["a"]);
     leader.receive(2, 1, Body::Appended { upto: 2 });
-    leader.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::LinkLoss::Lost });
-    leader.step(Input::Connected { peer: id(2), link: Link::Peer, incarnation: 0 });
+    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Lost });
+    leader.step(Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation: 0 });
     leader.receive(2, 1, Body::Refused { previous: 2, hint: Position::ZERO });
     assert_eq!(progress(&leader, 2).matched(), 2);
     leader.receive(2, 1, ack());
@@ -251,7 +251,7 @@ fn a_snapshot_that_outlives_its_sender_is_taken_and_nobody_followed_for_it() {
     let mut follower = Single::of_three(&[1]);
     let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
-    follower.step(Input::Disconnected { peer: id(2), link: Link::Peer, how: consensus::LinkLoss::Refused });
+    follower.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Refused });
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let out = follower.step(Input::SnapshotArrived { from: id(2), message });
     assert!(out.contains(&Output::InstallSnapshot { snapshot, entries: vec![] }));

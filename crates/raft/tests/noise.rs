@@ -6,7 +6,7 @@
 use crate::support::{Disk, Out, Single, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Input, Instant, Link, LinkLoss, Output, Persist, Position, ReadId, Role, Snapshot,
+    Chance, Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Output, Persist, Position, ReadId, Role, Snapshot,
 };
 use raft::{Body, Config, Message};
 use std::collections::VecDeque;
@@ -176,12 +176,12 @@ impl Member {
             }
             14 => {
                 let (peer, incarnation) = (self.peer(), self.chance.below(3));
-                self.step(Input::Connected { peer, link: Link::Peer, incarnation });
+                self.step(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             15 => {
                 let how = if self.chance.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 let peer = self.peer();
-                self.step(Input::Disconnected { peer, link: Link::Peer, how });
+                self.step(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
             16 => {
                 let to = self.chance.one_in(1, 2).then(|| id(1 + self.chance.below(4)));

@@ -2,7 +2,7 @@
 
 use crate::support::{Cluster, Disk, Single, at, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Input, Link, LinkLoss, NodeId, Position, Role};
+use consensus::{Configuration, Consensus as _, Input, LinkKind, LinkLoss, NodeId, Position, Role};
 use raft::{Body, Config, Message, Recovered};
 
 const ASK: Body = Body::RequestPreVote { last: Position::new(9, 9) };
@@ -19,7 +19,7 @@ fn with(change: impl Fn(&mut Config), terms: &[u64]) -> Single {
 }
 
 fn refused_link(peer: u64) -> Input<raft::Message> {
-    Input::Disconnected { peer: id(peer), link: Link::Peer, how: LinkLoss::Refused }
+    Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how: LinkLoss::Refused }
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn a_kept_pre_vote_is_forgotten_when_the_leader_lives_on() {
 fn a_refused_link_starts_an_election_at_once() {
     let mut follower = Single::of_three(&[1]);
     follower.receive(3, 1, heartbeat());
-    follower.step(Input::Disconnected { peer: id(3), link: Link::Peer, how: LinkLoss::Lost });
+    follower.step(Input::Disconnected { peer: id(3), link: LinkKind::Peer, how: LinkLoss::Lost });
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "a lost link says nothing");
     follower.step(refused_link(2));
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "not the leader's");

@@ -8,7 +8,7 @@ use consensus::{Configuration, NodeId, Position, SessionNote, Snapshot};
 
 /// The id that matches a client's pending request or query with its answer. Chosen by the driver, never used twice in a process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Token(pub u64);
+pub struct RequestToken(pub u64);
 
 /// An input to a replica.
 #[derive(Debug)]
@@ -18,12 +18,12 @@ pub enum Event<Machine, Request, Query> {
     /// A message from the protocol's half.
     Report(ProtocolReport),
     /// Clients want these written. What arrives together is proposed together.
-    Requests(Vec<(Token, Request)>),
+    Requests(Vec<(RequestToken, Request)>),
     /// Clients want these answered from the state of at least this moment (linearizable). What arrives together is confirmed
     /// together.
-    Queries(Vec<(Token, Query)>),
+    Queries(Vec<(RequestToken, Query)>),
     /// A client wants this answered from whatever is applied here (serializable).
-    LocalQuery(Token, Query),
+    LocalQuery(RequestToken, Query),
     /// The driver requests a snapshot of the applied state. Nothing happens while one [is taken](crate::Replica::takes_snapshot) already.
     TakeSnapshot,
     /// A piece of the snapshot that this replica takes was written; ready for the next.
@@ -45,7 +45,7 @@ pub enum Event<Machine, Request, Query> {
     /// Hand leadership over. Answered when it is known how that ended.
     TransferLeadership {
         /// Who asks.
-        token: Token,
+        token: RequestToken,
         /// The target. `None`: the most up-to-date member.
         to: Option<NodeId>,
     },
@@ -59,7 +59,7 @@ pub enum Effect<Response, Event> {
     /// Answer a client.
     Answer {
         /// Whom.
-        token: Token,
+        token: RequestToken,
         /// What.
         answer: Answer<Response>,
     },

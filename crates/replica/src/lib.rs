@@ -35,7 +35,7 @@ mod stall;
 mod transfer;
 
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
-pub use event::{Answer, Effect, Event, Refusal, Token};
+pub use event::{Answer, Effect, Event, Refusal, RequestToken};
 pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
 pub use protocol::ProtocolRunner;
 pub use protocol_effect::{ProtocolEffect, ProtocolEffects};

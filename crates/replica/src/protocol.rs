@@ -9,7 +9,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Consensus, DropReason, Dropped, Entry, Input, Instant, Link, NodeId, Output, Persist, Position, Role, SideMessage, SmallSet,
+    Consensus, DropReason, Dropped, Entry, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Role, SideMessage,
+    SmallSet,
 };
 
 /// A command of the replica that waits for room in the log, or behind one that does.
@@ -195,9 +196,9 @@ impl<C: Consensus> ProtocolRunner<C> {
         leadership == self.leadership
     }
 
-    fn on_link(&mut self, peer: NodeId, link: Link, is_up: bool, effects: &mut ProtocolEffects<C>) {
+    fn on_link(&mut self, peer: NodeId, link: LinkKind, is_up: bool, effects: &mut ProtocolEffects<C>) {
         // ZooKeeper's election port carries no requests.
-        if link == Link::Election {
+        if link == LinkKind::Election {
             return;
         }
         self.deferred.iter_mut().for_each(|message| drop(message.take_if(|(from, _)| *from == peer)));

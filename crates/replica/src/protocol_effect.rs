@@ -3,7 +3,7 @@
 use crate::ProtocolReport;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Consensus, Entry, Fetch, Link, NodeId, Persist, Role, Snapshot};
+use consensus::{Consensus, Entry, Fetch, LinkKind, NodeId, Persist, Role, Snapshot};
 use core::time::Duration;
 
 /// An action that the protocol's half requests from its driver. The driver may run it at once. See [`consensus::Output`] for those of the same name.
@@ -27,14 +27,14 @@ pub enum ProtocolEffect<M, D> {
         /// To whom.
         peer: NodeId,
         /// Which.
-        link: Link,
+        link: LinkKind,
     },
     /// Close a link.
     Disconnect {
         /// To whom.
         peer: NodeId,
         /// Which.
-        link: Link,
+        link: LinkKind,
     },
     /// Write this piece of a new snapshot, then tell the replica `SnapshotChunkWritten`.
     WriteSnapshot {

@@ -8,10 +8,10 @@
 //! What is confirmed may be answered later: the machine only gets newer. An answer that takes long is made in parts, one a turn, and short ones
 //! pass it ([`StateMachine::begin_attend`]).
 
-use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, Token};
+use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
-use consensus::{DropReason, Instant, LongQuery, Position, ReadId, StateMachine};
+use consensus::{DropReason, Instant, LongQueryId, Position, ReadId, StateMachine};
 
 /// The most reads that may wait; above, they are refused.
 const READS_MAX: usize = 65_536;
@@ -52,7 +52,7 @@ struct ReadBatch<Q> {
 }
 
 struct PendingRead<Q> {
-    token: Token,
+    token: RequestToken,
     query: Q,
     bytes: usize,
     deadline: Instant,
@@ -60,10 +60,10 @@ struct PendingRead<Q> {
 
 /// A read that is partly answered.
 struct LongRead {
-    token: Token,
+    token: RequestToken,
     /// What was applied then.
     applied: Position,
-    query: LongQuery,
+    query: LongQueryId,
 }
 
 impl<Q> Default for PendingReads<Q> {
@@ -115,7 +115,7 @@ impl<Q> PendingReads<Q> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_queries(&mut self, queries: Vec<(Token, M::Query)>, effects: &mut Effects<M>) {
+    pub(crate) fn on_queries(&mut self, queries: Vec<(RequestToken, M::Query)>, effects: &mut Effects<M>) {
         let reads: Vec<PendingRead<M::Query>> =
             queries.into_iter().filter_map(|(token, query)| self.admit_read(token, query, effects)).collect();
         if reads.is_empty() {
@@ -128,14 +128,14 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Nobody has to confirm it.
-    pub(crate) fn on_local_query(&mut self, token: Token, query: M::Query, effects: &mut Effects<M>) {
+    pub(crate) fn on_local_query(&mut self, token: RequestToken, query: M::Query, effects: &mut Effects<M>) {
         if let Some(read) = self.admit_read(token, query, effects) {
             self.make_ready(read, effects);
             self.answer_ready(effects);
         }
     }
 
-    fn admit_read(&mut self, token: Token, query: M::Query, effects: &mut Effects<M>) -> Option<PendingRead<M::Query>> {
+    fn admit_read(&mut self, token: RequestToken, query: M::Query, effects: &mut Effects<M>) -> Option<PendingRead<M::Query>> {
         if self.reads.waiting >= READS_MAX || self.reads.bytes > self.options.waiting_bytes_max {
             effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
             return None;
@@ -194,7 +194,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
     }
 
-    fn give(&mut self, token: Token, applied: Position, response: M::Response, effects: &mut Effects<M>) {
+    fn give(&mut self, token: RequestToken, applied: Position, response: M::Response, effects: &mut Effects<M>) {
         self.reads.answered += M::response_weight(&response) + ACCOUNT;
         effects.push(Effect::Answer { token, answer: Answer::Read(applied, response) });
     }

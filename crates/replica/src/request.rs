@@ -1,7 +1,7 @@
 //! The path of a write into the log. The leader prepares and proposes it; other members forward it.
 
 use crate::respond::refuse;
-use crate::{Answer, Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Refusal, Replica, RequestId, Token};
+use crate::{Answer, Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Refusal, Replica, RequestId, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -33,7 +33,7 @@ pub(crate) fn weight(encoded: &Bytes) -> usize {
 pub(crate) struct WriteRequest<R> {
     pub(crate) id: RequestId,
     /// Whom to answer; `None` if another member's client asks, or time itself.
-    pub(crate) token: Option<Token>,
+    pub(crate) token: Option<RequestToken>,
     /// The member whose client asks.
     pub(crate) from: NodeId,
     pub(crate) deadline: Instant,
@@ -112,7 +112,7 @@ impl<R> UnsentRequests<R> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_requests(&mut self, requests: Vec<(Token, M::Request)>, effects: &mut Effects<M>) {
+    pub(crate) fn on_requests(&mut self, requests: Vec<(RequestToken, M::Request)>, effects: &mut Effects<M>) {
         for (token, request) in requests {
             if self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max {
                 effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
@@ -251,7 +251,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         false
     }
 
-    pub(crate) fn begin_request(&mut self, token: Option<Token>, request: M::Request) -> WriteRequest<M::Request> {
+    pub(crate) fn begin_request(&mut self, token: Option<RequestToken>, request: M::Request) -> WriteRequest<M::Request> {
         let id = self.codec.id(&request);
         let encoded = self.codec.encode_request(id, &request);
         let deadline = self.now + self.options.request_timeout;
@@ -304,7 +304,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Forwards once more what was already forwarded to a leader that died: it may be applied twice.
     #[cfg(feature = "mutants")]
-    pub(crate) fn forward_again(&mut self, id: RequestId, token: Option<Token>, deadline: Instant, encoded: Bytes) {
+    pub(crate) fn forward_again(&mut self, id: RequestId, token: Option<RequestToken>, deadline: Instant, encoded: Bytes) {
         let kind = EntryKind::Command;
         if let Ok((_, request)) = self.codec.decode_request(kind, &encoded) {
             self.unsent.push(WriteRequest { id, token, from: self.me, deadline, encoded, kind, request });

@@ -1,7 +1,7 @@
 //! Matches entries with waiting requests, and detects requests that will never be applied.
 
 use crate::request::weight;
-use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, Token};
+use crate::{Answer, Codec, Effect, Effects, Refusal, Replica, RequestId, RequestToken};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ pub(crate) struct PendingWrites {
 }
 
 struct PendingWrite {
-    token: Option<Token>,
+    token: Option<RequestToken>,
     /// The epoch of the leader that it was handed to.
     epoch: u64,
     /// That leader, if it is another member.
@@ -58,7 +58,7 @@ impl PendingWrites {
     pub(crate) fn insert(
         &mut self,
         id: RequestId,
-        token: Option<Token>,
+        token: Option<RequestToken>,
         epoch: u64,
         forwarded: Option<NodeId>,
         deadline: Instant,
@@ -91,13 +91,13 @@ impl PendingWrites {
 
     /// The leader that was to propose it gives it back: who waits for it, until when, and the epoch in which that led, unless it is known to
     /// be over.
-    pub(crate) fn take_forwarded(&mut self, id: RequestId) -> Option<(Option<Token>, Instant, Option<u64>)> {
+    pub(crate) fn take_forwarded(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant, Option<u64>)> {
         self.pending.get(&id)?.forwarded?;
         self.remove(id).map(|pending| (pending.token, pending.until, (!pending.is_late).then_some(pending.epoch)))
     }
 
     /// It has not left this member after all: who waits for it, and until when.
-    pub(crate) fn take_unsent(&mut self, id: RequestId) -> Option<(Option<Token>, Instant)> {
+    pub(crate) fn take_unsent(&mut self, id: RequestId) -> Option<(Option<RequestToken>, Instant)> {
         self.remove(id).map(|pending| (pending.token, pending.until))
     }
 
@@ -209,7 +209,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 }
 
-pub(crate) fn refuse<R, E>(token: Option<Token>, refusal: Refusal, effects: &mut Vec<Effect<R, E>>) {
+pub(crate) fn refuse<R, E>(token: Option<RequestToken>, refusal: Refusal, effects: &mut Vec<Effect<R, E>>) {
     if let Some(token) = token {
         effects.push(Effect::Answer { token, answer: Answer::Refused(refusal) });
     }

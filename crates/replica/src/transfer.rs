@@ -1,18 +1,18 @@
 //! Transfers leadership, and reports the outcome to the caller.
 
-use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, Token};
+use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, RequestToken};
 use consensus::{DropReason, Instant, NodeId, Role, StateMachine};
 
 /// A leadership transfer whose outcome a caller waits for.
 pub(crate) struct LeaderTransfer {
-    token: Token,
+    token: RequestToken,
     to: Option<NodeId>,
     /// The target may have been told to stand, and nobody may ever win: then nothing ends it but time.
     pub(crate) deadline: Instant,
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    pub(crate) fn on_transfer(&mut self, token: Token, to: Option<NodeId>, effects: &mut Effects<M>) {
+    pub(crate) fn on_transfer(&mut self, token: RequestToken, to: Option<NodeId>, effects: &mut Effects<M>) {
         let answer = if self.role != Role::Leader {
             Answer::Refused(Refusal::NotLeader)
         } else if to == Some(self.me) {

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Entry, EntryKind, Input, Instant, Link, LinkLoss, LongQuery, NodeId, Persist, Position, Restore,
+    Append, Configuration, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, LongQueryId, NodeId, Persist, Position, Restore,
     RestoreError, Role, StateMachine, WallTime,
 };
 use raft::{Config, Message, Raft, Recovered};
 use replica::{
     Answer, Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
-    Token, Undecodable,
+    RequestToken, Undecodable,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -97,19 +97,19 @@ impl StateMachine for List {
     fn read(&self, look: Look) -> Vec<Bytes> {
         if matches!(look, Look::Alive) { Vec::new() } else { self.items.clone() }
     }
-    fn begin_attend(&mut self, look: Look) -> Result<Vec<Bytes>, LongQuery> {
+    fn begin_attend(&mut self, look: Look) -> Result<Vec<Bytes>, LongQueryId> {
         if matches!(look, Look::Slowly) {
             self.slow.push(PARTS);
-            return Err(LongQuery(self.slow.len() as u64 - 1));
+            return Err(LongQueryId(self.slow.len() as u64 - 1));
         }
         Ok(self.attend(look))
     }
-    fn continue_attend(&mut self, query: LongQuery) -> Option<Vec<Bytes>> {
+    fn continue_attend(&mut self, query: LongQueryId) -> Option<Vec<Bytes>> {
         let left = &mut self.slow[query.0 as usize];
         *left -= 1;
         (*left == 0).then(|| self.items.clone())
     }
-    fn end_attend(&mut self, query: LongQuery) {
+    fn end_attend(&mut self, query: LongQueryId) {
         assert_ne!(self.slow[query.0 as usize], 0, "it was answered");
     }
     fn takes_turns(look: &Look) -> bool {
@@ -196,7 +196,7 @@ pub(crate) struct Member {
     /// The replica's thread is busy, and takes nothing.
     pub(crate) is_busy: bool,
     pub(crate) log: Vec<Entry>,
-    pub(crate) answers: BTreeMap<Token, Answer<Vec<Bytes>>>,
+    pub(crate) answers: BTreeMap<RequestToken, Answer<Vec<Bytes>>>,
     pub(crate) chunks: Vec<Bytes>,
     pub(crate) cut: u64,
     /// The snapshots that it was to send.
@@ -279,7 +279,7 @@ impl Cluster {
         };
         for id in ids() {
             for peer in ids().into_iter().filter(|&peer| peer != id) {
-                cluster.step(id, Input::Connected { peer, link: Link::Peer, incarnation: 1 });
+                cluster.step(id, Input::Connected { peer, link: LinkKind::Peer, incarnation: 1 });
             }
         }
         cluster
@@ -392,7 +392,7 @@ impl Cluster {
     pub(crate) fn kill(&mut self, victim: NodeId) {
         self.dead.insert(victim);
         for id in ids().into_iter().filter(|&id| id != victim) {
-            self.step(id, Input::Disconnected { peer: victim, link: Link::Peer, how: LinkLoss::Refused });
+            self.step(id, Input::Disconnected { peer: victim, link: LinkKind::Peer, how: LinkLoss::Refused });
         }
     }
 
@@ -406,13 +406,13 @@ impl Cluster {
         self.members.get_mut(&id).expect("a member").replica.machine_mut().rings = rings;
     }
 
-    pub(crate) fn write(&mut self, id: NodeId, item: impl Into<Bytes>) -> Token {
+    pub(crate) fn write(&mut self, id: NodeId, item: impl Into<Bytes>) -> RequestToken {
         self.token += 1;
-        self.tell(id, Event::Requests(vec![(Token(self.token), item.into())]));
-        Token(self.token)
+        self.tell(id, Event::Requests(vec![(RequestToken(self.token), item.into())]));
+        RequestToken(self.token)
     }
 
-    pub(crate) fn answer(&self, id: NodeId, token: Token) -> Option<&Answer<Vec<Bytes>>> {
+    pub(crate) fn answer(&self, id: NodeId, token: RequestToken) -> Option<&Answer<Vec<Bytes>>> {
         self.members[&id].answers.get(&token)
     }
 

@@ -4,10 +4,10 @@ mod harness;
 mod reads;
 mod threads;
 
-use consensus::{Configuration, EntryKind, Input, Instant, Link, LinkLoss, NodeId, Position, Role, Snapshot};
+use consensus::{Configuration, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Position, Role, Snapshot};
 use harness::{Cluster, List, Look, PARTS, ids, is_applied};
 use raft::{Body, Message};
-use replica::{Answer, Event, Options, Refusal, Token};
+use replica::{Answer, Event, Options, Refusal, RequestToken};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -86,8 +86,8 @@ fn a_leader_that_was_paused_for_too_long_lets_nothing_run_out_before_it_has_hear
         cluster.now = cluster.now + Duration::from_secs(5);
         let event = match first {
             "a timer" => Event::Timeout,
-            "a write" => Event::Requests(vec![(Token(1000), "late".into())]),
-            _ => Event::Queries(vec![(Token(1000), Look::Items)]),
+            "a write" => Event::Requests(vec![(RequestToken(1000), "late".into())]),
+            _ => Event::Queries(vec![(RequestToken(1000), Look::Items)]),
         };
         cluster.tell(leader, event);
         assert_eq!(cluster.members[&leader].log.len(), entries, "after {first}");
@@ -130,7 +130,7 @@ fn what_time_has_brought_about_waits_for_the_log_but_not_for_another_leader() {
         let mut cluster = Cluster::new(&Options::default());
         let (leader, follower) = (cluster.leader(), cluster.follower());
         cluster.advance(Duration::from_millis(500));
-        cluster.tell(leader, Event::TransferLeadership { token: Token(1000), to: Some(follower) });
+        cluster.tell(leader, Event::TransferLeadership { token: RequestToken(1000), to: Some(follower) });
         cluster.set_alarm(leader, Duration::ZERO);
         cluster.tell(leader, Event::Timeout);
         let asked = cluster.write(leader, "asked");
@@ -171,7 +171,7 @@ fn a_leader_that_hands_over_gives_back_what_it_has_not_proposed() {
     // One is on its way for so long that another leads when it arrives; the next comes while the leader takes nothing any more.
     let late = cluster.write(follower, "late");
     let letters: Vec<_> = cluster.mail.drain(..).collect();
-    cluster.tell(leader, Event::TransferLeadership { token: Token(1000), to: Some(third) });
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(1000), to: Some(third) });
     let early = cluster.write(follower, "early");
     cluster.advance(Duration::from_millis(100));
     assert_eq!(cluster.leader(), third);
@@ -198,7 +198,7 @@ fn what_a_former_leader_does_not_give_back_is_refused_soon() {
     cluster.advance(Duration::from_millis(500));
     let lost = cluster.write(follower, "lost");
     cluster.mail.clear();
-    cluster.tell(leader, Event::TransferLeadership { token: Token(1000), to: None });
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(1000), to: None });
     cluster.advance(Duration::from_millis(400));
     assert_eq!(cluster.answer(follower, lost), Some(&Answer::Refused(Refusal::LeaderChanged)));
 }
@@ -231,7 +231,7 @@ fn a_lost_link_to_the_leader_shortens_the_wait() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.silent.insert((follower, leader));
     let token = cluster.write(follower, "x");
-    cluster.step(follower, Input::Disconnected { peer: leader, link: Link::Peer, how: LinkLoss::Lost });
+    cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, how: LinkLoss::Lost });
     cluster.advance(Duration::from_millis(1100));
     assert_eq!(cluster.answer(follower, token), Some(&Answer::Refused(Refusal::ConnectionLost)));
 }
@@ -243,9 +243,9 @@ fn reads_that_arrive_together_are_answered_together_with_what_was_committed_befo
     let written = cluster.write(leader, "a");
     cluster.advance(Duration::from_millis(500));
     assert!(is_applied(cluster.answer(leader, written)));
-    cluster.tell(follower, Event::Queries(vec![(Token(100), Look::Items), (Token(101), Look::Items)]));
+    cluster.tell(follower, Event::Queries(vec![(RequestToken(100), Look::Items), (RequestToken(101), Look::Items)]));
     cluster.advance(Duration::from_millis(500));
-    for token in [Token(100), Token(101)] {
+    for token in [RequestToken(100), RequestToken(101)] {
         assert!(matches!(cluster.answer(follower, token), Some(Answer::Read(_, items)) if *items == ["a"]));
     }
 }
@@ -258,10 +258,10 @@ fn nobody_waits_for_ever() {
     cluster.kill(others[0]);
     cluster.kill(others[1]);
     let write = cluster.write(leader, "x");
-    cluster.tell(leader, Event::Queries(vec![(Token(100), Look::Items)]));
+    cluster.tell(leader, Event::Queries(vec![(RequestToken(100), Look::Items)]));
     cluster.advance(Duration::from_secs(8));
     assert_eq!(cluster.answer(leader, write), Some(&Answer::Refused(Refusal::TimedOut)));
-    assert_eq!(cluster.answer(leader, Token(100)), Some(&Answer::Refused(Refusal::TimedOut)));
+    assert_eq!(cluster.answer(leader, RequestToken(100)), Some(&Answer::Refused(Refusal::TimedOut)));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn what_finds_no_leader_is_said_to_be_undone() {
 #[test]
 fn too_much_is_refused_at_once() {
     let mut cluster = Cluster::new(&Options { waiting_bytes_max: 600, ..Options::default() });
-    let tokens: Vec<Token> = (0..4).map(|_| cluster.write(NodeId(1), "0123456789")).collect();
+    let tokens: Vec<RequestToken> = (0..4).map(|_| cluster.write(NodeId(1), "0123456789")).collect();
     assert_eq!(cluster.answer(NodeId(1), tokens[0]), None);
     assert_eq!(cluster.answer(NodeId(1), tokens[3]), Some(&Answer::Refused(Refusal::TooManyRequests)));
 }
@@ -362,13 +362,13 @@ fn an_entry_that_cannot_be_understood_stops_the_member_rather_than_being_skipped
 fn only_a_leader_hands_leadership_over_and_says_how_it_ended() {
     let mut cluster = Cluster::new(&Options::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    cluster.tell(follower, Event::TransferLeadership { token: Token(100), to: Some(leader) });
-    cluster.tell(leader, Event::TransferLeadership { token: Token(101), to: Some(NodeId(9)) });
-    assert_eq!(cluster.answer(follower, Token(100)), Some(&Answer::Refused(Refusal::NotLeader)));
-    assert_eq!(cluster.answer(leader, Token(101)), Some(&Answer::Refused(Refusal::BadTransferee)));
-    cluster.tell(leader, Event::TransferLeadership { token: Token(102), to: Some(follower) });
+    cluster.tell(follower, Event::TransferLeadership { token: RequestToken(100), to: Some(leader) });
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(101), to: Some(NodeId(9)) });
+    assert_eq!(cluster.answer(follower, RequestToken(100)), Some(&Answer::Refused(Refusal::NotLeader)));
+    assert_eq!(cluster.answer(leader, RequestToken(101)), Some(&Answer::Refused(Refusal::BadTransferee)));
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(102), to: Some(follower) });
     cluster.advance(Duration::from_millis(500));
-    assert_eq!(cluster.answer(leader, Token(102)), Some(&Answer::Transferred));
+    assert_eq!(cluster.answer(leader, RequestToken(102)), Some(&Answer::Transferred));
     assert_eq!(cluster.leader(), follower);
 }
 
@@ -381,9 +381,9 @@ fn whoever_asks_for_a_transfer_is_answered_however_it_ends() {
     for id in ids() {
         cluster.isolate(id);
     }
-    cluster.tell(leader, Event::TransferLeadership { token: Token(100), to: Some(follower) });
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(100), to: Some(follower) });
     cluster.advance(Options::default().request_timeout);
-    assert_eq!(cluster.answer(leader, Token(100)), Some(&Answer::Refused(Refusal::TimedOut)));
+    assert_eq!(cluster.answer(leader, RequestToken(100)), Some(&Answer::Refused(Refusal::TimedOut)));
 }
 
 #[test]
@@ -392,11 +392,11 @@ fn a_later_transfer_takes_the_place_of_an_earlier_one() {
     let leader = cluster.leader();
     let [first, second] = ids().into_iter().filter(|&id| id != leader).collect::<Vec<_>>()[..] else { unreachable!() };
     cluster.isolate(first);
-    cluster.tell(leader, Event::TransferLeadership { token: Token(100), to: Some(first) });
-    cluster.tell(leader, Event::TransferLeadership { token: Token(101), to: Some(second) });
-    assert_eq!(cluster.answer(leader, Token(100)), Some(&Answer::Refused(Refusal::TimedOut)));
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(100), to: Some(first) });
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(101), to: Some(second) });
+    assert_eq!(cluster.answer(leader, RequestToken(100)), Some(&Answer::Refused(Refusal::TimedOut)));
     cluster.advance(Duration::from_millis(500));
-    assert_eq!(cluster.answer(leader, Token(101)), Some(&Answer::Transferred));
+    assert_eq!(cluster.answer(leader, RequestToken(101)), Some(&Answer::Transferred));
     assert_eq!(cluster.leader(), second);
 }
 
@@ -421,7 +421,7 @@ fn a_command_that_takes_long_costs_no_leader_and_keeps_no_reader_waiting() {
         cluster.deliver();
         turns += 1;
         assert_eq!(cluster.members[&leader].replica.status().role, Role::Leader, "after {turns} turns");
-        let here = Token(1000 + turns);
+        let here = RequestToken(1000 + turns);
         cluster.tell(leader, Event::LocalQuery(here, Look::Items));
         let seen = if turns < PARTS as u64 { 1 } else { 3 };
         assert!(

@@ -4,7 +4,7 @@ use crate::harness::{Cluster, List, Look, PARTS, ids};
 use bytes::Bytes;
 use consensus::{Configuration, Input, Instant, NodeId, Position, Role, Snapshot};
 use raft::{Body, Message};
-use replica::{Answer, Event, Options, Refusal, Token};
+use replica::{Answer, Event, Options, Refusal, RequestToken};
 use std::time::Duration;
 
 /// An answer of a list that holds one item of this size is so large that only so many are given in a turn.
@@ -21,8 +21,8 @@ fn cluster(options: &Options) -> (Cluster, NodeId) {
     (cluster, follower)
 }
 
-fn tokens(count: u64) -> impl Iterator<Item = Token> {
-    (1000..1000 + count).map(Token)
+fn tokens(count: u64) -> impl Iterator<Item = RequestToken> {
+    (1000..1000 + count).map(RequestToken)
 }
 
 fn looks(count: u64) -> Event<List, Bytes, Look> {
@@ -30,8 +30,8 @@ fn looks(count: u64) -> Event<List, Bytes, Look> {
 }
 
 /// The refusals and the sizes of the answers that were given, in order of tokens.
-fn given(cluster: &Cluster, id: NodeId) -> Vec<(Token, Result<usize, Refusal>)> {
-    let answers = cluster.members[&id].answers.range(Token(1000)..);
+fn given(cluster: &Cluster, id: NodeId) -> Vec<(RequestToken, Result<usize, Refusal>)> {
+    let answers = cluster.members[&id].answers.range(RequestToken(1000)..);
     let told = answers.map(|(&token, answer)| match answer {
         Answer::Read(_, items) => (token, Ok(items.len())),
         Answer::Refused(refusal) => (token, Err(*refusal)),
@@ -70,7 +70,7 @@ fn all_that_happens_at_one_instant_shares_a_portion() {
     assert_eq!(given(&cluster, follower).len(), ANSWERS_PER_TURN);
     // Whatever comes first goes on with it.
     cluster.now = cluster.now + Duration::from_millis(1);
-    cluster.tell(follower, Event::LocalQuery(Token(1006), Look::Items));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(1006), Look::Items));
     assert_eq!(given(&cluster, follower).len(), 7);
 }
 
@@ -78,12 +78,12 @@ fn all_that_happens_at_one_instant_shares_a_portion() {
 fn a_short_answer_does_not_wait_behind_long_ones() {
     let (mut cluster, follower) = cluster(&Options::default());
     ask(&mut cluster, follower, 10);
-    cluster.tell(follower, Event::LocalQuery(Token(2000), Look::Alive));
-    cluster.tell(follower, Event::Queries(vec![(Token(2001), Look::Alive), (Token(2002), Look::Items)]));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(2000), Look::Alive));
+    cluster.tell(follower, Event::Queries(vec![(RequestToken(2001), Look::Alive), (RequestToken(2002), Look::Items)]));
     cluster.deliver();
     let given = given(&cluster, follower);
-    let late: Vec<Token> = given.iter().map(|&(token, _)| token).filter(|&token| token >= Token(2000)).collect();
-    assert_eq!(late, [Token(2000), Token(2001)]);
+    let late: Vec<RequestToken> = given.iter().map(|&(token, _)| token).filter(|&token| token >= RequestToken(2000)).collect();
+    assert_eq!(late, [RequestToken(2000), RequestToken(2001)]);
     assert_eq!(given.len(), ANSWERS_PER_TURN + late.len());
 }
 
@@ -111,15 +111,15 @@ fn a_leader_that_answers_much_still_leads() {
 #[test]
 fn an_answer_that_takes_long_is_made_in_parts_and_short_ones_pass_it() {
     let (mut cluster, follower) = cluster(&Options::default());
-    cluster.tell(follower, Event::LocalQuery(Token(2000), Look::Slowly));
-    cluster.tell(follower, Event::LocalQuery(Token(2001), Look::Slowly));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(2000), Look::Slowly));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(2001), Look::Slowly));
     // The second question brought the first answer a part.
     for turn in 2..=2 * PARTS as u64 {
         assert_eq!(cluster.members[&follower].replica.deadline(), Instant::ZERO, "there is more to do");
         cluster.now = cluster.now + Duration::from_millis(1);
-        cluster.tell(follower, Event::LocalQuery(Token(3000 + turn), Look::Items));
-        assert!(cluster.answer(follower, Token(3000 + turn)).is_some());
-        let done = [2000, 2001].map(|token| cluster.answer(follower, Token(token)).is_some());
+        cluster.tell(follower, Event::LocalQuery(RequestToken(3000 + turn), Look::Items));
+        assert!(cluster.answer(follower, RequestToken(3000 + turn)).is_some());
+        let done = [2000, 2001].map(|token| cluster.answer(follower, RequestToken(token)).is_some());
         assert_eq!(done, [turn >= PARTS as u64, turn == 2 * PARTS as u64], "one after the other, after {turn} turns");
     }
 }
@@ -127,11 +127,11 @@ fn an_answer_that_takes_long_is_made_in_parts_and_short_ones_pass_it() {
 #[test]
 fn an_answer_that_was_begun_on_a_machine_that_is_replaced_is_refused() {
     let (mut cluster, follower) = cluster(&Options::default());
-    cluster.tell(follower, Event::LocalQuery(Token(2000), Look::Slowly));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(2000), Look::Slowly));
     let snapshot = cluster.members[&follower].replica.standing();
     let machine = List { applied: snapshot.position, ..List::default() };
     cluster.tell(follower, Event::Installed { snapshot, machine: Box::new(machine) });
-    assert_eq!(cluster.answer(follower, Token(2000)), Some(&Answer::Refused(Refusal::LeaderChanged)));
+    assert_eq!(cluster.answer(follower, RequestToken(2000)), Some(&Answer::Refused(Refusal::LeaderChanged)));
 }
 
 #[test]
@@ -182,25 +182,25 @@ fn who_holds_too_many_answers_gives_short_ones_only() {
     ask(&mut cluster, follower, 6);
     cluster.members.get_mut(&follower).expect("a member").replica.shed_queries(true);
     cluster.tell(follower, Event::Timeout);
-    cluster.tell(follower, Event::LocalQuery(Token(2000), Look::Items));
-    cluster.tell(follower, Event::LocalQuery(Token(2001), Look::Alive));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(2000), Look::Items));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(2001), Look::Alive));
     let refused = Err(Refusal::TooManyRequests);
     let later: Vec<_> = given(&cluster, follower).into_iter().skip(ANSWERS_PER_TURN).map(|(_, items)| items).collect();
     assert_eq!(later, [refused, refused, refused, Ok(0)]);
     cluster.members.get_mut(&follower).expect("a member").replica.shed_queries(false);
-    cluster.tell(follower, Event::LocalQuery(Token(3000), Look::Items));
-    assert_eq!(given(&cluster, follower).last(), Some(&(Token(3000), Ok(1))));
+    cluster.tell(follower, Event::LocalQuery(RequestToken(3000), Look::Items));
+    assert_eq!(given(&cluster, follower).last(), Some(&(RequestToken(3000), Ok(1))));
 }
 
 #[test]
 fn long_questions_wait_in_bounded_memory() {
     let (mut cluster, follower) = cluster(&Options { waiting_bytes_max: 1000, ..Options::default() });
     let questions = |first: u64| {
-        let long = |token| (Token(token), Look::Long(vec![b'?'; 400].into()));
+        let long = |token| (RequestToken(token), Look::Long(vec![b'?'; 400].into()));
         Event::Queries((first..first + 3).map(long).collect())
     };
     cluster.tell(follower, questions(1000));
-    assert_eq!(given(&cluster, follower), [(Token(1002), Err(Refusal::TooManyRequests))]);
+    assert_eq!(given(&cluster, follower), [(RequestToken(1002), Err(Refusal::TooManyRequests))]);
     cluster.deliver();
     // They were answered, and there is room again.
     cluster.tell(follower, questions(2000));

@@ -1,8 +1,8 @@
 //! The protocol and the replica on a thread each: one goes on while the other is busy.
 
 use crate::harness::{Cluster, ids, is_applied};
-use consensus::{Input, Instant, Link, Role};
-use replica::{Event, Options, ProtocolCommand, ProtocolReport, ProtocolState, Token};
+use consensus::{Input, Instant, LinkKind, Role};
+use replica::{Event, Options, ProtocolCommand, ProtocolReport, ProtocolState, RequestToken};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -39,12 +39,12 @@ fn what_a_replica_proposes_too_late_goes_to_the_next_leader_or_is_refused() {
         }
         let now = cluster.now;
         assert_eq!(cluster.members[&old].replica.status().role, Role::Leader, "it believes so");
-        cluster.member(old).run_replica(now, Event::Requests(vec![(Token(2000), "late".into())]));
+        cluster.member(old).run_replica(now, Event::Requests(vec![(RequestToken(2000), "late".into())]));
         cluster.member(old).is_busy = false;
         cluster.run(old, VecDeque::new());
         cluster.advance(Duration::from_millis(500));
         assert_eq!(cluster.leader(), new);
-        assert_eq!(is_applied(Some(cluster.answer(old, Token(2000)).expect("an answer"))), is_done);
+        assert_eq!(is_applied(Some(cluster.answer(old, RequestToken(2000)).expect("an answer"))), is_done);
         assert_eq!(cluster.items(new).len(), usize::from(is_done));
     }
 }
@@ -152,7 +152,7 @@ fn news_of_links_counts_as_backlog_until_it_is_taken() {
     let (peer, follower) = (cluster.leader(), cluster.follower());
     cluster.member(follower).is_busy = true;
     for _ in 0..300 {
-        cluster.step(follower, Input::Connected { peer, link: Link::Peer, incarnation: 1 });
+        cluster.step(follower, Input::Connected { peer, link: LinkKind::Peer, incarnation: 1 });
     }
     assert!(cluster.members[&follower].protocol.is_full());
     cluster.member(follower).is_busy = false;
@@ -169,9 +169,9 @@ fn a_barrier_keeps_its_place_among_requests_that_wait_for_room_in_the_log() {
     let open = member.protocol.state();
     let events = [
         Event::Report(ProtocolReport::State(ProtocolState { accepts_from: None, ..open })),
-        Event::Requests(vec![(Token(1), "a".into()), (Token(2), "b".into())]),
+        Event::Requests(vec![(RequestToken(1), "a".into()), (RequestToken(2), "b".into())]),
         Event::Report(ProtocolReport::Barrier),
-        Event::Requests(vec![(Token(3), "c".into())]),
+        Event::Requests(vec![(RequestToken(3), "c".into())]),
     ];
     events.into_iter().for_each(|event| member.run_replica(now, event));
     assert!(member.commands.is_empty(), "{:?}", member.commands);

@@ -4,7 +4,7 @@ use consensus::{NodeId, Position, ReadId, SmallMap};
 
 /// The clients' unanswered requests.
 #[derive(Default)]
-pub(crate) struct Clients {
+pub(crate) struct UnansweredRequests {
     /// Writes by the member that was asked and the position that they got in the log.
     pub(crate) writes: SmallMap<(NodeId, Position), String>,
     /// Writes that a follower passes on, and the observer whose client wants each.
@@ -24,7 +24,7 @@ pub(crate) struct PendingRead {
     pub(crate) committed: usize,
 }
 
-impl Clients {
+impl UnansweredRequests {
     /// The name of a new read.
     pub(crate) fn new_read(&mut self) -> ReadId {
         self.count += 1;

@@ -47,7 +47,7 @@ impl Error for SyntaxError {}
 impl Command {
     /// Reads a line of a golden script. It may stand in parentheses, which there keep it from printing, and a comment may follow.
     pub fn read(line: &str) -> Result<Command, SyntaxError> {
-        let mut reader = Reader { rest: line.trim() };
+        let mut reader = LineParser { rest: line.trim() };
         let silent = reader.take('(');
         reader.rest = reader.rest.trim_start();
         let name = reader.string("a command")?;
@@ -77,11 +77,11 @@ impl Command {
     }
 }
 
-struct Reader<'a> {
+struct LineParser<'a> {
     rest: &'a str,
 }
 
-impl Reader<'_> {
+impl LineParser<'_> {
     fn wants(&self, wanted: &'static str) -> SyntaxError {
         SyntaxError { rest: self.rest.chars().take(40).collect(), wanted }
     }

@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 #[derive(Default)]
 pub(crate) struct Disk {
     /// What survives a loss of power.
-    pub(crate) synced: DiskState,
+    pub(crate) synced: PromiseAndLog,
     /// What the core believes to have written: `synced` and everything in `pending`.
-    pub(crate) written: DiskState,
+    pub(crate) written: PromiseAndLog,
     /// Written, in order, but not synced.
     pub(crate) pending: VecDeque<Persist>,
     /// Whether `pending` waits for the command `sync`.
@@ -35,7 +35,7 @@ impl SavedSnapshot {
 
 /// The promise and the log on a disk.
 #[derive(Clone, Default)]
-pub struct DiskState {
+pub struct PromiseAndLog {
     /// The last promise.
     pub(crate) promise: Promise,
     /// What the log begins after.
@@ -78,12 +78,12 @@ impl Disk {
         self.sync(usize::MAX);
         let base = snapshot.stands_for.position;
         self.snapshot = Some(snapshot);
-        self.synced = DiskState { promise: self.written.promise, base, entries: Vec::new() };
+        self.synced = PromiseAndLog { promise: self.written.promise, base, entries: Vec::new() };
         self.written = self.synced.clone();
     }
 }
 
-impl DiskState {
+impl PromiseAndLog {
     /// The position of the last entry.
     pub(crate) fn last(&self) -> Position {
         self.entries.last().map_or(self.base, |entry| entry.position)

@@ -1,6 +1,6 @@
 //! Invariants that are checked after every command, against a record kept outside the members.
 
-use crate::disk::DiskState;
+use crate::disk::PromiseAndLog;
 use crate::members::JointConfiguration;
 use crate::words;
 use consensus::{Entry, NodeId, Position, Promise, SmallMap};
@@ -144,7 +144,7 @@ impl InvariantChecker {
     }
 
     /// `member` leads `epoch` with this log.
-    pub(crate) fn leads(&mut self, member: NodeId, epoch: u64, log: &DiskState) -> Result<(), Violation> {
+    pub(crate) fn leads(&mut self, member: NodeId, epoch: u64, log: &PromiseAndLog) -> Result<(), Violation> {
         let first = *self.leaders.get_or_insert_with(epoch, || member);
         if first != member {
             return Err(Violation::TwoLeaders { epoch, first, second: member });
@@ -191,7 +191,7 @@ impl InvariantChecker {
         member: NodeId,
         position: Position,
         members: &JointConfiguration,
-        synced: &SmallMap<NodeId, &DiskState>,
+        synced: &SmallMap<NodeId, &PromiseAndLog>,
     ) -> Result<(), Violation> {
         if position <= self.secured {
             return Ok(());
@@ -206,11 +206,12 @@ impl InvariantChecker {
 }
 
 /// Logs that hold the same position are the same up to it.
-pub(crate) fn logs_match(logs: &SmallMap<NodeId, &DiskState>) -> Result<(), Violation> {
+pub(crate) fn logs_match(logs: &SmallMap<NodeId, &PromiseAndLog>) -> Result<(), Violation> {
     for (&one, a) in logs {
         for (&other, b) in logs.range(one..).skip(1) {
             let base = a.base.max(b.base);
-            let above = |log: &DiskState| log.entries.iter().filter(|entry| entry.position > base).cloned().collect::<Vec<_>>();
+            let above =
+                |log: &PromiseAndLog| log.entries.iter().filter(|entry| entry.position > base).cloned().collect::<Vec<_>>();
             let (a, b) = (above(a), above(b));
             let shared = a.iter().rposition(|entry| b.iter().any(|theirs| theirs.position == entry.position));
             let Some(end) = shared.map(|at| at + 1) else { continue };
@@ -232,8 +233,8 @@ mod tests {
         Entry { position: Position::new(epoch, index), kind: EntryKind::Command, data: Bytes::from_static(data.as_bytes()) }
     }
 
-    fn log(entries: &[Entry]) -> DiskState {
-        DiskState { entries: entries.to_vec(), ..DiskState::default() }
+    fn log(entries: &[Entry]) -> PromiseAndLog {
+        PromiseAndLog { entries: entries.to_vec(), ..PromiseAndLog::default() }
     }
 
     #[test]
@@ -272,7 +273,7 @@ mod tests {
         let (full, empty) = (log(&[entry(1, 1, "x")]), log(&[]));
         let members = JointConfiguration::founders(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
         let mut one = SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
-        let commit = |synced: &SmallMap<NodeId, &DiskState>| {
+        let commit = |synced: &SmallMap<NodeId, &PromiseAndLog>| {
             InvariantChecker::default().commits(NodeId(1), Position::new(1, 1), &members, synced)
         };
         assert!(matches!(commit(&one), Err(Violation::NotOnQuorum { .. })));
@@ -285,7 +286,7 @@ mod tests {
         let a = log(&[entry(1, 1, "x"), entry(2, 2, "y")]);
         let b = log(&[entry(1, 1, "x"), entry(2, 2, "y"), entry(2, 3, "z")]);
         let c = log(&[entry(1, 1, "other"), entry(2, 2, "y")]);
-        let behind = DiskState { base: Position::new(1, 1), entries: vec![entry(2, 2, "y")], ..DiskState::default() };
+        let behind = PromiseAndLog { base: Position::new(1, 1), entries: vec![entry(2, 2, "y")], ..PromiseAndLog::default() };
         logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &b), (NodeId(3), &behind)])).unwrap();
         let differ = logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &c)]));
         assert!(matches!(differ, Err(Violation::LogsDiffer { .. })));

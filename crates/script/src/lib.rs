@@ -120,11 +120,11 @@ mod zab;
 
 pub use args::{Args, BadArgument};
 pub use command::{Argument, Command, SyntaxError};
-pub use disk::DiskState;
+pub use disk::PromiseAndLog;
 pub use invariant::Violation;
 pub use members::JointConfiguration;
 pub use player::{Player, ScriptFailure, ScriptLimits, on_raft, on_zab};
-pub use protocol::{Outcome, Protocol, RecoveredState};
+pub use protocol::{CommandResult, Protocol, RecoveredState};
 pub use raft::Raft;
 pub use recorded_step::{MemberState, RecordedStep, SentMessage, ShownEntry, ShownRole};
 pub use runner::Runner;

@@ -1,8 +1,8 @@
 //! Links that a protocol opens and closes itself, and that are lost as a whole: ZooKeeper's between a leader and its learner.
 
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
-use consensus::{Input, Link, LinkLoss, NodeId, SmallMap};
+use consensus::{Input, LinkKind, LinkLoss, NodeId, SmallMap};
 use std::collections::VecDeque;
 
 /// The open links, keyed by the member that opened each and its peer.
@@ -10,14 +10,14 @@ use std::collections::VecDeque;
 pub(crate) struct Links(SmallMap<(NodeId, NodeId), OpenLink>);
 
 struct OpenLink {
-    link: Link,
+    link: LinkKind,
     /// Whether the other side knows yet: it does with the first message.
     met: bool,
 }
 
 impl<P: Protocol> World<P> {
     /// Whether a message can leave over this link.
-    pub(crate) fn link_stands(&self, from: NodeId, to: NodeId, link: Link) -> bool {
+    pub(crate) fn link_stands(&self, from: NodeId, to: NodeId, link: LinkKind) -> bool {
         let stands = |one, other| self.links.0.get(&(one, other)).is_some_and(|standing| standing.link == link);
         link == P::LINK || stands(from, to) || stands(to, from)
     }
@@ -27,9 +27,9 @@ impl<P: Protocol> World<P> {
         &mut self,
         id: NodeId,
         peer: NodeId,
-        link: Link,
+        link: LinkKind,
         inputs: &mut VecDeque<Input<P::Message>>,
-    ) -> Outcome {
+    ) -> CommandResult {
         let alive = self.member(peer)?.core.is_some();
         let reaches = self.network.carries(id, peer) && self.network.carries(peer, id);
         if !(alive && reaches) {
@@ -46,7 +46,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// The first message over a link makes it known to who did not open it.
-    pub(crate) fn meet(&mut self, id: NodeId, opener: NodeId, link: Link) -> Outcome {
+    pub(crate) fn meet(&mut self, id: NodeId, opener: NodeId, link: LinkKind) -> CommandResult {
         let incarnation = self.member(opener)?.incarnation;
         match self.links.0.get_mut(&(opener, id)) {
             Some(standing) if standing.link == link && !standing.met => standing.met = true,
@@ -56,7 +56,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A member closes its link: what was under way over it is lost, and the other side hears of it.
-    pub(crate) fn close_link(&mut self, id: NodeId, peer: NodeId, link: Link) -> Outcome {
+    pub(crate) fn close_link(&mut self, id: NodeId, peer: NodeId, link: LinkKind) -> CommandResult {
         let Some(knows) = self.remove_link(id, peer)? else { return Ok(()) };
         self.say(format!("{id} closes its link to {peer}"));
         // A stopped process hears nothing; it will find out by its own clock.
@@ -67,14 +67,14 @@ impl<P: Protocol> World<P> {
     }
 
     /// Forgets the link between two members because one of them is gone, and says which it was.
-    pub(crate) fn forget_link(&mut self, id: NodeId, gone: NodeId) -> Option<Link> {
+    pub(crate) fn forget_link(&mut self, id: NodeId, gone: NodeId) -> Option<LinkKind> {
         let standing =
             self.links.0.remove(&(id, gone)).or_else(|| self.links.0.remove(&(gone, id)).filter(|standing| standing.met));
         standing.map(|standing| standing.link)
     }
 
     /// All links of a member turn out to be gone: its process is another one now.
-    pub(crate) fn break_links(&mut self, id: NodeId) -> Outcome {
+    pub(crate) fn break_links(&mut self, id: NodeId) -> CommandResult {
         for peer in self.ids() {
             self.break_link(id, peer)?;
         }
@@ -82,13 +82,13 @@ impl<P: Protocol> World<P> {
     }
 
     /// What is sent from `from` arrives again. A link that stood there has lost something, and so is gone.
-    pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) -> Outcome {
+    pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) -> CommandResult {
         let was_cut = !self.network.carries(from, to);
         self.network.heal(from, to);
         if was_cut { self.break_link(from, to) } else { Ok(()) }
     }
 
-    fn break_link(&mut self, one: NodeId, other: NodeId) -> Outcome {
+    fn break_link(&mut self, one: NodeId, other: NodeId) -> CommandResult {
         let Some(link) = self.standing(one, other) else { return Ok(()) };
         let opened_by_one = self.links.0.contains_key(&(one, other));
         let Some(met) = self.remove_link(one, other)? else { return Ok(()) };
@@ -101,7 +101,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn standing(&self, one: NodeId, other: NodeId) -> Option<Link> {
+    fn standing(&self, one: NodeId, other: NodeId) -> Option<LinkKind> {
         self.links.0.get(&(one, other)).or_else(|| self.links.0.get(&(other, one))).map(|standing| standing.link)
     }
 

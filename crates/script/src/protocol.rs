@@ -1,16 +1,16 @@
 //! The interface between the runner and a protocol, and the state that a member starts with.
 
 use crate::args::Args;
-use crate::disk::DiskState;
+use crate::disk::PromiseAndLog;
 use crate::members::JointConfiguration;
 use crate::world::World;
-use consensus::{Configuration, Consensus, Entry, Instant, Link, NodeId, Output, Position, Promise};
+use consensus::{Configuration, Consensus, Entry, Instant, LinkKind, NodeId, Output, Position, Promise};
 use core::fmt;
 use core::time::Duration;
 use std::error::Error;
 
 /// The result of a command.
-pub type Outcome = Result<(), Box<dyn Error>>;
+pub type CommandResult = Result<(), Box<dyn Error>>;
 
 /// A protocol that scripts can be written for.
 pub trait Protocol: Sized + 'static {
@@ -35,7 +35,7 @@ pub trait Protocol: Sized + 'static {
     /// What a member without a leader is called.
     const CANDIDATE: &'static str = "is a candidate";
     /// The link that stands by itself between members.
-    const LINK: Link = Link::Peer;
+    const LINK: LinkKind = LinkKind::Peer;
     /// Whether every member begins with a snapshot of nothing, which can be sent.
     const BEGINS_WITH_A_SNAPSHOT: bool = false;
     /// Whether a snapshot names the members. Zab sends them separately.
@@ -48,7 +48,7 @@ pub trait Protocol: Sized + 'static {
 
     /// The link that a message travels over. One that is not [`Protocol::LINK`] stands only while the protocol has opened it, and is lost as
     /// a whole.
-    fn link(_message: &Self::Message) -> Link {
+    fn link(_message: &Self::Message) -> LinkKind {
         Self::LINK
     }
 
@@ -139,7 +139,7 @@ pub struct RecoveredState<'a, K> {
     /// How long exactly it waits for a leader before it stands for election.
     pub timer: Duration,
     /// What its disk holds, all of it synced.
-    pub disk: &'a DiskState,
+    pub disk: &'a PromiseAndLog,
     /// What its state machine holds.
     pub applied: Position,
     /// What it kept.

@@ -1,6 +1,6 @@
 //! Records the steps of a running script, if recording is on.
 
-use crate::disk::DiskState;
+use crate::disk::PromiseAndLog;
 use crate::member::Member;
 use crate::network::InFlight;
 use crate::player::{LimitExceeded, ScriptLimits};
@@ -187,7 +187,7 @@ fn size(scene: &RecordedStep) -> usize {
 }
 
 fn stands<P: Protocol>(member: &Member<P>, now: Instant) -> MemberState {
-    let DiskState { promise, entries, .. } = &member.disk.written;
+    let PromiseAndLog { promise, entries, .. } = &member.disk.written;
     let core = member.core.as_ref();
     let members = &member.machine.members;
     let weighs = members.new.hierarchy.as_ref().is_none_or(|hierarchy| hierarchy.weights.get(&member.id) != Some(&0));

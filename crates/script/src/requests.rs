@@ -3,7 +3,7 @@
 use crate::client::PendingRead;
 use crate::invariant::Violation;
 use crate::machine::Machine;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::words;
 use crate::world::World;
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use std::error::Error;
 
 impl<P: Protocol> World<P> {
     /// A client of `id` writes. A follower forwards to the leader that it knows.
-    pub(crate) fn write(&mut self, id: NodeId, commands: Vec<Bytes>) -> Outcome {
+    pub(crate) fn write(&mut self, id: NodeId, commands: Vec<Bytes>) -> CommandResult {
         let member = self.running(id)?;
         let leader = member.role.leader(id).filter(|&leader| leader != id);
         match (member.core().next(), leader) {
@@ -28,7 +28,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Proposes at `id`, if it may propose, what clients of `asked` want.
-    pub(crate) fn propose_here(&mut self, id: NodeId, commands: Vec<Bytes>, asked: NodeId) -> Outcome {
+    pub(crate) fn propose_here(&mut self, id: NodeId, commands: Vec<Bytes>, asked: NodeId) -> CommandResult {
         let Some(Position { epoch, index }) = self.running(id)?.core().next() else {
             self.say(format!("{id} refuses: it may not propose"));
             return Ok(());
@@ -41,7 +41,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// The client whose write this was is answered by the member that it asked.
-    pub(crate) fn answer_write(&mut self, id: NodeId, entry: &Entry) -> Outcome {
+    pub(crate) fn answer_write(&mut self, id: NodeId, entry: &Entry) -> CommandResult {
         let Some(told) = self.clients.writes.remove(&(id, entry.position)) else { return Ok(()) };
         match self.clients.log_reads.remove(&told) {
             Some(pending) => self.answer(id, &told, pending),
@@ -53,7 +53,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A client of `id` reads, and wants to see all that was committed when it asked.
-    pub(crate) fn read(&mut self, id: NodeId) -> Outcome {
+    pub(crate) fn read(&mut self, id: NodeId) -> CommandResult {
         self.running(id)?;
         let read = self.clients.new_read();
         self.clients.reads.insert((id, read), self.arrival());
@@ -61,7 +61,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A client of `id` reads through the log: its read is an entry like any write.
-    pub(crate) fn read_through_the_log(&mut self, id: NodeId) -> Outcome {
+    pub(crate) fn read_through_the_log(&mut self, id: NodeId) -> CommandResult {
         let data = Bytes::from(format!("read {}", self.clients.new_read().0));
         let pending = self.arrival();
         self.clients.log_reads.insert(words::command(&data), pending);
@@ -69,7 +69,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A client of `id` reads what is there, whatever others may know.
-    pub(crate) fn read_locally(&mut self, id: NodeId) -> Outcome {
+    pub(crate) fn read_locally(&mut self, id: NodeId) -> CommandResult {
         let arrival = self.arrival();
         let machine = &self.running(id)?.machine;
         let mut line = format!("{id} answers from what it has: {}", tell_newest(machine));
@@ -81,14 +81,14 @@ impl<P: Protocol> World<P> {
     }
 
     /// The protocol lets this read be answered.
-    pub(crate) fn answer_read(&mut self, id: NodeId, read: ReadId) -> Outcome {
+    pub(crate) fn answer_read(&mut self, id: NodeId, read: ReadId) -> CommandResult {
         match self.clients.reads.remove(&(id, read)) {
             Some(pending) => self.answer(id, &format!("read {}", read.0), pending),
-            None => Err(UnexpectedAnswer { member: id, read }.into()),
+            None => Err(UnrequestedReadAnswer { member: id, read }.into()),
         }
     }
 
-    fn answer(&mut self, id: NodeId, read: &str, pending: PendingRead) -> Outcome {
+    fn answer(&mut self, id: NodeId, read: &str, pending: PendingRead) -> CommandResult {
         let machine = &self.member(id)?.machine;
         if let Some(entry) = self.ghost.missing(machine.count, pending.committed) {
             return Err(Violation::StaleRead { member: id, entry: entry.clone() }.into());
@@ -108,15 +108,15 @@ fn tell_newest(machine: &Machine) -> String {
 
 /// The error when the protocol answers a read that no client waits for.
 #[derive(Debug)]
-struct UnexpectedAnswer {
+struct UnrequestedReadAnswer {
     member: NodeId,
     read: ReadId,
 }
 
-impl core::fmt::Display for UnexpectedAnswer {
+impl core::fmt::Display for UnrequestedReadAnswer {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "{} answers read {}, which nobody waits for", self.member, self.read.0)
     }
 }
 
-impl Error for UnexpectedAnswer {}
+impl Error for UnrequestedReadAnswer {}

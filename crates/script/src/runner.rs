@@ -3,7 +3,7 @@
 use crate::args::Args;
 use crate::command::Command;
 use crate::commands;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use std::error::Error;
 
@@ -28,7 +28,7 @@ impl<P: Protocol> Runner<P> {
     }
 
     /// Runs a command, whose lines are left in the transcript.
-    pub(crate) fn carry_out(&mut self, command: &Command) -> Outcome {
+    pub(crate) fn carry_out(&mut self, command: &Command) -> CommandResult {
         commands::run(&mut self.world, &command.name, Args::of(command)).and_then(|()| self.world.check())
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::disk::SavedSnapshot;
 use crate::network::InFlight;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::transcript::MessageOutcome;
 use crate::words;
 use crate::world::World;
@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use std::error::Error;
 
 /// Inputs that one step of a member leads to within its own process, in order.
-type Inputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
+type FollowUpInputs<P> = VecDeque<Input<<P as Protocol>::Message>>;
 
 /// Identical messages to several peers, printed as one line.
 #[derive(Default)]
@@ -26,8 +26,8 @@ struct Broadcast {
 
 impl<P: Protocol> World<P> {
     /// Steps member `id`, and carries out what follows, until its disk and its state machine have nothing more to tell it.
-    pub(crate) fn step(&mut self, id: NodeId, input: Input<P::Message>) -> Outcome {
-        let mut inputs = Inputs::<P>::from([input]);
+    pub(crate) fn step(&mut self, id: NodeId, input: Input<P::Message>) -> CommandResult {
+        let mut inputs = FollowUpInputs::<P>::from([input]);
         while let Some(input) = inputs.pop_front() {
             let now = self.now;
             let member = self.member_mut(id)?;
@@ -51,8 +51,8 @@ impl<P: Protocol> World<P> {
         id: NodeId,
         committed: Position,
         outputs: Vec<Output<P::Message, P::Decision>>,
-        inputs: &mut Inputs<P>,
-    ) -> Outcome {
+        inputs: &mut FollowUpInputs<P>,
+    ) -> CommandResult {
         let mut news = self.commits(id, committed)?;
         let mut sending = Broadcast::default();
         for output in outputs {
@@ -102,7 +102,7 @@ impl<P: Protocol> World<P> {
         Ok(Some(committed))
     }
 
-    fn persist(&mut self, id: NodeId, persist: Persist, inputs: &mut Inputs<P>) -> Outcome {
+    fn persist(&mut self, id: NodeId, persist: Persist, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let told = self.tell_persist(id, &persist)?;
         let ticket = persist.ticket;
         let disk = &mut self.member_mut(id)?.disk;
@@ -155,7 +155,7 @@ impl<P: Protocol> World<P> {
         Ok((!parts.is_empty()).then(|| parts.join("; ")))
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, sending: &mut Broadcast) -> Outcome {
+    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, sending: &mut Broadcast) -> CommandResult {
         assert!(from != to, "{from} sends to itself");
         let text = self.scene_text(&message);
         let beside = self.member(from)?.core.as_ref().map(|core| P::beside(core, &message)).unwrap_or_default();
@@ -191,7 +191,7 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn apply(&mut self, id: NodeId, entries: &[Entry], commits: bool, inputs: &mut Inputs<P>) -> Outcome {
+    fn apply(&mut self, id: NodeId, entries: &[Entry], commits: bool, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let mut changes = Vec::new();
         for entry in entries {
             let member = self.members.get_mut(&id).expect("a member that steps");
@@ -218,7 +218,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn fetch(&mut self, id: NodeId, fetch: Fetch, inputs: &mut Inputs<P>) -> Outcome {
+    fn fetch(&mut self, id: NodeId, fetch: Fetch, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let image = &self.member(id)?.disk.written;
         let log = &image.entries;
         let mut bytes = 0;
@@ -241,7 +241,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn send_snapshot(&mut self, from: NodeId, to: NodeId, message: P::Message, inputs: &mut Inputs<P>) -> Outcome {
+    fn send_snapshot(&mut self, from: NodeId, to: NodeId, message: P::Message, inputs: &mut FollowUpInputs<P>) -> CommandResult {
         let nothing = || P::BEGINS_WITH_A_SNAPSHOT.then(|| SavedSnapshot::of_nothing(self.configuration.clone()));
         let snapshot = self.member(from)?.disk.snapshot.clone().or_else(nothing);
         let carries = self.network.carries(from, to) && self.link_stands(from, to, P::link(&message));
@@ -261,7 +261,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A message arrives. A snapshot's arrival is made known to both sides.
-    pub(crate) fn receive(&mut self, flight: InFlight<P>) -> Outcome {
+    pub(crate) fn receive(&mut self, flight: InFlight<P>) -> CommandResult {
         let InFlight { from, to, message, beside, snapshot, .. } = flight;
         self.meet(to, from, P::link(&message))?;
         if let Some(core) = &mut self.member_mut(to)?.core {
@@ -274,14 +274,20 @@ impl<P: Protocol> World<P> {
     }
 
     /// The transfer of a snapshot has ended.
-    pub(crate) fn snapshot_sent(&mut self, from: NodeId, to: NodeId, delivered: bool) -> Outcome {
+    pub(crate) fn snapshot_sent(&mut self, from: NodeId, to: NodeId, delivered: bool) -> CommandResult {
         if !self.member(from)?.runs() {
             return Ok(());
         }
         self.step(from, Input::SnapshotSent { to, delivered })
     }
 
-    fn install(&mut self, id: NodeId, snapshot: consensus::Snapshot, entries: &[Entry], inputs: &mut Inputs<P>) -> Outcome {
+    fn install(
+        &mut self,
+        id: NodeId,
+        snapshot: consensus::Snapshot,
+        entries: &[Entry],
+        inputs: &mut FollowUpInputs<P>,
+    ) -> CommandResult {
         let member = self.member_mut(id)?;
         let mut arrived = member.arrived.take().expect("a snapshot is installed after it has arrived");
         let is_same = arrived.stands_for.position == snapshot.position
@@ -301,7 +307,7 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn change_role(&mut self, id: NodeId, epoch: u64, role: Role) -> Outcome {
+    fn change_role(&mut self, id: NodeId, epoch: u64, role: Role) -> CommandResult {
         let member = self.member_mut(id)?;
         let before = member.tell();
         (member.epoch, member.role) = (epoch, role);
@@ -313,7 +319,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A member that leads and serves is the one leader of its epoch.
-    fn leads(&mut self, id: NodeId) -> Outcome {
+    fn leads(&mut self, id: NodeId) -> CommandResult {
         let member = self.member_mut(id)?;
         let leads = member.role == Role::Leader && member.core.as_ref().is_some_and(Consensus::serving);
         if !leads || member.led == Some(member.epoch) {
@@ -325,7 +331,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A follower forwards its clients' writes.
-    fn told(&mut self, id: NodeId, from: NodeId, note: SideMessage) -> Outcome {
+    fn told(&mut self, id: NodeId, from: NodeId, note: SideMessage) -> CommandResult {
         let SideMessage::Request(requests) = note else { return Ok(()) };
         let commands: Vec<Bytes> =
             requests.into_iter().filter(|(kind, _)| *kind == EntryKind::Command).map(|(_, data)| data).collect();

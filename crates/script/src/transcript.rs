@@ -10,7 +10,7 @@ pub(crate) struct Transcript {
     /// The moment under which the last line stands; a later one gets a heading.
     shown: Instant,
     /// Counts of the messages that were not printed one by one, by name and outcome.
-    routine: SmallMap<(&'static str, MessageOutcome), MessageCounts>,
+    routine: SmallMap<(&'static str, MessageOutcome), MessageCountsByLink>,
 }
 
 /// The outcome of a message that is only counted.
@@ -25,7 +25,7 @@ pub(crate) enum MessageOutcome {
 }
 
 /// Message counts by sender and receiver.
-type MessageCounts = SmallMap<(NodeId, NodeId), usize>;
+type MessageCountsByLink = SmallMap<(NodeId, NodeId), usize>;
 
 impl Transcript {
     /// Adds a line about what happened at `now`.

@@ -1,11 +1,11 @@
 //! The world that a script acts on: members, network, one clock.
 
-use crate::client::Clients;
+use crate::client::UnansweredRequests;
 use crate::invariant::{self, InvariantChecker};
 use crate::link::Links;
 use crate::member::Member;
 use crate::network::{InFlight, Network};
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::recorder::Recorder;
 use crate::transcript::{MessageOutcome, Transcript};
 use consensus::{Configuration, Consensus, Instant, NodeId, SmallMap};
@@ -21,7 +21,7 @@ pub struct World<P: Protocol> {
     pub(crate) members: SmallMap<NodeId, Member<P>>,
     pub(crate) network: Network<P>,
     pub(crate) links: Links,
-    pub(crate) clients: Clients,
+    pub(crate) clients: UnansweredRequests,
     pub(crate) now: Instant,
     pub(crate) ghost: InvariantChecker,
     pub(crate) transcript: Transcript,
@@ -77,7 +77,7 @@ impl<P: Protocol> World<P> {
             members: SmallMap::new(),
             network: Network::new(),
             links: Links::default(),
-            clients: Clients::default(),
+            clients: UnansweredRequests::default(),
             now: Instant::ZERO,
             ghost: InvariantChecker::default(),
             transcript: Transcript::default(),
@@ -116,7 +116,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Delivers one message: tells of it, and of what follows from it.
-    pub(crate) fn deliver(&mut self, flight: InFlight<P>) -> Outcome {
+    pub(crate) fn deliver(&mut self, flight: InFlight<P>) -> CommandResult {
         let (from, to) = (flight.from, flight.to);
         let (name, told) = (P::name(&flight.message), P::tell(&mut self.names, &flight.message));
         let routine = self.flowing && P::is_routine(&self.settings, &flight.message);
@@ -143,7 +143,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// A message is lost: tells of it, and tells the sender of a snapshot.
-    pub(crate) fn lose(&mut self, flight: InFlight<P>) -> Outcome {
+    pub(crate) fn lose(&mut self, flight: InFlight<P>) -> CommandResult {
         let (from, to) = (flight.from, flight.to);
         let quiet = (self.flowing || self.humming) && P::is_routine(&self.settings, &flight.message);
         self.scene_loses(&flight, quiet);
@@ -157,7 +157,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Delivers everything, and what follows from it, until nothing is under way.
-    pub(crate) fn settle(&mut self) -> Outcome {
+    pub(crate) fn settle(&mut self) -> CommandResult {
         let was = core::mem::replace(&mut self.flowing, true);
         let mut outcome = Ok(());
         loop {
@@ -175,7 +175,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Lets time pass for `span`; timers end in order. With `flow`, messages arrive as they are sent.
-    pub(crate) fn pass(&mut self, span: Duration, flow: bool) -> Outcome {
+    pub(crate) fn pass(&mut self, span: Duration, flow: bool) -> CommandResult {
         let until = self.now + span;
         if flow {
             self.settle()?;
@@ -188,7 +188,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Steps member `id`, whose deadline has come.
-    pub(crate) fn timeout(&mut self, id: NodeId, flow: bool) -> Outcome {
+    pub(crate) fn timeout(&mut self, id: NodeId, flow: bool) -> CommandResult {
         self.scene_begins()?;
         let before = self.transcript.len();
         let was = core::mem::replace(&mut self.flowing, flow);
@@ -220,7 +220,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// What must hold after every command that no single step can show.
-    pub(crate) fn check(&self) -> Outcome {
+    pub(crate) fn check(&self) -> CommandResult {
         let logs: SmallMap<_, _> = self.members.iter().map(|(&id, member)| (id, &member.disk.written)).collect();
         Ok(invariant::logs_match(&logs)?)
     }

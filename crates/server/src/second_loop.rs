@@ -15,24 +15,24 @@ pub fn loops_have_own_threads(threads: NonZeroUsize) -> bool {
 }
 
 /// A running loop. Dropping this ends it, with all tasks on its thread.
-pub struct SecondLoop {
+pub struct SpawnedLoopHandle {
     task: Option<AbortHandle>,
     _thread: Option<RuntimeThread>,
 }
 
-impl SecondLoop {
+impl SpawnedLoopHandle {
     /// A loop that is a task of the server's own thread.
-    pub fn of_task(task: &tokio::task::JoinHandle<()>) -> SecondLoop {
-        SecondLoop { task: Some(task.abort_handle()), _thread: None }
+    pub fn of_task(task: &tokio::task::JoinHandle<()>) -> SpawnedLoopHandle {
+        SpawnedLoopHandle { task: Some(task.abort_handle()), _thread: None }
     }
 
     /// Starts a loop on a new thread with a runtime.
-    pub fn on_thread(name: String, make: MakeLocalTask) -> io::Result<SecondLoop> {
-        Ok(SecondLoop { task: None, _thread: Some(RuntimeThread::start(name, BLOCKING_MAX, Some(make))?) })
+    pub fn on_thread(name: String, make: MakeLocalTask) -> io::Result<SpawnedLoopHandle> {
+        Ok(SpawnedLoopHandle { task: None, _thread: Some(RuntimeThread::start(name, BLOCKING_MAX, Some(make))?) })
     }
 }
 
-impl Drop for SecondLoop {
+impl Drop for SpawnedLoopHandle {
     fn drop(&mut self) {
         if let Some(task) = &self.task {
             task.abort();

@@ -7,7 +7,7 @@ use crate::network::PathConditions;
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths};
 use crate::world::{FaultEnd, Phase, SimEvent, World, id};
-use replica::{Event, Token};
+use replica::{Event, RequestToken};
 use std::time::Duration;
 
 impl<P: SystemUnderTest> World<P> {
@@ -291,7 +291,7 @@ impl<P: SystemUnderTest> World<P> {
             Some(before) if self.chance.one_in(1, 2) => Some(before),
             _ => (anybody < self.members.len()).then(|| id(anybody)),
         };
-        let token = Token(self.next_transfer_token);
+        let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
         let heir = to.map_or("whoever is furthest ahead".to_owned(), |to| format!("m{to}"));
         self.fault(Fault::Transfer, || format!("m{} is to hand over to {heir}", member + 1));

@@ -3,7 +3,7 @@
 //! The checker sees each protocol step ([`crate::checked_core`]), each completed sync, each recovery and each entry that a state
 //! machine applies. Each check takes constant time: a log is stored as one hash for each of its prefixes.
 
-use crate::history::{EntryRecord, Histories};
+use crate::history::{EntriesByEpoch, EntryRecord};
 use crate::invariant::{Invariant, Violation};
 use crate::plan::Plan;
 use crate::registers::ApplyListener;
@@ -28,7 +28,7 @@ pub(crate) struct Checker<P: SystemUnderTest> {
     pub(crate) configurations: Vec<Configuration>,
     pub(crate) members: Vec<MemberRecord<P>>,
     /// Every entry that any member ever appended.
-    pub(crate) histories: Histories,
+    pub(crate) histories: EntriesByEpoch,
     /// All committed entries, from place 1 on.
     pub(crate) committed: Vec<EntryRecord>,
     /// The leader of each epoch (Raft: term), with its incarnation.
@@ -143,7 +143,7 @@ impl<P: SystemUnderTest> Checker<P> {
             steps: 0,
             configurations: vec![plan.configuration()],
             members: (0..plan.members).map(new).collect(),
-            histories: Histories::default(),
+            histories: EntriesByEpoch::default(),
             committed: Vec::new(),
             leaders: SmallMap::new(),
             last_led_epoch: 0,

@@ -4,7 +4,7 @@ use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, SystemUnderTest};
 use crate::workload::ClientCall;
 use crate::world::{SimEvent, World};
-use replica::{Event, Token};
+use replica::{Event, RequestToken};
 use std::time::Duration;
 
 impl<P: SystemUnderTest> World<P> {
@@ -51,9 +51,9 @@ impl<P: SystemUnderTest> World<P> {
                 format!("m{} is asked: {}", member + 1, crate::describe::describe_call(&call))
             });
             match call {
-                ClientCall::Write(op, command) => requests.push((Token(op), Machine::<P>::request(member, command))),
-                ClientCall::Read(op, key) => queries.push((Token(op), Machine::<P>::query(member, key))),
-                ClientCall::LocalRead(op, key) => local_queries.push((Token(op), Machine::<P>::query(member, key))),
+                ClientCall::Write(op, command) => requests.push((RequestToken(op), Machine::<P>::request(member, command))),
+                ClientCall::Read(op, key) => queries.push((RequestToken(op), Machine::<P>::query(member, key))),
+                ClientCall::LocalRead(op, key) => local_queries.push((RequestToken(op), Machine::<P>::query(member, key))),
             }
         }
         if !requests.is_empty() {

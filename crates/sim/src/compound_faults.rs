@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// A fault that comes on top of another one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum CompoundFault {
+pub(crate) enum FollowUpFault {
     /// This member cannot receive messages, or cannot send them, or both.
     CutOff(usize),
     /// The power fails at a quorum of the members.
@@ -19,8 +19,8 @@ impl<P: SystemUnderTest> World<P> {
     /// Sometimes isolates the leader during a transfer of leadership, or stops a quorum.
     pub(crate) fn disturb_transfer(&mut self, leader: usize) {
         let compound_fault = match self.chance.below(8) {
-            0 | 1 if self.plan.is_enabled(Fault::IsolateLeader) => CompoundFault::CutOff(leader),
-            2 if self.plan.is_enabled(Fault::PowerFailure) => CompoundFault::QuorumDown,
+            0 | 1 if self.plan.is_enabled(Fault::IsolateLeader) => FollowUpFault::CutOff(leader),
+            2 if self.plan.is_enabled(Fault::PowerFailure) => FollowUpFault::QuorumDown,
             _ => return,
         };
         // The fault may come before the new leader hears of the transfer, during the election, or just after it.
@@ -29,17 +29,17 @@ impl<P: SystemUnderTest> World<P> {
         self.after(after, SimEvent::CompoundFault(compound_fault));
     }
 
-    pub(crate) fn on_compound_fault(&mut self, compound_fault: CompoundFault) {
+    pub(crate) fn on_compound_fault(&mut self, compound_fault: FollowUpFault) {
         if self.phase != crate::world::Phase::Chaos {
             return;
         }
         match compound_fault {
-            CompoundFault::CutOff(member) => {
+            FollowUpFault::CutOff(member) => {
                 let cuts = topology::isolate(self.members.len(), member, &mut self.chance);
                 self.fault(Fault::IsolateLeader, || format!("m{}, which hands over", member + 1));
                 self.cut_for(cuts, Duration::from_millis(50), Duration::from_secs(5));
             }
-            CompoundFault::QuorumDown => {
+            FollowUpFault::QuorumDown => {
                 let mut members: Vec<usize> = (0..self.members.len()).collect();
                 shuffle(&mut members, &mut self.chance);
                 members.truncate(self.members.len() / 2 + 1);

@@ -20,14 +20,14 @@ pub(crate) struct EntryRecord {
 
 /// The entries of all epochs.
 #[derive(Debug, Default)]
-pub(crate) struct Histories {
+pub(crate) struct EntriesByEpoch {
     /// Indexed by the number of the epoch.
-    epochs: Vec<Option<Epoch>>,
+    epochs: Vec<Option<EpochEntries>>,
 }
 
 /// The entries of one epoch. They follow each other in every log that has them.
 #[derive(Debug)]
-struct Epoch {
+struct EpochEntries {
     /// The index of the first entry.
     first: u64,
     /// The place of the first entry.
@@ -43,8 +43,8 @@ struct Epoch {
 /// The entry has a different history in another log.
 pub(crate) struct HistoryMismatch;
 
-impl Histories {
-    fn epoch(&self, number: u64) -> Option<&Epoch> {
+impl EntriesByEpoch {
+    fn epoch(&self, number: u64) -> Option<&EpochEntries> {
         self.epochs.get(number as usize)?.as_ref()
     }
 
@@ -127,7 +127,7 @@ impl Histories {
         if self.epochs.len() <= number {
             self.epochs.resize_with(number + 1, || None);
         }
-        let epoch = self.epochs[number].get_or_insert_with(|| Epoch {
+        let epoch = self.epochs[number].get_or_insert_with(|| EpochEntries {
             first: index,
             place,
             previous,
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn a_position_has_one_place_in_one_history() {
         let at = Position::new;
-        let mut histories = Histories::default();
+        let mut histories = EntriesByEpoch::default();
         assert!(histories.record(1, (Position::ZERO, 0), logged(1, 1, 10)).is_ok());
         assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 20)).is_ok());
         // Each of Zab's epochs counts from 1.

@@ -70,7 +70,7 @@ pub use fault::{Fault, FaultCounts};
 pub use invariant::{Invariant, Violation};
 #[cfg(feature = "mutants")]
 pub use options::Mutant;
-pub use options::{Mechanism, SimOptions, SimTarget, UnknownName};
+pub use options::{SimOptions, SimTarget, SwitchableMechanism, UnknownName};
 pub use recording::film;
 pub use run::{Outcome, run};
 pub use search::{Summary, search};

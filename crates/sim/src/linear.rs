@@ -10,7 +10,7 @@ use consensus::{Instant, SmallMap};
 
 /// An operation with its times, its result, and the place where it took effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct CompletedOperation {
+pub(crate) struct ClientOperationRecord {
     pub(crate) op: u64,
     pub(crate) key: u16,
     /// `None` for a read.
@@ -27,7 +27,7 @@ pub(crate) struct CompletedOperation {
 }
 
 /// Returns the first contradiction.
-pub(crate) fn check(mut operations: Vec<CompletedOperation>) -> Result<(), String> {
+pub(crate) fn check(mut operations: Vec<ClientOperationRecord>) -> Result<(), String> {
     // A read at a place comes after the write at that place.
     // They are almost in order, which this sort makes use of.
     operations.sort_by_key(|operation| (operation.place, operation.change.is_none(), operation.called, operation.op));
@@ -35,7 +35,7 @@ pub(crate) fn check(mut operations: Vec<CompletedOperation>) -> Result<(), Strin
     sweep(&operations)
 }
 
-fn replay(operations: &[CompletedOperation]) -> Result<(), String> {
+fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
     let mut registers: SmallMap<u16, (u64, u64)> = SmallMap::new();
     for operation in operations {
         let (register, version) = registers.get_or_insert_with(operation.key, || (0, 0));
@@ -63,10 +63,10 @@ fn replay(operations: &[CompletedOperation]) -> Result<(), String> {
 
 /// An operation that was called after another was answered must take effect after it. Goes from the last effect to the first, and
 /// compares each call with the earliest answer among the operations with later effects.
-fn sweep(operations: &[CompletedOperation]) -> Result<(), String> {
+fn sweep(operations: &[ClientOperationRecord]) -> Result<(), String> {
     // Reads at the same place may take effect in any order, so a group of equal effects is compared only with later groups.
-    let mut earliest: Option<CompletedOperation> = None;
-    let mut group: Option<CompletedOperation> = None;
+    let mut earliest: Option<ClientOperationRecord> = None;
+    let mut group: Option<ClientOperationRecord> = None;
     let mut at = None;
     for operation in operations.iter().rev() {
         let effect = (operation.place, operation.change.is_none());
@@ -87,7 +87,7 @@ fn sweep(operations: &[CompletedOperation]) -> Result<(), String> {
     Ok(())
 }
 
-fn sooner(one: Option<CompletedOperation>, other: Option<CompletedOperation>) -> Option<CompletedOperation> {
+fn sooner(one: Option<ClientOperationRecord>, other: Option<ClientOperationRecord>) -> Option<ClientOperationRecord> {
     match (one, other) {
         (Some(one), Some(other)) => Some(if other.answered < one.answered { other } else { one }),
         (one, other) => one.or(other),
@@ -98,8 +98,8 @@ fn sooner(one: Option<CompletedOperation>, other: Option<CompletedOperation>) ->
 mod tests {
     use super::*;
 
-    fn operation(op: u64, change: Option<u64>, called: u64, answered: u64, held: u64, place: u64) -> CompletedOperation {
-        CompletedOperation {
+    fn operation(op: u64, change: Option<u64>, called: u64, answered: u64, held: u64, place: u64) -> ClientOperationRecord {
+        ClientOperationRecord {
             op,
             key: 1,
             change: change.map(Change::Put),
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_write_whose_outcome_nobody_learned_may_take_effect_late() {
-        let lost = CompletedOperation { answered: Instant::NEVER, held: None, ..operation(1, Some(7), 0, 0, 0, 2) };
+        let lost = ClientOperationRecord { answered: Instant::NEVER, held: None, ..operation(1, Some(7), 0, 0, 0, 2) };
         assert_eq!(check(vec![lost, operation(2, Some(5), 50, 60, 0, 1), operation(3, None, 70, 80, 7, 2)]), Ok(()));
     }
 }

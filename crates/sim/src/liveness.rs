@@ -31,7 +31,7 @@ const CATCHING_UP_MAX: u32 = 1000;
 
 /// How a member takes part after the chaos.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Participation {
+enum ConnectivityAfterChaos {
     /// Nothing passes in either direction.
     Apart,
     /// It receives the core's messages, but the core receives none of its own.
@@ -80,7 +80,8 @@ impl<P: SystemUnderTest> World<P> {
         };
         self.clients_stopped = true;
         let (changes, excused) = (self.checker.borrow().leader_changes, P::excused_changes(&self.checker.borrow()));
-        let returning: Vec<usize> = (0..outside.len()).filter(|&member| outside[member] == Participation::Returns).collect();
+        let returning: Vec<usize> =
+            (0..outside.len()).filter(|&member| outside[member] == ConnectivityAfterChaos::Returns).collect();
         if !returning.is_empty() && !self.write_past_log(leader) {
             return false;
         }
@@ -263,26 +264,29 @@ impl<P: SystemUnderTest> World<P> {
         let everybody = || 0..self.members.len();
         let runs = |&member: &usize| self.members[member].restart_policy == RestartPolicy::Restart;
         let core: Vec<usize> = everybody().filter(runs).collect();
-        let takes_part = |member| if core.contains(&member) { Participation::Full } else { Participation::Down };
-        let outside: Vec<Participation> = everybody().map(takes_part).collect();
+        let takes_part =
+            |member| if core.contains(&member) { ConnectivityAfterChaos::Full } else { ConnectivityAfterChaos::Down };
+        let outside: Vec<ConnectivityAfterChaos> = everybody().map(takes_part).collect();
         self.heal(&core, &outside);
     }
 
-    fn draw_outside(&mut self, core: &[usize]) -> Vec<Participation> {
+    fn draw_outside(&mut self, core: &[usize]) -> Vec<ConnectivityAfterChaos> {
         let draw = |world: &mut World<P>, member: usize| {
             if core.contains(&member) {
-                return Participation::Full;
+                return ConnectivityAfterChaos::Full;
             }
             let how = match world.chance.below(6) {
-                0 => Participation::Apart,
-                1 => Participation::Hears,
-                2 => Participation::Speaks,
-                3 => Participation::Down,
-                _ if world.may_return(member, core) => Participation::Returns,
-                _ => Participation::Speaks,
+                0 => ConnectivityAfterChaos::Apart,
+                1 => ConnectivityAfterChaos::Hears,
+                2 => ConnectivityAfterChaos::Speaks,
+                3 => ConnectivityAfterChaos::Down,
+                _ if world.may_return(member, core) => ConnectivityAfterChaos::Returns,
+                _ => ConnectivityAfterChaos::Speaks,
             };
-            if world.plan.isolated_members_disrupt && matches!(how, Participation::Speaks | Participation::Returns) {
-                Participation::Apart
+            if world.plan.isolated_members_disrupt
+                && matches!(how, ConnectivityAfterChaos::Speaks | ConnectivityAfterChaos::Returns)
+            {
+                ConnectivityAfterChaos::Apart
             } else {
                 how
             }
@@ -298,12 +302,13 @@ impl<P: SystemUnderTest> World<P> {
         it.is_healthy() && it.process.is_some() && !it.paused && checker.members[member].term <= core_term
     }
 
-    fn reconnect_returning(&mut self, outside: &[Participation]) {
+    fn reconnect_returning(&mut self, outside: &[ConnectivityAfterChaos]) {
         let healthy_conditions = self.plan.healthy_conditions;
-        for member in (0..outside.len()).filter(|&member| outside[member] == Participation::Returns) {
+        for member in (0..outside.len()).filter(|&member| outside[member] == ConnectivityAfterChaos::Returns) {
             self.trace.note(self.now, 21, || format!("** m{} returns", member + 1));
-            let there =
-                |&other: &usize| other != member && matches!(outside[other], Participation::Full | Participation::Returns);
+            let there = |&other: &usize| {
+                other != member && matches!(outside[other], ConnectivityAfterChaos::Full | ConnectivityAfterChaos::Returns)
+            };
             for other in (0..outside.len()).filter(there) {
                 self.network.heal(member, other, healthy_conditions);
                 self.network.heal(other, member, healthy_conditions);
@@ -312,7 +317,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    fn heal(&mut self, core: &[usize], outside: &[Participation]) {
+    fn heal(&mut self, core: &[usize], outside: &[ConnectivityAfterChaos]) {
         self.phase = Phase::Calm { core: core.to_vec() };
         self.end_copy();
         let names: Vec<String> = core.iter().map(|member| format!("m{}", member + 1)).collect();
@@ -325,25 +330,27 @@ impl<P: SystemUnderTest> World<P> {
         P::finish_lists(self);
         for (member, &how) in outside.iter().enumerate() {
             match how {
-                Participation::Full => self.heal_member(member),
-                Participation::Down => {
+                ConnectivityAfterChaos::Full => self.heal_member(member),
+                ConnectivityAfterChaos::Down => {
                     self.members[member].restart_policy = RestartPolicy::StayDown;
                     if self.members[member].process.is_some() {
                         self.crash(member, true);
                     }
                 }
-                Participation::Apart | Participation::Hears | Participation::Speaks | Participation::Returns => {
-                    self.members[member].crash_loop = 0
-                }
+                ConnectivityAfterChaos::Apart
+                | ConnectivityAfterChaos::Hears
+                | ConnectivityAfterChaos::Speaks
+                | ConnectivityAfterChaos::Returns => self.members[member].crash_loop = 0,
             }
         }
     }
 
-    fn set_path(&mut self, from: usize, to: usize, sender: Participation, receiver: Participation) {
+    fn set_path(&mut self, from: usize, to: usize, sender: ConnectivityAfterChaos, receiver: ConnectivityAfterChaos) {
         let healthy_conditions = self.plan.healthy_conditions;
         let passes = matches!(
             (sender, receiver),
-            (Participation::Full | Participation::Speaks, Participation::Full) | (Participation::Full, Participation::Hears)
+            (ConnectivityAfterChaos::Full | ConnectivityAfterChaos::Speaks, ConnectivityAfterChaos::Full)
+                | (ConnectivityAfterChaos::Full, ConnectivityAfterChaos::Hears)
         );
         self.network.heal(from, to, healthy_conditions);
         if !passes {

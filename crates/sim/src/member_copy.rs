@@ -10,7 +10,7 @@
 use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
 use crate::world::{Phase, SimEvent, World, id, member_index};
-use consensus::{Chance, Consensus, Input, Instant, Link, LinkLoss, Output};
+use consensus::{Chance, Consensus, Input, Instant, LinkKind, LinkLoss, Output};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -147,7 +147,7 @@ impl<P: SystemUnderTest> World<P> {
         let run_time = self.copies.chance.between(Duration::from_secs(2), Duration::from_secs(30));
         self.schedule_copy_event(run_time, CopyEvent::Stop);
         self.schedule_copy_event(DELAY, CopyEvent::Timeout);
-        if P::LINK == Link::Peer {
+        if P::LINK == LinkKind::Peer {
             self.schedule_copy_event(DELAY, CopyEvent::ConnectToAll);
         }
     }

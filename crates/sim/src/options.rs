@@ -18,7 +18,7 @@ pub struct SimOptions {
     /// Simulated seconds with faults. The liveness check comes after that.
     pub seconds: u64,
     /// Mechanisms to switch off, to see the harm.
-    pub off: Vec<Mechanism>,
+    pub off: Vec<SwitchableMechanism>,
     /// Whether to record the trace as text.
     pub trace: bool,
     /// Film the run after so many events.
@@ -60,7 +60,7 @@ impl SimOptions {
         if alone { 1 } else { self.members }
     }
 
-    pub(crate) fn is_on(&self, mechanism: Mechanism) -> bool {
+    pub(crate) fn is_on(&self, mechanism: SwitchableMechanism) -> bool {
         !self.off.contains(&mechanism)
     }
 }
@@ -121,7 +121,7 @@ pub enum SimTarget {
 
 /// A mechanism that can be switched off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mechanism {
+pub enum SwitchableMechanism {
     /// Ask for votes without a new term first.
     PreVote,
     /// A leader that hears no quorum steps down.
@@ -136,19 +136,19 @@ pub enum Mechanism {
     EarlyFinalize,
 }
 
-impl Mechanism {
-    const ALL: [(Mechanism, &str); 6] = [
-        (Mechanism::PreVote, "prevote"),
-        (Mechanism::CheckQuorum, "check-quorum"),
-        (Mechanism::Lease, "lease"),
-        (Mechanism::EarlyElection, "early-election"),
-        (Mechanism::LeaseReads, "lease-reads"),
-        (Mechanism::EarlyFinalize, "early-finalize"),
+impl SwitchableMechanism {
+    const ALL: [(SwitchableMechanism, &str); 6] = [
+        (SwitchableMechanism::PreVote, "prevote"),
+        (SwitchableMechanism::CheckQuorum, "check-quorum"),
+        (SwitchableMechanism::Lease, "lease"),
+        (SwitchableMechanism::EarlyElection, "early-election"),
+        (SwitchableMechanism::LeaseReads, "lease-reads"),
+        (SwitchableMechanism::EarlyFinalize, "early-finalize"),
     ];
 
     /// The names of all mechanisms.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        Mechanism::ALL.iter().map(|&(_, name)| name)
+        SwitchableMechanism::ALL.iter().map(|&(_, name)| name)
     }
 }
 
@@ -169,14 +169,14 @@ impl fmt::Display for UnknownName {
 
 impl std::error::Error for UnknownName {}
 
-impl FromStr for Mechanism {
+impl FromStr for SwitchableMechanism {
     type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Mechanism, UnknownName> {
-        let found = Mechanism::ALL.iter().find(|(_, known)| *known == name);
+    fn from_str(name: &str) -> Result<SwitchableMechanism, UnknownName> {
+        let found = SwitchableMechanism::ALL.iter().find(|(_, known)| *known == name);
         found
             .map(|&(mechanism, _)| mechanism)
-            .ok_or_else(|| UnknownName { name: name.into(), known: Mechanism::names().collect() })
+            .ok_or_else(|| UnknownName { name: name.into(), known: SwitchableMechanism::names().collect() })
     }
 }
 

@@ -160,7 +160,7 @@ pub(crate) trait ApplyListener {
 
 /// A snapshot in progress: the registers at its start, and the next key to write.
 #[derive(Debug)]
-pub(crate) struct Cursor {
+pub(crate) struct SnapshotWriteCursor {
     pub(crate) registers: Rc<SmallMap<u16, u64>>,
     pub(crate) applied: Position,
     pub(crate) digest: u64,
@@ -172,9 +172,9 @@ pub(crate) struct Cursor {
 /// The format of the map's snapshots.
 pub(crate) trait SnapshotFormat: 'static {
     /// Writes what comes before the registers.
-    fn write_header(cursor: &Cursor, chunk: &mut BytesMut);
+    fn write_header(cursor: &SnapshotWriteCursor, chunk: &mut BytesMut);
     /// Writes a register.
-    fn write_register(cursor: &Cursor, key: u16, value: u64, chunk: &mut BytesMut);
+    fn write_register(cursor: &SnapshotWriteCursor, key: u16, value: u64, chunk: &mut BytesMut);
     /// The most bytes that a register takes.
     const REGISTER_BYTES_MAX: usize;
     /// Writes what comes after the registers.
@@ -204,13 +204,13 @@ const HEADER_BYTES: usize = 24;
 impl SnapshotFormat for PlainFormat {
     const REGISTER_BYTES_MAX: usize = 10;
 
-    fn write_header(cursor: &Cursor, chunk: &mut BytesMut) {
+    fn write_header(cursor: &SnapshotWriteCursor, chunk: &mut BytesMut) {
         chunk.put_u64(cursor.applied.epoch);
         chunk.put_u64(cursor.applied.index);
         chunk.put_u64(cursor.digest);
     }
 
-    fn write_register(_cursor: &Cursor, key: u16, value: u64, chunk: &mut BytesMut) {
+    fn write_register(_cursor: &SnapshotWriteCursor, key: u16, value: u64, chunk: &mut BytesMut) {
         chunk.put_u16(key);
         chunk.put_u64(value);
     }
@@ -271,7 +271,7 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
     type Query = u16;
     type Response = Response;
     type Event = Infallible;
-    type Cursor = Cursor;
+    type Cursor = SnapshotWriteCursor;
 
     fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
         Command { at: next, ..request }
@@ -322,13 +322,20 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
         Vec::new()
     }
 
-    fn begin_snapshot(&mut self) -> Cursor {
+    fn begin_snapshot(&mut self) -> SnapshotWriteCursor {
         let RegisterMap { registers, applied, digest, .. } = self;
         let registers = Rc::clone(registers);
-        Cursor { registers, applied: *applied, digest: *digest, header_written: false, next: Some(0), end_written: false }
+        SnapshotWriteCursor {
+            registers,
+            applied: *applied,
+            digest: *digest,
+            header_written: false,
+            next: Some(0),
+            end_written: false,
+        }
     }
 
-    fn snapshot_chunk(&self, cursor: &mut Cursor, budget: usize) -> Option<Bytes> {
+    fn snapshot_chunk(&self, cursor: &mut SnapshotWriteCursor, budget: usize) -> Option<Bytes> {
         let mut chunk = BytesMut::new();
         if !std::mem::replace(&mut cursor.header_written, true) {
             F::write_header(cursor, &mut chunk);
@@ -349,7 +356,7 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
         (!chunk.is_empty()).then(|| chunk.freeze())
     }
 
-    fn end_snapshot(&mut self, _cursor: Cursor) {}
+    fn end_snapshot(&mut self, _cursor: SnapshotWriteCursor) {}
 }
 
 impl<F: SnapshotFormat> Restore for RegisterMap<F> {

@@ -2,8 +2,8 @@
 
 use crate::fault::FaultCounts;
 use crate::invariant::{Invariant, Violation};
-use crate::on_raft::{self, Etcd, Raft};
-use crate::on_zab::{Registers, Zab, ZooKeeper};
+use crate::on_raft::{self, EtcdStack, Raft};
+use crate::on_zab::{Zab, ZabRegisterStack, ZooKeeperStack};
 use crate::options::{SimOptions, SimTarget};
 use crate::system_under_test::SystemUnderTest;
 use crate::world::World;
@@ -42,10 +42,10 @@ pub struct Outcome {
 pub fn run(options: &SimOptions) -> Outcome {
     let options = &SimOptions { members: options.draw_members(), ..options.clone() };
     match options.protocol {
-        SimTarget::Raft => run_system::<Raft<on_raft::Registers>>(options),
-        SimTarget::Etcd => run_system::<Raft<Etcd>>(options),
-        SimTarget::Zab => run_system::<Zab<Registers>>(options),
-        SimTarget::ZooKeeper => run_system::<Zab<ZooKeeper>>(options),
+        SimTarget::Raft => run_system::<Raft<on_raft::RaftRegisterStack>>(options),
+        SimTarget::Etcd => run_system::<Raft<EtcdStack>>(options),
+        SimTarget::Zab => run_system::<Zab<ZabRegisterStack>>(options),
+        SimTarget::ZooKeeper => run_system::<Zab<ZooKeeperStack>>(options),
     }
 }
 

@@ -89,14 +89,14 @@ impl fmt::Display for Summary {
 
 /// Measures the processor time of this thread, so that other programs do not count. Where the system does not report that, it
 /// measures the elapsed time.
-struct Stopwatch {
+struct CpuStopwatch {
     started: std::time::Instant,
     busy: Option<Duration>,
 }
 
-impl Stopwatch {
-    fn start() -> Stopwatch {
-        Stopwatch { started: std::time::Instant::now(), busy: busy() }
+impl CpuStopwatch {
+    fn start() -> CpuStopwatch {
+        CpuStopwatch { started: std::time::Instant::now(), busy: busy() }
     }
 
     fn elapsed(&self) -> Duration {
@@ -134,7 +134,7 @@ pub fn search(
                     if seed > end {
                         return;
                     }
-                    let begun = Stopwatch::start();
+                    let begun = CpuStopwatch::start();
                     // A search that ends no seed would say nothing.
                     let give_up_at = options.give_up_at.filter(|_| seed != first);
                     let outcome = run(&SimOptions { seed, give_up_at, ..options.clone() });

@@ -8,14 +8,14 @@ use crate::checker::Checker;
 use crate::fault::Fault;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
-use crate::linear::CompletedOperation;
+use crate::linear::ClientOperationRecord;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::registers::RegisterMachine;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus, Entry, Fetch, Input, Instant, Link, NodeId, Output, Persist, Position, Promise,
+    Chance, Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Promise,
     SessionNote, SmallMap, Snapshot, StateMachine,
 };
 use replica::{Answer, ProtocolEffects, ProtocolRunner};
@@ -145,9 +145,9 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Sends the newest snapshot, or the one that the message names.
     fn send_snapshot(world: &mut World<Self>, from: usize, to: usize, message: Message<Self>);
     /// A process opens a link.
-    fn connect(world: &mut World<Self>, from: usize, to: usize, link: consensus::Link);
+    fn connect(world: &mut World<Self>, from: usize, to: usize, link: consensus::LinkKind);
     /// A process closes a link.
-    fn disconnect(world: &mut World<Self>, from: usize, to: usize, link: consensus::Link);
+    fn disconnect(world: &mut World<Self>, from: usize, to: usize, link: consensus::LinkKind);
     /// Removes a snapshot that arrived: the replica does not want it.
     fn discard_arrived(world: &mut World<Self>, member: usize);
     /// Handles an event on a link.
@@ -156,7 +156,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     // ---- copies ----
 
     /// The link over which a copy could be accepted in place of a member.
-    const LINK: Link;
+    const LINK: LinkKind;
     /// Whether a member accepts a caller from elsewhere as the member `of`.
     fn accepts_copy(world: &World<Self>, at: usize, of: usize, caller: u64) -> bool;
     /// A member has accepted the copy: it drops its link to the original, if there is one.
@@ -218,7 +218,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// A member has answered a client. Tokens from [`FIRST_CLIENT_TOKEN`] on belong to these clients.
     fn answer_client(_world: &mut World<Self>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Self>>) {}
     /// A state machine has reported events, for example for watches.
-    fn on_machine_events(_world: &mut World<Self>, _member: usize, _position: Position, _events: &[EventOf<Self>]) {}
+    fn on_machine_events(_world: &mut World<Self>, _member: usize, _position: Position, _events: &[MachineEventOf<Self>]) {}
     /// A member serves clients from now on, or not any more.
     fn on_serving(_world: &mut World<Self>, _member: usize, _serving: bool) {}
     /// A member has received a note about a session.
@@ -236,7 +236,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Checks that a healed core serves these clients. The register clients have stopped by then.
     fn check_clients_in_calm(_world: &mut World<Self>, _core: &[usize]) {}
     /// The clients' operations, for the linearizability check.
-    fn completed_operations(_world: &World<Self>) -> Vec<CompletedOperation> {
+    fn completed_operations(_world: &World<Self>) -> Vec<ClientOperationRecord> {
         Vec::new()
     }
 
@@ -323,7 +323,7 @@ pub(crate) type Machine<P> = <P as SystemUnderTest>::Machine;
 /// The responses of its state machine.
 pub(crate) type ResponseOf<P> = <Machine<P> as StateMachine>::Response;
 /// The events of its state machine.
-pub(crate) type EventOf<P> = <Machine<P> as StateMachine>::Event;
+pub(crate) type MachineEventOf<P> = <Machine<P> as StateMachine>::Event;
 /// The protocol's messages.
 pub(crate) type Message<P> = <<P as SystemUnderTest>::Core as Consensus>::Message;
 /// The reasons that the protocol gives for its decisions.

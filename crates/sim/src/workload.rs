@@ -2,7 +2,7 @@
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
-use crate::linear::{self, CompletedOperation};
+use crate::linear::{self, ClientOperationRecord};
 use crate::plan::WorkloadOptions;
 use crate::registers::{Change, Command, RegisterAnswer, RegisterMachine};
 use crate::system_under_test::{Machine, ResponseOf, SystemUnderTest};
@@ -293,7 +293,11 @@ impl Workload {
     }
 
     /// Checks after the run that all answers are linearizable. Returns how many operations were checked.
-    pub(crate) fn check<P: SystemUnderTest>(&self, checker: &mut Checker<P>, other_operations: Vec<CompletedOperation>) -> u64 {
+    pub(crate) fn check<P: SystemUnderTest>(
+        &self,
+        checker: &mut Checker<P>,
+        other_operations: Vec<ClientOperationRecord>,
+    ) -> u64 {
         for (op, operation) in (0..).zip(&self.operations) {
             check_refusal(op, operation, checker);
         }
@@ -319,7 +323,7 @@ fn check_refusal<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &m
 }
 
 /// An operation that took effect. If its client does not know that, the checker does.
-fn completed<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &Checker<P>) -> Option<CompletedOperation> {
+fn completed<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &Checker<P>) -> Option<ClientOperationRecord> {
     let Operation { key, change, mut called, is_local, state, .. } = *operation;
     if is_local {
         // A local read may be old, but not wrong: treat it as called at the start of the run and answered only now.
@@ -332,5 +336,5 @@ fn completed<P: SystemUnderTest>(op: u64, operation: &Operation, checker: &Check
         (_, None) => return None,
     };
     let RegisterAnswer { held, version } = register;
-    Some(CompletedOperation { op, key, change, called, answered, held, version, place })
+    Some(ClientOperationRecord { op, key, change, called, answered, held, version, place })
 }

@@ -2,7 +2,7 @@
 
 use crate::checked_core::CheckedCore;
 use crate::checker::{Checker, SharedChecker};
-use crate::compound_faults::CompoundFault;
+use crate::compound_faults::FollowUpFault;
 use crate::event_queue::EventQueue;
 use crate::fault::{Fault, FaultCounts};
 use crate::invariant::{Invariant, Violation};
@@ -97,7 +97,7 @@ pub(crate) enum SimEvent<P: SystemUnderTest> {
     /// The next fault is injected.
     Chaos,
     /// A fault comes on top of another one.
-    CompoundFault(CompoundFault),
+    CompoundFault(FollowUpFault),
     /// A fault ends.
     FaultEnds(FaultEnd),
     /// A paused process resumes.

@@ -1,11 +1,11 @@
 //! Copies a stopped member's folder, to read it without changing it. Opening a folder writes to it, so the copy is opened instead.
 
 use crate::births;
-use crate::data::{self, DataFolder, DataOptions};
+use crate::data::{self, DataFolder, DataMemoryLimits};
 use crate::disk::{self, Disk, FileLock, RealFiles, fault};
 use crate::fault::DiskOperation;
 use crate::log::{Log, LogOptions, remove_segments};
-use crate::log_folder::{self, Folders, LogFolder, LogOwner};
+use crate::log_folder::{self, ConfiguredLogFolder, Folders, LogOwner};
 use crate::marker::{self, LogMoveStage, MarkerFile};
 use crate::store::{LOCK, OpenError, list, refuse_foreign};
 use consensus::{Position, Promise, StateMachine};
@@ -44,7 +44,7 @@ pub fn duplicate(from: &Path, logs: &[PathBuf], to: &Path) -> Result<Folders, Op
             };
             let disk = duplicate_log(place, &to.join(APART))?;
             // Nobody ever mistakes these copies for others.
-            Some(LogFolder { disk, draw: || 0 })
+            Some(ConfiguredLogFolder { disk, draw: || 0 })
         }
         _ => None,
     };
@@ -63,7 +63,7 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenErro
     if let Some(MarkerFile { identity, log: Some(at), .. }) = MarkerFile::read(&copy)?
         && at.stage != LogMoveStage::Moving
     {
-        let machine = DataFolder::open(&copy, identity, DataOptions::default())?.load()?;
+        let machine = DataFolder::open(&copy, identity, DataMemoryLimits::default())?.load()?;
         let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
         // A move may have been interrupted before these were gone.
         remove_segments(&copy)?;

@@ -9,7 +9,7 @@
 //! - [`FrozenValues`] is the same at one moment, for readers on other threads;
 //! - [`DataFile`] takes flushes ([`keyspace::Flush`]), each one a transaction that holds the applied position with all that belongs to it,
 //!   and gives itself out as a snapshot for a peer ([`SnapshotStream`]);
-//! - [`PinnedSnapshot`] is the file at one moment, for other formats;
+//! - [`DataFileExportReader`] is the file at one moment, for other formats;
 //! - [`DataFolder`] makes files of snapshots ([`SealedData`]), which [`crate::Log::install_data`] puts into force;
 //! - [`open_keyspace`] finds all of it again.
 //!
@@ -37,8 +37,8 @@ pub use error::DataError;
 pub use file::{DataFile, DurablePosition};
 pub use folder::{DataFolder, ReceiveError, SealedData};
 pub use frozen::FrozenValues;
-pub use moment::PinnedSnapshot;
-pub use store::{KeyspaceStore, OpenedKeyspace, open_keyspace};
+pub use moment::DataFileExportReader;
+pub use store::{BlankOrKeyspaceFolder, OpenedMemberFolder, open_keyspace};
 pub use stream::SnapshotStream;
 pub use unnamed::UnnamedFile;
 pub use values::{DataValues, HistoryReader};
@@ -50,15 +50,15 @@ pub type Machine = keyspace::Keyspace<DataValues>;
 
 /// The memory limits of a data file. They may differ at each start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DataOptions {
+pub struct DataMemoryLimits {
     /// Bytes of pages that redb keeps. 8 MiB: the operating system keeps the rest.
     pub cache_bytes: usize,
     /// Bytes of changes that stay in memory once they are durable. 16 MiB.
     pub memory_bytes: usize,
 }
 
-impl Default for DataOptions {
-    fn default() -> DataOptions {
-        DataOptions { cache_bytes: 8 << 20, memory_bytes: 16 << 20 }
+impl Default for DataMemoryLimits {
+    fn default() -> DataMemoryLimits {
+        DataMemoryLimits { cache_bytes: 8 << 20, memory_bytes: 16 << 20 }
     }
 }

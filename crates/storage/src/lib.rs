@@ -12,7 +12,7 @@
 //!
 //! The log may be in a folder of its own, on another disk ([`Folders`]).
 //!
-//! [`open_keyspace`] reads all of that and gives back a [`KeyspaceStore`], whose parts the caller distributes: its [`Log`] goes to the thread that
+//! [`open_keyspace`] reads all of that and gives back a [`OpenedMemberFolder`], whose parts the caller distributes: its [`Log`] goes to the thread that
 //! writes, its [`LogReader`]s to the code that fetches old entries, its [`Machine`] with its [`DataFile`] to the replica and to the code that flushes
 //! it, its [`DataFolder`] to the code that receives snapshots. Nothing here has a thread or a clock of its own, so that the simulator runs the same
 //! code on a disk of its making.
@@ -45,15 +45,16 @@ pub mod zookeeper;
 pub use births::BirthsFile;
 pub use copy::{duplicate, duplicate_without_log, is_log_folder};
 pub use data::{
-    DataError, DataFile, DataFolder, DataOptions, DataValues, DurablePosition, FrozenValues, HistoryReader, KeyspaceStore,
-    Machine, OpenedKeyspace, PinnedSnapshot, ReceiveError, SealedData, SnapshotStream, UnnamedFile, open_keyspace,
+    BlankOrKeyspaceFolder, DataError, DataFile, DataFileExportReader, DataFolder, DataMemoryLimits, DataValues, DurablePosition,
+    FrozenValues, HistoryReader, Machine, OpenedMemberFolder, ReceiveError, SealedData, SnapshotStream, UnnamedFile,
+    open_keyspace,
 };
 pub use disk::{Disk, DiskFile, File, FileLock, FileSystem, Lock, LoosePermissions, keep_private};
 pub use fault::{DiskOperation, Fault};
 pub use identity::Identity;
 pub use journal::{Journal, JournalLine};
 pub use log::{Log, LogOptions, LogReader, Recovered, RecoveryError};
-pub use log_folder::{FILE as LOG_MARKER, Folders, LogFolder};
+pub use log_folder::{ConfiguredLogFolder, FILE as LOG_MARKER, Folders};
 pub use log_schedule::{LogSchedule, LogStep};
 pub use marker::FILE as MARKER;
 pub use store::{BlankFolder, OpenError};

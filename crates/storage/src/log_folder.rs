@@ -34,7 +34,7 @@ use crate::disk::{Disk, Lock, fault};
 use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use crate::log::{Log, LogOptions, RecoveryError, remove_segments};
-use crate::marker::{LogMoveStage, MarkerFile, SeparateLogFolder};
+use crate::marker::{LogMoveStage, MarkerFile, RecordedLogFolder};
 use crate::store::{KEPT, LOCK, OpenError, list, lock};
 use std::io;
 
@@ -47,7 +47,7 @@ pub struct Folders {
     /// Where all is that is not said to be elsewhere.
     pub data: Disk,
     /// Where the log is to be, if apart from the data.
-    pub log: Option<LogFolder>,
+    pub log: Option<ConfiguredLogFolder>,
 }
 
 impl From<Disk> for Folders {
@@ -58,7 +58,7 @@ impl From<Disk> for Folders {
 
 /// A folder for the log of one member.
 #[derive(Debug)]
-pub struct LogFolder {
+pub struct ConfiguredLogFolder {
     /// The folder, which need not exist before the log is there.
     pub disk: Disk,
     /// Draws a number that was never drawn before.
@@ -86,11 +86,15 @@ struct LockedLogFolder {
 
 impl LogLocation {
     /// Locks the log folder that is given to whom `marker` names: the one in which its log is, or one in which nothing is yet.
-    pub(crate) fn of(data: &Disk, marker: Option<&MarkerFile>, given: Option<LogFolder>) -> Result<LogLocation, OpenError> {
+    pub(crate) fn of(
+        data: &Disk,
+        marker: Option<&MarkerFile>,
+        given: Option<ConfiguredLogFolder>,
+    ) -> Result<LogLocation, OpenError> {
         let place = marker.and_then(|marker| Some((marker.identity, marker.log.as_ref()?)));
         let there = place.filter(|(_, at)| at.stage != LogMoveStage::Moving);
         let home = LogLocation { data: inode(data)?, apart: None };
-        let Some(LogFolder { disk, draw }) = given else {
+        let Some(ConfiguredLogFolder { disk, draw }) = given else {
             return there.map_or(Ok(home), |(identity, at)| {
                 Err(OpenError::LogApart { identity, data: data.describe(""), log: at.folder.clone() })
             });
@@ -161,13 +165,13 @@ impl LockedLogFolder {
 
     /// Says in the data folder where the log is.
     fn say(&self, data: &Disk, identity: Identity, numbers: Vec<u64>) -> Result<(), Fault> {
-        let log = SeparateLogFolder { stage: self.stage, numbers, folder: self.disk.describe("") };
+        let log = RecordedLogFolder { stage: self.stage, numbers, folder: self.disk.describe("") };
         MarkerFile { identity, born: true, log: Some(log) }.write(data)
     }
 }
 
 /// Refuses every folder but the one in which the log is. Returns its number.
-fn find(data: &Disk, disk: &Disk, identity: Identity, at: &SeparateLogFolder) -> Result<u64, OpenError> {
+fn find(data: &Disk, disk: &Disk, identity: Identity, at: &RecordedLogFolder) -> Result<u64, OpenError> {
     let found = match LogOwner::read(disk)? {
         Some(owner) if at.goes_with(identity, &owner) => {
             return if is_shared(data, disk, &owner) {

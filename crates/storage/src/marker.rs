@@ -43,12 +43,12 @@ pub(crate) struct MarkerFile {
     /// Whether the member came to be.
     pub(crate) born: bool,
     /// The folder for its log alone, if it was ever given one.
-    pub(crate) log: Option<SeparateLogFolder>,
+    pub(crate) log: Option<RecordedLogFolder>,
 }
 
 /// A folder for the log alone.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct SeparateLogFolder {
+pub(crate) struct RecordedLogFolder {
     /// How far the log has come there.
     pub(crate) stage: LogMoveStage,
     /// The folder has one of these. No other one is accepted.
@@ -94,7 +94,7 @@ impl MarkerFile {
         let born = lines.next()?.strip_prefix("state ")? == "member";
         let log = match lines.next()? {
             "" => None,
-            line => Some(SeparateLogFolder::parse(line.strip_suffix('\n')?)?),
+            line => Some(RecordedLogFolder::parse(line.strip_suffix('\n')?)?),
         };
         let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), born, log };
         // What it would say, checksum and all, is what it says.
@@ -112,7 +112,7 @@ impl LogMoveStage {
     }
 }
 
-impl SeparateLogFolder {
+impl RecordedLogFolder {
     /// Whether this is the folder, and no copy from before another start.
     pub(crate) fn goes_with(&self, identity: Identity, owner: &LogOwner) -> bool {
         owner.identity == identity && self.numbers.contains(&owner.number)
@@ -123,13 +123,13 @@ impl SeparateLogFolder {
         format!("log {} {} {}\n", self.stage.word(), numbers.join(","), self.folder)
     }
 
-    fn parse(line: &str) -> Option<SeparateLogFolder> {
+    fn parse(line: &str) -> Option<RecordedLogFolder> {
         let mut words = line.strip_prefix("log ")?.splitn(3, ' ');
         let word = words.next()?;
         let stage =
             [LogMoveStage::Moving, LogMoveStage::Moved, LogMoveStage::Apart].into_iter().find(|stage| stage.word() == word)?;
         let numbers = words.next()?.split(',').map(|number| u64::from_str_radix(number, 16).ok()).collect::<Option<_>>()?;
-        Some(SeparateLogFolder { stage, numbers, folder: words.next()?.to_owned() })
+        Some(RecordedLogFolder { stage, numbers, folder: words.next()?.to_owned() })
     }
 }
 

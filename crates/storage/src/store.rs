@@ -176,7 +176,7 @@ pub enum OpenError {
 }
 
 /// A folder that is locked, and known to be ours.
-pub(crate) enum LockedFolder {
+pub(crate) enum BlankOrMemberFolder {
     Blank(BlankFolder),
     Member(LockedMemberFolders),
 }
@@ -190,7 +190,7 @@ pub(crate) struct LockedMemberFolders {
 }
 
 /// Locks a member's folders and sees whose they are.
-pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<LockedFolder, OpenError> {
+pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<BlankOrMemberFolder, OpenError> {
     let Folders { data: disk, log } = folders;
     // Before the first file is put there: the folder may not be ours.
     refuse_foreign(&disk)?;
@@ -200,16 +200,16 @@ pub(crate) fn claim(folders: Folders, options: LogOptions) -> Result<LockedFolde
     let home = LogLocation::of(&disk, marker.as_ref(), log)?;
     match marker {
         Some(MarkerFile { identity, born: true, .. }) => {
-            Ok(LockedFolder::Member(LockedMemberFolders { disk, lock, identity, home }))
+            Ok(BlankOrMemberFolder::Member(LockedMemberFolders { disk, lock, identity, home }))
         }
         Some(MarkerFile { born: false, .. }) => {
             // A crash interrupted the creation: nobody was told of this member yet.
             for folder in ["log", data::FOLDER] {
                 remove_files(&disk, folder)?;
             }
-            Ok(LockedFolder::Blank(BlankFolder { disk, lock, options, home }))
+            Ok(BlankOrMemberFolder::Blank(BlankFolder { disk, lock, options, home }))
         }
-        None => Ok(LockedFolder::Blank(BlankFolder { disk, lock, options, home })),
+        None => Ok(BlankOrMemberFolder::Blank(BlankFolder { disk, lock, options, home })),
     }
 }
 

@@ -18,7 +18,7 @@
 //!       log.<hex zxid>              transactions from that one on
 //! ```
 //!
-//! [`open`] reads all of that and gives back a [`Store`], whose parts the caller distributes, as in the crate's root: its [`Log`] goes to the thread
+//! [`open`] reads all of that and gives back a [`OpenedStoreParts`], whose parts the caller distributes, as in the crate's root: its [`Log`] goes to the thread
 //! that writes, its [`LogReader`]s to the code that fetches old entries, its [`Snapshots`] to the code that takes, sends and receives snapshots. The
 //! bytes of a transaction are opaque here but for its zxid.
 //!
@@ -45,7 +45,7 @@ pub use install::{MergeError, merge};
 pub use log::{Log, LogError, LogReader, SetAsideData};
 pub use servers::{keep_servers, read_servers, servers_file};
 pub use snapshot::{
-    DurableSnapshot, ReceiveProgress, SealedSnapshot, SnapshotError, SnapshotFile, SnapshotReader, SnapshotReceiver,
-    SnapshotWriter, Snapshots, UploadedSnapshot,
+    PublishedSnapshot, RawSnapshotReader, ReceiveProgress, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
+    Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
 };
-pub use store::{Lock, OpenError, Options, Recovered, Store, Warning, journal_add, journal_tail, my_id, open};
+pub use store::{Lock, OpenError, OpenedStoreParts, Options, Recovered, Warning, journal_add, journal_tail, my_id, open};

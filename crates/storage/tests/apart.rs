@@ -7,9 +7,12 @@ use consensus::{Append, Chance, Entry, EntryKind, NodeId, Persist, Position, Pro
 use std::cell::Cell;
 use std::io;
 use storage::FileSystem;
-use storage::{DataOptions, Disk, Folders, Identity, KeyspaceStore, LogFolder, OpenError, OpenedKeyspace, open_keyspace};
+use storage::{
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, Identity, OpenError, OpenedMemberFolder,
+    open_keyspace,
+};
 
-const DATA: DataOptions = DataOptions { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const DATA: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const PROMISE: Promise = Promise { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };
 
 /// A folder of a disk, as a disk of its own: the power fails for all of them at once.
@@ -93,7 +96,7 @@ fn draw() -> u64 {
     DRAWN.get()
 }
 
-fn open(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Result<OpenedKeyspace, OpenError> {
+fn open(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Result<BlankOrKeyspaceFolder, OpenError> {
     open_beside(disk, data, log, None)
 }
 
@@ -103,16 +106,16 @@ fn open_beside(
     data: &'static str,
     log: Option<&'static str>,
     rival: Option<fn(&MemoryDisk)>,
-) -> Result<OpenedKeyspace, OpenError> {
+) -> Result<BlankOrKeyspaceFolder, OpenError> {
     let folder = |name, rival| Folder { disk: disk.clone(), name, rival };
-    let log = log.map(|name| LogFolder { disk: folder(name, rival).disk(), draw });
+    let log = log.map(|name| ConfiguredLogFolder { disk: folder(name, rival).disk(), draw });
     open_keyspace(Folders { data: folder(data, None).disk(), log }, SMALL, DATA)
 }
 
-fn member(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> KeyspaceStore {
+fn member(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> OpenedMemberFolder {
     match open(disk, data, log) {
-        Ok(OpenedKeyspace::Member(store)) => *store,
-        Ok(OpenedKeyspace::Blank(_)) => panic!("the member is gone"),
+        Ok(BlankOrKeyspaceFolder::Member(store)) => *store,
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
         Err(error) => panic!("{error}"),
     }
 }
@@ -160,17 +163,17 @@ fn entry(index: u64) -> Entry {
     Entry { position: Position::new(1, index), kind: EntryKind::Command, data }
 }
 
-fn found(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Result<KeyspaceStore, String> {
+fn found(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Result<OpenedMemberFolder, String> {
     match open(disk, data, log).map_err(|error| error.to_string())? {
-        OpenedKeyspace::Blank(blank) => {
+        BlankOrKeyspaceFolder::Blank(blank) => {
             blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1)], DATA).map_err(|error| error.to_string())
         }
-        OpenedKeyspace::Member(_) => panic!("there is a member already"),
+        BlankOrKeyspaceFolder::Member(_) => panic!("there is a member already"),
     }
 }
 
 /// Makes the log as long as several segments.
-fn write(store: &mut KeyspaceStore, upto: u64) {
+fn write(store: &mut OpenedMemberFolder, upto: u64) {
     for index in store.log.last().index + 1..=upto {
         let append = Append { after: store.log.last(), entries: vec![entry(index)] };
         store.log.write(&[Persist { ticket: Ticket(index), promise: None, append: Some(append) }]).unwrap();
@@ -178,7 +181,7 @@ fn write(store: &mut KeyspaceStore, upto: u64) {
     store.log.sync().unwrap();
 }
 
-fn check(store: &KeyspaceStore, last: u64) {
+fn check(store: &OpenedMemberFolder, last: u64) {
     assert_eq!((store.identity, store.recovered.promise, store.recovered.last), (IDENTITY, PROMISE, last));
     let entries: Vec<Entry> = (1..=last).map(entry).collect();
     assert_eq!(store.log.reader().read(1, last, 1 << 20).unwrap(), entries);
@@ -209,8 +212,8 @@ fn a_founding_that_was_interrupted_is_completed_by_the_next_start() {
         for _ in 0..6 {
             let after = disk.after_power_failure(&mut chance);
             match open(&after, "data", Some("fast")).unwrap() {
-                OpenedKeyspace::Member(store) => check(&store, 1),
-                OpenedKeyspace::Blank(blank) => {
+                BlankOrKeyspaceFolder::Member(store) => check(&store, 1),
+                BlankOrKeyspaceFolder::Blank(blank) => {
                     assert!(!made, "a member was forgotten");
                     blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1)], DATA).unwrap();
                 }
@@ -239,12 +242,12 @@ fn the_log_of_an_old_member_moves_and_is_whole_wherever_the_power_fails() {
             // Who thinks better of it loses nothing; who goes on loses nothing either.
             if chance.one_in(1, 2) {
                 match open(&after, "data", None) {
-                    Ok(OpenedKeyspace::Member(mut store)) => {
+                    Ok(BlankOrKeyspaceFolder::Member(mut store)) => {
                         assert!(!moved);
                         check(&store, 150);
                         write(&mut store, 151);
                     }
-                    Ok(OpenedKeyspace::Blank(_)) => panic!("the member is gone"),
+                    Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
                     Err(error) => assert!(matches!(error, OpenError::LogApart { .. }), "{error}"),
                 }
             }
@@ -405,8 +408,8 @@ fn a_copy_of_the_data_from_the_midst_of_a_start_never_begins_the_log_anew() {
             let started = open(&moment, "data", Some("fast")).is_ok();
             let both = together(&moment, &disk);
             match open(&both, "data", Some("fast")) {
-                Ok(OpenedKeyspace::Member(store)) => check(&store, 155),
-                Ok(OpenedKeyspace::Blank(_)) => panic!("the member is gone"),
+                Ok(BlankOrKeyspaceFolder::Member(store)) => check(&store, 155),
+                Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
                 Err(error) => assert!(matches!(error, OpenError::DataGone { .. } | OpenError::LogGone { .. }), "{error}"),
             }
             if started {
@@ -462,7 +465,7 @@ fn what_was_put_there_while_a_founder_waited_is_left_alone() {
     half.remove("data/quorate").unwrap();
     for (there, mounted) in [(&whole, "data"), (&half, "data"), (&whole, "fast")] {
         let disk = MemoryDisk::new();
-        let Ok(OpenedKeyspace::Blank(blank)) = open(&disk, "data", Some("fast")) else { panic!("nothing is there") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(&disk, "data", Some("fast")) else { panic!("nothing is there") };
         copy(there, mounted, &disk, mounted);
         let of_it = |(path, _): &(String, Vec<u8>)| path.starts_with(mounted);
         let before: Vec<_> = files(&disk).into_iter().filter(of_it).collect();

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::process::Command as Shell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::{
-    BlankFolder, DataOptions, Disk, Folders, KeyspaceStore, LogFolder, OpenError, OpenedKeyspace, duplicate,
-    duplicate_without_log, open_keyspace,
+    BlankFolder, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, OpenError, OpenedMemberFolder,
+    duplicate, duplicate_without_log, open_keyspace,
 };
 use tempfile::TempDir;
 
@@ -22,26 +22,26 @@ fn draw() -> u64 {
 }
 
 /// Opens `data` in a folder, with the log in `fast` if it is to be apart.
-fn open(root: &Path, apart: bool) -> Result<OpenedKeyspace, OpenError> {
-    let log = apart.then(|| LogFolder { disk: Disk::real(&root.join("fast")), draw });
-    open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataOptions::default())
+fn open(root: &Path, apart: bool) -> Result<BlankOrKeyspaceFolder, OpenError> {
+    let log = apart.then(|| ConfiguredLogFolder { disk: Disk::real(&root.join("fast")), draw });
+    open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataMemoryLimits::default())
 }
 
 fn blank(root: &Path, apart: bool) -> BlankFolder {
     match open(root, apart) {
-        Ok(OpenedKeyspace::Blank(blank)) => blank,
-        Ok(OpenedKeyspace::Member(_)) => panic!("there is a member already"),
+        Ok(BlankOrKeyspaceFolder::Blank(blank)) => blank,
+        Ok(BlankOrKeyspaceFolder::Member(_)) => panic!("there is a member already"),
         Err(error) => panic!("{error}"),
     }
 }
 
-fn found(root: &Path, apart: bool) -> KeyspaceStore {
-    blank(root, apart).create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataOptions::default()).unwrap()
+fn found(root: &Path, apart: bool) -> OpenedMemberFolder {
+    blank(root, apart).create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap()
 }
 
 /// Opens a copy that was made to be looked at.
 fn is_member(folders: Folders) -> bool {
-    matches!(open_keyspace(folders, SMALL, DataOptions::default()).unwrap(), OpenedKeyspace::Member(_))
+    matches!(open_keyspace(folders, SMALL, DataMemoryLimits::default()).unwrap(), BlankOrKeyspaceFolder::Member(_))
 }
 
 #[test]
@@ -69,8 +69,10 @@ fn a_founder_puts_nothing_into_a_folder_that_came_while_it_waited() {
         let folder = root.path().join(covered);
         fs::rename(&folder, root.path().join("beneath")).unwrap();
         fs::create_dir(&folder).unwrap();
-        let refused =
-            waiting.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataOptions::default()).map(|_| ()).unwrap_err();
+        let refused = waiting
+            .create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default())
+            .map(|_| ())
+            .unwrap_err();
         assert!(refused.to_string().contains("if it is the right one, start again"), "{refused}");
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
         drop(found(root.path(), true));
@@ -122,7 +124,7 @@ fn without_its_log_a_member_is_copied_as_far_as_its_data_file_goes() {
 
     assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::LogLeftOut { .. })));
     let folders = duplicate_without_log(&data, &second).unwrap();
-    let OpenedKeyspace::Member(store) = open_keyspace(folders, SMALL, DataOptions::default()).unwrap() else {
+    let BlankOrKeyspaceFolder::Member(store) = open_keyspace(folders, SMALL, DataMemoryLimits::default()).unwrap() else {
         panic!("the member is gone")
     };
     assert_eq!((store.log.last(), store.machine.applied()), (Position::new(1, 3), Position::new(1, 3)));

@@ -5,34 +5,36 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Restore, StateMachine, Ticket};
-use keyspace::{Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, Response, Values};
+use keyspace::{AnswerOrError, Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
 use std::collections::BTreeMap;
-use storage::{DataError, DataOptions, KeyspaceStore, Machine, OpenError, OpenedKeyspace, ReceiveError, open_keyspace};
+use storage::{
+    BlankOrKeyspaceFolder, DataError, DataMemoryLimits, Machine, OpenError, OpenedMemberFolder, ReceiveError, open_keyspace,
+};
 
 /// Little enough that most reads miss memory.
-const LITTLE: DataOptions = DataOptions { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const LITTLE: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 
-fn blank_or_member(disk: &MemoryDisk) -> Option<KeyspaceStore> {
+fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberFolder> {
     match open_keyspace(disk.disk(), SMALL, LITTLE) {
-        Ok(OpenedKeyspace::Member(store)) => Some(*store),
-        Ok(OpenedKeyspace::Blank(_)) => None,
+        Ok(BlankOrKeyspaceFolder::Member(store)) => Some(*store),
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => None,
         Err(error) => panic!("{error}"),
     }
 }
 
-fn reopen(disk: &MemoryDisk) -> KeyspaceStore {
+fn reopen(disk: &MemoryDisk) -> OpenedMemberFolder {
     blank_or_member(disk).expect("there is a member")
 }
 
-fn found(disk: &MemoryDisk) -> Result<KeyspaceStore, DataError> {
+fn found(disk: &MemoryDisk) -> Result<OpenedMemberFolder, DataError> {
     match open_keyspace(disk.disk(), SMALL, LITTLE) {
-        Ok(OpenedKeyspace::Blank(blank)) => blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE),
+        Ok(BlankOrKeyspaceFolder::Blank(blank)) => blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE),
         _ => panic!("there is something"),
     }
 }
 
 /// The log of a member as long as its machine is old: the test keeps the commands itself.
-fn log_entries(store: &mut KeyspaceStore, upto: u64) {
+fn log_entries(store: &mut OpenedMemberFolder, upto: u64) {
     let after = store.log.last();
     let entries = (after.index + 1..=upto)
         .map(|index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from_static(b"x") })
@@ -56,7 +58,7 @@ fn flush(machine: &mut Machine) -> bool {
 struct Model {
     machine: Keyspace<MemoryValues>,
     commands: Vec<Command>,
-    past: BTreeMap<u64, Vec<Response>>,
+    past: BTreeMap<u64, Vec<AnswerOrError>>,
     chance: Chance,
 }
 
@@ -76,7 +78,7 @@ impl Model {
     }
 
     /// Sees that a machine is what the model was, and becomes what it is.
-    fn check<V: Values>(&self, machine: &mut Keyspace<V>, at_least: u64) {
+    fn check<V: ValueStore>(&self, machine: &mut Keyspace<V>, at_least: u64) {
         let index = machine.applied().index;
         assert!(index >= at_least, "what was durable at {at_least} is found at {index}");
         assert_eq!(everything(machine), self.past[&index], "at {index}");
@@ -217,8 +219,8 @@ fn no_sector_rots_in_silence() {
                 refused += 1;
             }
             Err(error) => panic!("sector {sector}: {error}"),
-            Ok(OpenedKeyspace::Blank(_)) => panic!("sector {sector}: the member is forgotten"),
-            Ok(OpenedKeyspace::Member(mut store)) => {
+            Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("sector {sector}: the member is forgotten"),
+            Ok(BlankOrKeyspaceFolder::Member(mut store)) => {
                 let answers = everything(&store.machine);
                 if let Some(fault) = store.machine.values_mut().take_fault() {
                     let named = matches!(fault, DataError::Damaged { .. } | DataError::Unreadable { .. });
@@ -381,7 +383,7 @@ fn a_creation_that_was_interrupted_leaves_a_blank_folder_or_a_whole_member() {
     let mut chance = Chance::new(3);
     for operations in 0.. {
         let disk = MemoryDisk::new();
-        let Ok(OpenedKeyspace::Blank(blank)) = open_keyspace(disk.disk(), SMALL, LITTLE) else { panic!("a blank folder") };
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open_keyspace(disk.disk(), SMALL, LITTLE) else { panic!("a blank folder") };
         disk.die_after(operations);
         let created = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE).is_ok();
         for _ in 0..5 {

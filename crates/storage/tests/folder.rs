@@ -4,7 +4,7 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Chance, Entry, EntryKind, Position, Promise};
-use storage::{DataOptions, Journal, KeyspaceStore, OpenError, OpenedKeyspace, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Journal, OpenError, OpenedMemberFolder, open_keyspace};
 
 const PROMISE: Promise = Promise { epoch: 1, current: 0, vote: None, committed: 0 };
 
@@ -12,19 +12,19 @@ fn entry(index: u64) -> Entry {
     Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from(format!("entry {index}")) }
 }
 
-fn open(disk: &MemoryDisk) -> Result<OpenedKeyspace, OpenError> {
-    open_keyspace(disk.disk(), SMALL, DataOptions::default())
+fn open(disk: &MemoryDisk) -> Result<BlankOrKeyspaceFolder, OpenError> {
+    open_keyspace(disk.disk(), SMALL, DataMemoryLimits::default())
 }
 
-fn member(disk: &MemoryDisk) -> KeyspaceStore {
-    let Ok(OpenedKeyspace::Blank(blank)) = open(disk) else { panic!("not blank") };
-    blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1), entry(2)], DataOptions::default()).unwrap()
+fn member(disk: &MemoryDisk) -> OpenedMemberFolder {
+    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk) else { panic!("not blank") };
+    blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1), entry(2)], DataMemoryLimits::default()).unwrap()
 }
 
-fn reopen(disk: &MemoryDisk) -> KeyspaceStore {
+fn reopen(disk: &MemoryDisk) -> OpenedMemberFolder {
     match open(disk) {
-        Ok(OpenedKeyspace::Member(store)) => *store,
-        Ok(OpenedKeyspace::Blank(_)) => panic!("the member is gone"),
+        Ok(BlankOrKeyspaceFolder::Member(store)) => *store,
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
         Err(error) => panic!("{error}"),
     }
 }

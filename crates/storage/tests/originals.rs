@@ -7,8 +7,8 @@ use crate::trees::{apply, exists, open, restore, tree};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, NodeId, Persist, Position, Promise, StateMachine, Ticket, WallTime};
 use std::time::Duration;
-use storage::zookeeper::Store;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, Request, Tree};
+use storage::zookeeper::OpenedStoreParts;
+use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, Tree, WriteOp};
 
 /// All paths of a tree, as `ls -R /` prints them, without those that servers keep for themselves.
 fn paths(listing: &str) -> Vec<String> {
@@ -20,13 +20,13 @@ fn paths(listing: &str) -> Vec<String> {
 
 /// A leader of its own: prepares, logs, applies.
 struct Writer {
-    store: Store,
+    store: OpenedStoreParts,
     tree: Tree,
     ticket: u64,
 }
 
 impl Writer {
-    fn write(&mut self, epoch: u64, requests: Vec<Request>) {
+    fn write(&mut self, epoch: u64, requests: Vec<ClientWriteRequest>) {
         let after = self.store.log.last();
         let mut position = after;
         let mut entries = Vec::new();
@@ -58,10 +58,10 @@ impl Writer {
     }
 }
 
-fn create(session: i64, cxid: i32, path: &str, data: &str, mode: CreateMode) -> Request {
+fn create(session: i64, cxid: i32, path: &str, data: &str, mode: CreateMode) -> ClientWriteRequest {
     let data = Some(Bytes::copy_from_slice(data.as_bytes()));
-    let op = Op::Create { path: path.to_owned(), data, acl: vec![open_acl()], mode, op: 1 };
-    Request { session, cxid, ids: Vec::new(), op }
+    let op = WriteOp::Create { path: path.to_owned(), data, acl: vec![open_acl()], mode, op: 1 };
+    ClientWriteRequest { session, cxid, ids: Vec::new(), op }
 }
 
 fn open_acl() -> Acl {
@@ -71,24 +71,24 @@ fn open_acl() -> Acl {
 const KEPT: CreateMode = CreateMode::Persistent { sequential: false };
 
 /// Some of everything.
-fn requests(session: i64, from: i32) -> Vec<Request> {
-    let request = |cxid, op| Request { session, cxid, ids: Vec::new(), op };
+fn requests(session: i64, from: i32) -> Vec<ClientWriteRequest> {
+    let request = |cxid, op| ClientWriteRequest { session, cxid, ids: Vec::new(), op };
     let root = format!("/app{from}");
-    let mut all = vec![request(0, Op::CreateSession { timeout: 30_000 }), create(session, 1, &root, "top", KEPT)];
+    let mut all = vec![request(0, WriteOp::CreateSession { timeout: 30_000 }), create(session, 1, &root, "top", KEPT)];
     for number in 0..40 {
         all.push(create(session, 2, &format!("{root}/n{number}"), &"x".repeat(number * 7), KEPT));
         all.push(create(session, 3, &format!("{root}/s-"), "", CreateMode::Persistent { sequential: true }));
     }
     all.push(create(session, 4, &format!("{root}/here"), "", CreateMode::Ephemeral { sequential: false }));
     all.push(create(session, 5, &format!("{root}/missing/child"), "", KEPT));
-    all.push(request(6, Op::Delete { path: format!("{root}/n3"), version: -1 }));
-    all.push(request(7, Op::SetData { path: format!("{root}/n4"), data: Some("changed".into()), version: 0 }));
+    all.push(request(6, WriteOp::Delete { path: format!("{root}/n3"), version: -1 }));
+    all.push(request(7, WriteOp::SetData { path: format!("{root}/n4"), data: Some("changed".into()), version: 0 }));
     let reader = Acl { permissions: Permissions::READ, ..open_acl() };
-    all.push(request(8, Op::SetAcl { path: format!("{root}/n5"), acl: vec![reader], version: -1 }));
-    let both = [Op::Check { path: root.clone(), version: 0 }, Op::Delete { path: format!("{root}/n6"), version: 0 }];
-    all.push(request(9, Op::Multi(both.to_vec())));
-    let neither = [Op::Delete { path: format!("{root}/n7"), version: 0 }, Op::Check { path: root, version: 77 }];
-    all.push(request(10, Op::Multi(neither.to_vec())));
+    all.push(request(8, WriteOp::SetAcl { path: format!("{root}/n5"), acl: vec![reader], version: -1 }));
+    let both = [WriteOp::Check { path: root.clone(), version: 0 }, WriteOp::Delete { path: format!("{root}/n6"), version: 0 }];
+    all.push(request(9, WriteOp::Multi(both.to_vec())));
+    let neither = [WriteOp::Delete { path: format!("{root}/n7"), version: 0 }, WriteOp::Check { path: root, version: 77 }];
+    all.push(request(10, WriteOp::Multi(neither.to_vec())));
     all
 }
 

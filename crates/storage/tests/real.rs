@@ -5,7 +5,8 @@ use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, Ticket};
 use std::path::PathBuf;
 use storage::{
-    DataOptions, Disk, DurablePosition, Identity, KeyspaceStore, Log, LogOptions, OpenError, OpenedKeyspace, open_keyspace,
+    BlankOrKeyspaceFolder, DataMemoryLimits, Disk, DurablePosition, Identity, Log, LogOptions, OpenError, OpenedMemberFolder,
+    open_keyspace,
 };
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
@@ -42,23 +43,23 @@ fn write(log: &mut Log, indexes: std::ops::RangeInclusive<u64>) {
     }
 }
 
-fn open(disk: Disk) -> Result<OpenedKeyspace, OpenError> {
-    open_keyspace(disk, OPTIONS, DataOptions::default())
+fn open(disk: Disk) -> Result<BlankOrKeyspaceFolder, OpenError> {
+    open_keyspace(disk, OPTIONS, DataMemoryLimits::default())
 }
 
-fn reopen(disk: Disk) -> KeyspaceStore {
+fn reopen(disk: Disk) -> OpenedMemberFolder {
     match open(disk) {
-        Ok(OpenedKeyspace::Member(store)) => *store,
-        Ok(OpenedKeyspace::Blank(_)) => panic!("the member is gone"),
+        Ok(BlankOrKeyspaceFolder::Member(store)) => *store,
+        Ok(BlankOrKeyspaceFolder::Blank(_)) => panic!("the member is gone"),
         Err(error) => panic!("{error}"),
     }
 }
 
 /// A short life: writes, and a restart on a disk as a new process would see it. Then the log is cut.
 fn live(disk: impl Fn() -> Disk, forgets: bool) {
-    let Ok(OpenedKeyspace::Blank(blank)) = open(disk()) else { panic!("not blank") };
+    let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk()) else { panic!("not blank") };
     assert!(matches!(open(disk()), Err(OpenError::InUse { .. })));
-    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataOptions::default()).unwrap();
+    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
     write(&mut store.log, 1..=200);
     store.log.sync().unwrap();
     store.journal.append("2026-12-18T16:49:07Z", "led").unwrap();

@@ -6,18 +6,18 @@ use crate::workload::{IDENTITY, SMALL};
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
 use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest};
 use std::os::unix::fs::MetadataExt;
-use storage::{DataOptions, Disk, KeyspaceStore, OpenedKeyspace, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, OpenedMemberFolder, open_keyspace};
 
-const LITTLE: DataOptions = DataOptions { cache_bytes: 256 << 10, memory_bytes: 0 };
+const LITTLE: DataMemoryLimits = DataMemoryLimits { cache_bytes: 256 << 10, memory_bytes: 0 };
 
-fn open(disk: &Disk) -> KeyspaceStore {
+fn open(disk: &Disk) -> OpenedMemberFolder {
     match open_keyspace(disk.clone(), SMALL, LITTLE).unwrap() {
-        OpenedKeyspace::Blank(blank) => blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE).unwrap(),
-        OpenedKeyspace::Member(store) => *store,
+        BlankOrKeyspaceFolder::Blank(blank) => blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), LITTLE).unwrap(),
+        BlankOrKeyspaceFolder::Member(store) => *store,
     }
 }
 
-fn flush(store: &mut KeyspaceStore) {
+fn flush(store: &mut OpenedMemberFolder) {
     let after = store.log.last();
     let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: "x".into() };
     let entries: Vec<Entry> = (after.index + 1..=store.machine.applied().index).map(entry).collect();
@@ -30,7 +30,7 @@ fn flush(store: &mut KeyspaceStore) {
 }
 
 /// Writes a few keys again and again. One value in fifty stays.
-fn fill(store: &mut KeyspaceStore, chance: &mut Chance, puts: u64) {
+fn fill(store: &mut OpenedMemberFolder, chance: &mut Chance, puts: u64) {
     for number in 1..=puts {
         let key = if chance.one_in(1, 50) { chance.draw() } else { chance.below(5) };
         // Values of zeros look like what free pages are filled with.
@@ -43,14 +43,14 @@ fn fill(store: &mut KeyspaceStore, chance: &mut Chance, puts: u64) {
     }
 }
 
-fn compact(store: &mut KeyspaceStore) {
+fn compact(store: &mut OpenedMemberFolder) {
     let revision = store.machine.revision();
     apply(&mut store.machine, Command::Compact(CompactRequest { revision, physical: false })).unwrap();
     while store.machine.sweep(1_000) {}
     flush(store);
 }
 
-fn release(store: &KeyspaceStore) -> u64 {
+fn release(store: &OpenedMemberFolder) -> u64 {
     store.machine.values().file().release_space(&mut || false).unwrap().unwrap()
 }
 

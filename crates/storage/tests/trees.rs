@@ -3,18 +3,18 @@
 use consensus::{Entry, Position, StateMachine};
 use std::path::Path;
 use storage::Disk;
-use storage::zookeeper::{self, DurableSnapshot, OpenError, Options, Store};
+use storage::zookeeper::{self, OpenError, OpenedStoreParts, Options, PublishedSnapshot};
 use znodes::{Settings, Tree};
 
 fn settings() -> Settings {
     Settings { extended_types: true, ..Settings::default() }
 }
 
-pub(crate) fn open(data: &Path) -> Store {
+pub(crate) fn open(data: &Path) -> OpenedStoreParts {
     open_as(data, Options::default()).unwrap()
 }
 
-pub(crate) fn open_as(data: &Path, options: Options) -> Result<Store, OpenError> {
+pub(crate) fn open_as(data: &Path, options: Options) -> Result<OpenedStoreParts, OpenError> {
     let disk = Disk::real(data);
     let empty = || {
         let mut tree = Tree::new(settings());
@@ -24,13 +24,13 @@ pub(crate) fn open_as(data: &Path, options: Options) -> Result<Store, OpenError>
     zookeeper::open(disk.clone(), disk, options, empty)
 }
 
-pub(crate) fn restore(snapshot: &DurableSnapshot) -> Tree {
+pub(crate) fn restore(snapshot: &PublishedSnapshot) -> Tree {
     let mut reader = snapshot.read().unwrap();
     Tree::restore_with(settings(), &mut std::iter::from_fn(|| reader.next_chunk().unwrap())).unwrap()
 }
 
 /// The tree that a folder holds. Each transaction says what the tree's digest is after it; every one of them is right.
-pub(crate) fn tree(store: &Store) -> Tree {
+pub(crate) fn tree(store: &OpenedStoreParts) -> Tree {
     let mut tree = restore(store.newest.as_ref().unwrap());
     let reader = store.log.reader();
     loop {

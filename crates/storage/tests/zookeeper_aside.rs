@@ -4,12 +4,12 @@ use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
 use consensus::{Append, NodeId, Position, Promise};
 use storage::FileSystem;
-use storage::zookeeper::{SetAsideData, Store};
+use storage::zookeeper::{OpenedStoreParts, SetAsideData};
 
 const ASIDE: &str = "quorate.set-aside.100000003";
 
 /// Writes transactions of epoch 1 after the one before the first.
-fn write(store: &mut Store, indexes: std::ops::RangeInclusive<u64>) -> Vec<Line> {
+fn write(store: &mut OpenedStoreParts, indexes: std::ops::RangeInclusive<u64>) -> Vec<Line> {
     let after = Position::new(1, indexes.start() - 1);
     let after = if after.index == 0 { Position::ZERO } else { after };
     let entries: Vec<_> = indexes.map(|index| entry(Position::new(1, index), 100 + index, 50)).collect();
@@ -20,7 +20,7 @@ fn write(store: &mut Store, indexes: std::ops::RangeInclusive<u64>) -> Vec<Line>
     lines
 }
 
-fn install(store: &mut Store, shared: Position) -> Vec<SetAsideData> {
+fn install(store: &mut OpenedStoreParts, shared: Position) -> Vec<SetAsideData> {
     let position = Position::new(2, 9);
     store.log.write(&[persist(2, Some(Promise { epoch: 2, current: 1, ..Promise::default() }), None)]).unwrap();
     let mut receiving = store.snapshots.receive(NodeId(3), position).unwrap();

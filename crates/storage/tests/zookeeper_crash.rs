@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, fill, follow, history, line, open, persist, str
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, Entry, NodeId, Position, Promise, Restore, RestoreError, StateMachine};
 use storage::Fault;
-use storage::zookeeper::{Store, merge};
+use storage::zookeeper::{OpenedStoreParts, merge};
 
 /// What a server knows to hold.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -62,7 +62,7 @@ impl Story {
         self.allowed.push(self.state.lines.clone());
     }
 
-    fn tell(&mut self, store: &mut Store) -> Result<(), Fault> {
+    fn tell(&mut self, store: &mut OpenedStoreParts) -> Result<(), Fault> {
         loop {
             match self.chance.below(20) {
                 0 => self.snapshot(store)?,
@@ -73,7 +73,7 @@ impl Story {
         }
     }
 
-    fn write(&mut self, store: &mut Store) -> Result<(), Fault> {
+    fn write(&mut self, store: &mut OpenedStoreParts) -> Result<(), Fault> {
         let mut batch = Vec::new();
         for _ in 0..=self.chance.below(4) {
             self.ticket += 1;
@@ -132,7 +132,7 @@ impl Story {
         Ok(())
     }
 
-    fn sync(&mut self, store: &mut Store) -> Result<(), Fault> {
+    fn sync(&mut self, store: &mut OpenedStoreParts) -> Result<(), Fault> {
         store.log.sync()?;
         let current = store.log.promise();
         self.state.promise = current;
@@ -142,7 +142,7 @@ impl Story {
         Ok(())
     }
 
-    fn snapshot(&mut self, store: &mut Store) -> Result<(), Fault> {
+    fn snapshot(&mut self, store: &mut OpenedStoreParts) -> Result<(), Fault> {
         self.sync(store)?;
         let upto: Vec<Line> = self.state.lines.iter().copied().filter(|line| line.0 >= self.settled).collect();
         let Some(&(position, _)) = upto.get(self.chance.below(upto.len() as u64 + 1) as usize) else { return Ok(()) };
@@ -157,7 +157,7 @@ impl Story {
     }
 
     /// A leader of a later epoch sends its snapshot, and transactions after it.
-    fn install(&mut self, store: &mut Store) -> Result<(), Fault> {
+    fn install(&mut self, store: &mut OpenedStoreParts) -> Result<(), Fault> {
         self.sync(store)?;
         let settled: Vec<Line> = self.state.lines.iter().copied().filter(|line| line.0 >= self.settled).collect();
         let Some(&(common, _)) = settled.get(self.chance.below(settled.len() as u64 + 1) as usize) else { return Ok(()) };
@@ -207,7 +207,7 @@ impl Story {
     }
 
     /// What was found must be one of the histories that are allowed.
-    fn check(&mut self, store: &Store, what: &str) {
+    fn check(&mut self, store: &OpenedStoreParts, what: &str) {
         let found = history(store);
         let allowed = self.allowed.contains(&found);
         let ends: Vec<_> = self.allowed.iter().map(|lines| lines.last()).collect();

@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, NodeId, Position, Promise};
 use storage::Fault;
-use storage::zookeeper::Store;
+use storage::zookeeper::OpenedStoreParts;
 
 /// A server that was started anew in each epoch, and so began a file in each.
 fn server(epochs: u64) -> (MemoryDisk, Vec<Line>) {
@@ -23,7 +23,7 @@ fn server(epochs: u64) -> (MemoryDisk, Vec<Line>) {
 }
 
 /// The leader's snapshot ends where the log does.
-fn install(store: &mut Store, lines: &[Line]) -> Result<(), Fault> {
+fn install(store: &mut OpenedStoreParts, lines: &[Line]) -> Result<(), Fault> {
     let position = store.log.last();
     let mut receiving = store.snapshots.receive(NodeId(3), position)?;
     match receiving.write(&body(lines)) {

@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, entry, fill, history, line, open, persist, stre
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, Position, Promise};
 use storage::FileSystem;
-use storage::zookeeper::{Options, Store};
+use storage::zookeeper::{OpenedStoreParts, Options};
 
 /// All that is there is read at the start.
 const KEPT: Options = Options { snapshots_kept: Some(3), tail_bytes: 1 << 20, ..SMALL };
@@ -29,7 +29,7 @@ fn lived(starts: u64) -> (MemoryDisk, Vec<Line>) {
     (disk, lines)
 }
 
-fn take(store: &mut Store, lines: &[Line]) {
+fn take(store: &mut OpenedStoreParts, lines: &[Line]) {
     let position = lines.last().unwrap().0;
     let writer = store.snapshots.take(position).unwrap();
     let durable = fill(writer, &stream(position, lines)).unwrap().finish().unwrap().publish().unwrap();

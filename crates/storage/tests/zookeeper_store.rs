@@ -5,10 +5,10 @@ use crate::memory::MemoryDisk;
 use consensus::{Append, NodeId, Position, Promise};
 use storage::Disk;
 use storage::FileSystem;
-use storage::zookeeper::{self, LogError, OpenError, Options, SnapshotError, Store};
+use storage::zookeeper::{self, LogError, OpenError, OpenedStoreParts, Options, SnapshotError};
 
 /// Writes these transactions, in one epoch each, and syncs.
-fn write(store: &mut Store, positions: &[(u64, u64)]) -> Vec<Line> {
+fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<Line> {
     let entries: Vec<_> =
         positions.iter().map(|&(epoch, index)| entry(Position::new(epoch, index), epoch * 100 + index, 50)).collect();
     let epoch = entries.last().unwrap().position.epoch;
@@ -19,14 +19,14 @@ fn write(store: &mut Store, positions: &[(u64, u64)]) -> Vec<Line> {
     lines
 }
 
-fn snapshot(store: &mut Store, lines: &[Line]) {
+fn snapshot(store: &mut OpenedStoreParts, lines: &[Line]) {
     let position = lines.last().unwrap().0;
     let writer = store.snapshots.take(position).unwrap();
     let durable = fill(writer, &stream(position, lines)).unwrap().finish().unwrap().publish().unwrap();
     store.log.cut(&durable).unwrap();
 }
 
-fn purge(store: &mut Store) {
+fn purge(store: &mut OpenedStoreParts) {
     while store.log.purge().unwrap().is_some() {}
 }
 

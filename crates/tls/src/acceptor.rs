@@ -6,11 +6,11 @@ use super::der::{day, unix_seconds};
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsError;
 use super::explain::explain;
-use super::material::TlsFiles;
+use super::material::LoadedTlsFiles;
 use super::reload::Reloading;
 use super::settings::Settings;
-use super::shown::PeerCertificate;
-use super::stream::{HandshakeSocket, HandshakeTransport, LastAlert, Socket, Stream};
+use super::shown::VerifiedPeerCertificate;
+use super::stream::{HandshakeTimeoutSocket, LastAlert, Socket, SocketUnderTls, Stream};
 use super::thread::HandshakeThread;
 use super::verifier::ClientVerifier;
 use rustls::pki_types::UnixTime;
@@ -40,12 +40,12 @@ impl fmt::Debug for Acceptor {
 /// Accepts TLS connections.
 #[derive(Clone)]
 pub struct Acceptor {
-    port: Arc<Reloading<AcceptorState>>,
+    port: Arc<Reloading<LoadedServerConfig>>,
     thread: HandshakeThread,
 }
 
 /// The server configuration built from the TLS files.
-struct AcceptorState {
+struct LoadedServerConfig {
     config: Arc<ServerConfig>,
     /// If they have to show a certificate.
     clients: Option<Arc<ClientVerifier>>,
@@ -53,7 +53,7 @@ struct AcceptorState {
 
 /// The identity of the connecting client.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct PeerIdentity {
+pub struct ClientCertificateIdentity {
     /// The common name in the certificate that it showed.
     pub common_name: Option<String>,
 }
@@ -61,7 +61,7 @@ pub struct PeerIdentity {
 impl Acceptor {
     /// With these settings.
     pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsError> {
-        Ok(Acceptor { port: Arc::new(Reloading::new(settings, TlsFiles::of_server, port)?), thread })
+        Ok(Acceptor { port: Arc::new(Reloading::new(settings, LoadedTlsFiles::of_server, port)?), thread })
     }
 
     /// Runs the TLS handshake with the client. After it, the stream uses the transport that `carry` builds from the socket.
@@ -70,33 +70,33 @@ impl Acceptor {
         socket: TcpStream,
         from: IpAddr,
         carry: impl FnOnce(TcpStream) -> S,
-    ) -> Result<(Stream, PeerIdentity)> {
+    ) -> Result<(Stream, ClientCertificateIdentity)> {
         let socket = socket.into_std()?;
         let (mut stream, socket, caller) = self.thread.run(greet(self.port.clone(), socket, from)).await??;
-        *stream.get_mut().0 = HandshakeTransport::Carrying(Box::new(carry(TcpStream::from_std(socket)?)));
+        *stream.get_mut().0 = SocketUnderTls::Carrying(Box::new(carry(TcpStream::from_std(socket)?)));
         Ok((Stream::secure(stream, LastAlert::default()), caller))
     }
 
     /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.
-    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<PeerCertificate>)> {
+    pub async fn secure(&self, socket: TcpStream, from: IpAddr) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
         let (stream, socket, _) = self.thread.run(greet(self.port.clone(), socket.into_std()?, from)).await??;
         let TlsStream::Server(stream) = stream else { return Err(ErrorKind::NotConnected.into()) };
         let (_, session) = stream.into_inner();
-        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| PeerCertificate(own.to_vec()));
+        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| VerifiedPeerCertificate(own.to_vec()));
         Ok((EncryptedSocket::new(TcpStream::from_std(socket)?, session.into()), shown))
     }
 }
 
 /// The handshake, on its own thread.
 async fn greet(
-    port: Arc<Reloading<AcceptorState>>,
+    port: Arc<Reloading<LoadedServerConfig>>,
     socket: StdStream,
     from: IpAddr,
-) -> Result<(TlsStream<HandshakeTransport>, StdStream, PeerIdentity)> {
+) -> Result<(TlsStream<SocketUnderTls>, StdStream, ClientCertificateIdentity)> {
     let port_settings = port.settings().clone();
     let port = port.get();
-    let AcceptorState { config, clients } = &*port;
-    let carrier = HandshakeTransport::Greeting(HandshakeSocket::new(TcpStream::from_std(socket)?, PATIENCE));
+    let LoadedServerConfig { config, clients } = &*port;
+    let carrier = SocketUnderTls::Greeting(HandshakeTimeoutSocket::new(TcpStream::from_std(socket)?, PATIENCE));
     let shaken = timeout(PATIENCE_IN_ALL, TlsAcceptor::from(config.clone()).accept(carrier)).await;
     let mut stream = shaken.map_err(|_| Error::new(ErrorKind::TimedOut, "its handshake does not end"))?.map_err(explain)?;
     let session = stream.get_ref().1;
@@ -119,13 +119,13 @@ async fn greet(
         }
     }
     let common_name = shown.first().and_then(|own| Certificate::parse(own)?.common_name());
-    let HandshakeTransport::Greeting(greeting) = std::mem::replace(stream.get_mut().0, HandshakeTransport::Moving) else {
+    let SocketUnderTls::Greeting(greeting) = std::mem::replace(stream.get_mut().0, SocketUnderTls::Moving) else {
         return Err(ErrorKind::NotConnected.into());
     };
-    Ok((stream.into(), greeting.into_socket().into_std()?, PeerIdentity { common_name }))
+    Ok((stream.into(), greeting.into_socket().into_std()?, ClientCertificateIdentity { common_name }))
 }
 
-fn port(settings: &Settings, material: &TlsFiles) -> std::result::Result<AcceptorState, TlsError> {
+fn port(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<LoadedServerConfig, TlsError> {
     let provider = settings.protocol.provider();
     let Some(own) = material.own()? else {
         return Err(TlsError::Settings("a certificate and its key are needed to be called over TLS".to_owned()));
@@ -146,5 +146,5 @@ fn port(settings: &Settings, material: &TlsFiles) -> std::result::Result<Accepto
     };
     let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
     config.alpn_protocols = settings.application_protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-    Ok(AcceptorState { config: Arc::new(config), clients })
+    Ok(LoadedServerConfig { config: Arc::new(config), clients })
 }

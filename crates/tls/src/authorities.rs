@@ -5,7 +5,7 @@
 
 use super::certificate::{Certificate, CertificateUsage, PublicKey, Validity};
 use super::error::TlsError;
-use super::material::File;
+use super::material::LoadedFile;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::{CertificateError, DistinguishedName, Error, OtherError};
@@ -24,7 +24,7 @@ pub(crate) struct Authorities {
 }
 
 impl Authorities {
-    pub(crate) fn of(file: Option<&File>) -> Result<Authorities, TlsError> {
+    pub(crate) fn of(file: Option<&LoadedFile>) -> Result<Authorities, TlsError> {
         let mut authorities = Authorities::default();
         let Some(file) = file else { return Ok(authorities) };
         for certificate in file.trusted()? {

@@ -3,11 +3,11 @@
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsError;
 use super::explain::explain;
-use super::material::TlsFiles;
+use super::material::LoadedTlsFiles;
 use super::reload::Reloading;
 use super::settings::Settings;
-use super::shown::PeerCertificate;
-use super::stream::{HandshakeSocket, HandshakeTransport, LastAlert, Stream};
+use super::shown::VerifiedPeerCertificate;
+use super::stream::{HandshakeTimeoutSocket, LastAlert, SocketUnderTls, Stream};
 use super::thread::HandshakeThread;
 use super::verifier::ServerVerifier;
 use rustls::ClientConfig;
@@ -58,7 +58,7 @@ impl Connector {
         if let Some(known) = self.config.get() {
             return Ok(known.get());
         }
-        let first = Reloading::new(Settings::clone(&self.settings), TlsFiles::of_client, make)?;
+        let first = Reloading::new(Settings::clone(&self.settings), LoadedTlsFiles::of_client, make)?;
         Ok(self.config.get_or_init(|| first).get())
     }
 
@@ -69,20 +69,20 @@ impl Connector {
 
     /// Agrees with the server at the other end on how to encrypt; it must be `host`, a name or an address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
-        let stream = self.greet(HandshakeTransport::Carrying(Box::new(socket)), host).await?;
+        let stream = self.greet(SocketUnderTls::Carrying(Box::new(socket)), host).await?;
         Ok(Stream::secure(stream.into(), self.last_words.clone()))
     }
 
     /// Like `connect`, for callers that use non-blocking writes. Also returns the server's certificate.
-    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<PeerCertificate>)> {
+    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
         let (carrier, session) =
-            self.greet(HandshakeTransport::Greeting(HandshakeSocket::new(socket, PATIENCE)), host).await?.into_inner();
-        let HandshakeTransport::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
-        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| PeerCertificate(own.to_vec()));
+            self.greet(SocketUnderTls::Greeting(HandshakeTimeoutSocket::new(socket, PATIENCE)), host).await?.into_inner();
+        let SocketUnderTls::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
+        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| VerifiedPeerCertificate(own.to_vec()));
         Ok((EncryptedSocket::new(greeting.into_socket(), session.into()), shown))
     }
 
-    async fn greet(&self, carrier: HandshakeTransport, host: &str) -> Result<TlsStream<HandshakeTransport>> {
+    async fn greet(&self, carrier: SocketUnderTls, host: &str) -> Result<TlsStream<SocketUnderTls>> {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
@@ -99,7 +99,7 @@ impl Connector {
     }
 }
 
-fn make(settings: &Settings, material: &TlsFiles) -> std::result::Result<ClientConfig, TlsError> {
+fn make(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<ClientConfig, TlsError> {
     let provider = settings.protocol.provider();
     let wrong = |error: rustls::Error| TlsError::Settings(error.to_string());
     let servers = Arc::new(ServerVerifier::new(settings, material, &provider)?);

@@ -62,7 +62,7 @@ impl EncryptedSocket {
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(0),
                 read => return read,
             }
-            session.read_tls(&mut PolledSocket(&self.socket))?;
+            session.read_tls(&mut NonBlockingSocketAdapter(&self.socket))?;
             let judged = session.process_new_packets();
             if session.wants_write() {
                 self.wake.notify_one();
@@ -144,7 +144,7 @@ impl EncryptedSocket {
     /// Sends what is encrypted; false if the socket does not take all of it now.
     fn send(&self, session: &mut Connection) -> Result<bool> {
         while session.wants_write() {
-            match session.write_tls(&mut PolledSocket(&self.socket)) {
+            match session.write_tls(&mut NonBlockingSocketAdapter(&self.socket)) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
@@ -156,15 +156,15 @@ impl EncryptedSocket {
 }
 
 /// A non-blocking `Read` and `Write` adapter for a socket.
-struct PolledSocket<'a>(&'a TcpStream);
+struct NonBlockingSocketAdapter<'a>(&'a TcpStream);
 
-impl Read for PolledSocket<'_> {
+impl Read for NonBlockingSocketAdapter<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
         self.0.try_read(buffer)
     }
 }
 
-impl Write for PolledSocket<'_> {
+impl Write for NonBlockingSocketAdapter<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         self.0.try_write(bytes)
     }

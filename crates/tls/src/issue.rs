@@ -3,8 +3,8 @@
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, BOOLEAN, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, UTF8, element, group, time, unix_seconds};
 use super::error::TlsError;
-use super::material::TlsFiles;
-use super::settings::{KeyPair as Files, Settings};
+use super::material::LoadedTlsFiles;
+use super::settings::{CertificateAndKeyPaths as Files, Settings};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring::rand::{SecureRandom, SystemRandom};
@@ -101,7 +101,7 @@ impl IssuedCertificate {
 pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<Files, TlsError> {
     let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
     let settings = Settings { own: Some(files.clone()), ..Settings::default() };
-    let known = TlsFiles::of_server(&settings).and_then(|known| known.own());
+    let known = LoadedTlsFiles::of_server(&settings).and_then(|known| known.own());
     // Go's have keys that cannot be used here.
     let is_good = |known: &CertifiedKey| Certificate::parse(&known.cert[0]).is_some_and(|own| own.validity.holds(unix_seconds()));
     let good = known.is_ok_and(|known| known.is_some_and(|known| is_good(&known)));
@@ -217,7 +217,7 @@ fn pem(kind: &str, bytes: &[u8]) -> String {
 mod tests {
     use super::super::authorities::Authorities;
     use super::super::certificate::CertificateUsage;
-    use super::super::material::File;
+    use super::super::material::LoadedFile;
     use super::*;
     use rustls::pki_types::pem::PemObject;
     use rustls::pki_types::{CertificateDer, UnixTime};
@@ -234,7 +234,7 @@ mod tests {
         let forged = issue("root", &other, false);
         for is_authority in [false, true] {
             let own = issue("alice", &alice, is_authority);
-            let authorities = Authorities::of(Some(&File::text("ca.pem", &own))).unwrap();
+            let authorities = Authorities::of(Some(&LoadedFile::text("ca.pem", &own))).unwrap();
             let vouches = |text: &str| {
                 let certificate = CertificateDer::from_pem_slice(text.as_bytes()).unwrap();
                 let algorithms = Settings::default().protocol.provider().signature_verification_algorithms;

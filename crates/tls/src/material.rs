@@ -3,8 +3,8 @@
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, DerReader, INTEGER, OCTET_STRING, SEQUENCE, element, group};
 use super::error::TlsError;
-use super::settings::{KeyPair, Settings};
-use super::store::{KeyStoreOptions, StoreKind};
+use super::settings::{CertificateAndKeyPaths, Settings};
+use super::store::{StoreFormatAndPassword, StoreKind};
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -15,30 +15,30 @@ use std::sync::Arc;
 
 /// The bytes of all files that one side of a connection needs.
 #[derive(PartialEq, Eq)]
-pub(crate) struct TlsFiles {
-    pub(crate) own: Option<(File, File)>,
-    pub(crate) authorities: Option<File>,
-    pub(crate) revoked: Option<File>,
+pub(crate) struct LoadedTlsFiles {
+    pub(crate) own: Option<(LoadedFile, LoadedFile)>,
+    pub(crate) authorities: Option<LoadedFile>,
+    pub(crate) revoked: Option<LoadedFile>,
 }
 
 /// A file as it was read.
 #[derive(PartialEq, Eq)]
-pub(crate) struct File {
+pub(crate) struct LoadedFile {
     pub(crate) path: PathBuf,
     pub(crate) bytes: Vec<u8>,
-    store: KeyStoreOptions,
+    store: StoreFormatAndPassword,
 }
 
-impl File {
+impl LoadedFile {
     #[cfg(test)]
-    pub(crate) fn text(path: &str, text: &str) -> File {
-        File { path: path.into(), bytes: text.as_bytes().to_vec(), store: KeyStoreOptions::default() }
+    pub(crate) fn text(path: &str, text: &str) -> LoadedFile {
+        LoadedFile { path: path.into(), bytes: text.as_bytes().to_vec(), store: StoreFormatAndPassword::default() }
     }
 
-    fn read(path: &Path, store: &KeyStoreOptions) -> Result<File, TlsError> {
+    fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsError> {
         let bytes = fs::read(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })?;
         let bytes = if store.kind == StoreKind::Pem { plain(bytes) } else { bytes };
-        Ok(File { path: path.to_owned(), bytes, store: store.clone() })
+        Ok(LoadedFile { path: path.to_owned(), bytes, store: store.clone() })
     }
 
     /// The certificates that are trusted.
@@ -69,32 +69,32 @@ impl File {
     }
 }
 
-impl TlsFiles {
+impl LoadedTlsFiles {
     /// Reads the files for the server side.
-    pub(crate) fn of_server(settings: &Settings) -> Result<TlsFiles, TlsError> {
+    pub(crate) fn of_server(settings: &Settings) -> Result<LoadedTlsFiles, TlsError> {
         let authorities = settings.asks_clients().then(|| settings.authorities()).flatten();
-        TlsFiles::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
+        LoadedTlsFiles::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
     }
 
     /// Reads the files for the client side.
-    pub(crate) fn of_client(settings: &Settings) -> Result<TlsFiles, TlsError> {
+    pub(crate) fn of_client(settings: &Settings) -> Result<LoadedTlsFiles, TlsError> {
         let authorities = (!settings.trust_any_server).then(|| settings.authorities()).flatten();
         let revoked = settings.revoked.as_deref().filter(|_| settings.are_servers_revoked);
-        TlsFiles::read(settings, settings.own_to_servers.as_ref().or(settings.own.as_ref()), authorities, revoked)
+        LoadedTlsFiles::read(settings, settings.own_to_servers.as_ref().or(settings.own.as_ref()), authorities, revoked)
     }
 
     fn read(
         settings: &Settings,
-        own: Option<&KeyPair>,
+        own: Option<&CertificateAndKeyPaths>,
         authorities: Option<PathBuf>,
         revoked: Option<&Path>,
-    ) -> Result<TlsFiles, TlsError> {
-        let own_file = |path| File::read(path, &settings.own_store);
+    ) -> Result<LoadedTlsFiles, TlsError> {
+        let own_file = |path| LoadedFile::read(path, &settings.own_store);
         let own = own.map(|own| Ok::<_, TlsError>((own_file(&own.certificate)?, own_file(&own.key)?))).transpose()?;
-        Ok(TlsFiles {
+        Ok(LoadedTlsFiles {
             own,
-            authorities: authorities.map(|path| File::read(&path, &settings.authorities_store)).transpose()?,
-            revoked: revoked.map(|path| File::read(path, &KeyStoreOptions::default())).transpose()?,
+            authorities: authorities.map(|path| LoadedFile::read(&path, &settings.authorities_store)).transpose()?,
+            revoked: revoked.map(|path| LoadedFile::read(path, &StoreFormatAndPassword::default())).transpose()?,
         })
     }
 
@@ -123,7 +123,10 @@ impl TlsFiles {
 }
 
 /// The key, and its certificate with those that lead to its authority.
-fn own_pair(certificate: &File, key: &File) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>), TlsError> {
+fn own_pair(
+    certificate: &LoadedFile,
+    key: &LoadedFile,
+) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>), TlsError> {
     if key.store.kind == StoreKind::Pem {
         return Ok((private_key(key)?, certificate.certificates()?));
     }
@@ -131,7 +134,7 @@ fn own_pair(certificate: &File, key: &File) -> Result<(PrivateKeyDer<'static>, V
     pair.ok_or_else(|| TlsError::file(&key.path, "it holds no key with a certificate; make one with keytool -genkeypair"))
 }
 
-fn private_key(key: &File) -> Result<PrivateKeyDer<'static>, TlsError> {
+fn private_key(key: &LoadedFile) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = String::from_utf8_lossy(&key.bytes);
     if let Some(opened) = key.store.encrypted_key(&key.path, &text)? {
         return Ok(opened);

@@ -1,14 +1,14 @@
 //! Reloads TLS files when they change: without a restart, at the next handshake.
 
 use super::error::TlsError;
-use super::material::TlsFiles;
+use super::material::LoadedTlsFiles;
 use super::settings::Settings;
 use std::sync::{Arc, Mutex};
 use tracing::{info, warn};
 
 /// Functions that read the files and build a value from them.
-type ReadFilesFn = fn(&Settings) -> Result<TlsFiles, TlsError>;
-type BuildFn<T> = fn(&Settings, &TlsFiles) -> Result<T, TlsError>;
+type ReadFilesFn = fn(&Settings) -> Result<LoadedTlsFiles, TlsError>;
+type BuildFn<T> = fn(&Settings, &LoadedTlsFiles) -> Result<T, TlsError>;
 
 /// A value built from files, and rebuilt when they change. Invalid files do not replace the current value.
 pub(crate) struct Reloading<T> {
@@ -19,7 +19,7 @@ pub(crate) struct Reloading<T> {
 }
 
 struct State<T> {
-    material: TlsFiles,
+    material: LoadedTlsFiles,
     made: Arc<T>,
     /// What was said last of files that are not taken.
     complaint: String,

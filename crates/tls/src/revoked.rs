@@ -3,7 +3,7 @@
 use super::certificate::{Certificate, revoked_serials};
 use super::der::SEQUENCE;
 use super::error::TlsError;
-use super::material::File;
+use super::material::LoadedFile;
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 pub(crate) struct RevocationList(BTreeSet<Vec<u8>>);
 
 impl RevocationList {
-    pub(crate) fn of(file: &File) -> Result<RevocationList, TlsError> {
+    pub(crate) fn of(file: &LoadedFile) -> Result<RevocationList, TlsError> {
         let lists: Vec<Vec<u8>> = if file.bytes.first() == Some(&SEQUENCE) {
             vec![file.bytes.clone()]
         } else {

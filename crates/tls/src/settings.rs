@@ -1,22 +1,22 @@
 //! TLS settings: the paths of certificates, and the peers that are accepted.
 
 use super::ciphers::ProtocolSettings;
-use super::store::KeyStoreOptions;
+use super::store::StoreFormatAndPassword;
 use std::path::PathBuf;
 
 /// One side's TLS settings. Files are PEM unless another store format is set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Settings {
     /// The certificate presented to clients. It is also presented to servers, unless `own_to_servers` is set.
-    pub own: Option<KeyPair>,
+    pub own: Option<CertificateAndKeyPaths>,
     /// How both of its files are kept.
-    pub own_store: KeyStoreOptions,
+    pub own_store: StoreFormatAndPassword,
     /// What is shown to servers instead.
-    pub own_to_servers: Option<KeyPair>,
+    pub own_to_servers: Option<CertificateAndKeyPaths>,
     /// Authorities whose word is taken for others. Without, those that the system trusts.
     pub authorities: Option<PathBuf>,
     /// How these are kept.
-    pub authorities_store: KeyStoreOptions,
+    pub authorities_store: StoreFormatAndPassword,
     /// A client that is asked for a certificate may have none.
     pub is_client_certificate_optional: bool,
     /// Clients must show a certificate.
@@ -41,7 +41,7 @@ pub struct Settings {
 
 /// The paths of a certificate chain and its private key.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct KeyPair {
+pub struct CertificateAndKeyPaths {
     /// The file with the certificate.
     pub certificate: PathBuf,
     /// The file with the key.

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 /// A peer's certificate that passed verification.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PeerCertificate(pub(crate) Vec<u8>);
+pub struct VerifiedPeerCertificate(pub(crate) Vec<u8>);
 
 /// The parts of a name that RFC 2253 has words for (§2.3), as Java's `X500Principal` takes them.
 const WORDS: [(&[u8], &str); 9] = [
@@ -28,7 +28,7 @@ const PLAIN: [u8; 4] = [0x12, 0x13, 0x14, 0x16];
 /// BMPString.
 const WIDE: u8 = 0x1e;
 
-impl PeerCertificate {
+impl VerifiedPeerCertificate {
     /// The certificate's subject, as Java writes it: `CN=alice,OU=staff,O=example`.
     pub fn subject(&self) -> String {
         let Some(certificate) = Certificate::parse(&self.0) else { return String::new() };

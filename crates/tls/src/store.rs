@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// The format and password of a key store.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct KeyStoreOptions {
+pub struct StoreFormatAndPassword {
     /// Its format.
     pub kind: StoreKind,
     /// What opens it.
@@ -78,7 +78,7 @@ impl PasswordSource {
     }
 }
 
-impl KeyStoreOptions {
+impl StoreFormatAndPassword {
     /// Opens one that is not text. `bytes` are those of the file at `path`.
     pub(crate) fn open(&self, path: &Path, bytes: &[u8]) -> Result<KeyStoreContents, TlsError> {
         let password = self.password.read()?;

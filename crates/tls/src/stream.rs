@@ -21,7 +21,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + Debug> Socket for S {}
 /// A connection.
 #[derive(Debug)]
 pub struct Stream {
-    kind: Kind,
+    kind: PlainOrTls,
     last_words: LastAlert,
 }
 
@@ -40,30 +40,30 @@ impl LastAlert {
 }
 
 #[derive(Debug)]
-enum Kind {
+enum PlainOrTls {
     Plain(Box<dyn Socket>),
-    Secure(Box<TlsStream<HandshakeTransport>>),
+    Secure(Box<TlsStream<SocketUnderTls>>),
 }
 
 impl Stream {
     /// One in the clear.
     pub fn plain(socket: impl Socket + 'static) -> Stream {
-        Stream { kind: Kind::Plain(Box::new(socket)), last_words: LastAlert::default() }
+        Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_words: LastAlert::default() }
     }
 
-    pub(crate) fn secure(stream: TlsStream<HandshakeTransport>, last_words: LastAlert) -> Stream {
-        Stream { kind: Kind::Secure(Box::new(stream)), last_words }
+    pub(crate) fn secure(stream: TlsStream<SocketUnderTls>, last_words: LastAlert) -> Stream {
+        Stream { kind: PlainOrTls::Secure(Box::new(stream)), last_words }
     }
 
     /// Whether it is encrypted.
     pub fn is_secure(&self) -> bool {
-        matches!(self.kind, Kind::Secure(_))
+        matches!(self.kind, PlainOrTls::Secure(_))
     }
 
     fn inner(&mut self) -> Pin<&mut dyn Socket> {
         match &mut self.kind {
-            Kind::Plain(socket) => Pin::new(&mut **socket),
-            Kind::Secure(stream) => Pin::new(&mut **stream),
+            PlainOrTls::Plain(socket) => Pin::new(&mut **socket),
+            PlainOrTls::Secure(stream) => Pin::new(&mut **stream),
         }
     }
 
@@ -80,7 +80,7 @@ impl Stream {
     /// Why nothing more can be written. In TLS 1.3 a server may refuse a client that has long begun, and hangs up once it has said so.
     fn why(&mut self, cx: &mut Context<'_>, error: Error) -> Poll<Error> {
         let mut bytes = [0; 1024];
-        while let Kind::Secure(stream) = &mut self.kind {
+        while let PlainOrTls::Secure(stream) = &mut self.kind {
             let mut buffer = ReadBuf::new(&mut bytes);
             match Pin::new(&mut **stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {}
@@ -126,8 +126,8 @@ impl AsyncWrite for Stream {
 
     fn is_write_vectored(&self) -> bool {
         match &self.kind {
-            Kind::Plain(socket) => socket.is_write_vectored(),
-            Kind::Secure(stream) => stream.is_write_vectored(),
+            PlainOrTls::Plain(socket) => socket.is_write_vectored(),
+            PlainOrTls::Secure(stream) => stream.is_write_vectored(),
         }
     }
 
@@ -149,9 +149,9 @@ impl Connection for Stream {
 
 /// The transport under a TLS session. The handshake runs on its own thread, then the socket moves to the thread that serves the connection.
 #[derive(Debug)]
-pub(crate) enum HandshakeTransport {
+pub(crate) enum SocketUnderTls {
     /// During the handshake.
-    Greeting(HandshakeSocket),
+    Greeting(HandshakeTimeoutSocket),
     /// Between threads.
     Moving,
     /// From then on.
@@ -160,15 +160,15 @@ pub(crate) enum HandshakeTransport {
 
 /// A socket that times out if the peer is silent for too long.
 #[derive(Debug)]
-pub(crate) struct HandshakeSocket {
+pub(crate) struct HandshakeTimeoutSocket {
     socket: TcpStream,
     patience: Duration,
     deadline: Pin<Box<Sleep>>,
 }
 
-impl HandshakeSocket {
-    pub(crate) fn new(socket: TcpStream, patience: Duration) -> HandshakeSocket {
-        HandshakeSocket { socket, patience, deadline: Box::pin(sleep(patience)) }
+impl HandshakeTimeoutSocket {
+    pub(crate) fn new(socket: TcpStream, patience: Duration) -> HandshakeTimeoutSocket {
+        HandshakeTimeoutSocket { socket, patience, deadline: Box::pin(sleep(patience)) }
     }
 
     pub(crate) fn into_socket(self) -> TcpStream {
@@ -176,7 +176,7 @@ impl HandshakeSocket {
     }
 }
 
-impl AsyncRead for HandshakeSocket {
+impl AsyncRead for HandshakeTimeoutSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let read = Pin::new(&mut self.socket).poll_read(cx, buffer);
         if read.is_ready() {
@@ -191,12 +191,12 @@ impl AsyncRead for HandshakeSocket {
     }
 }
 
-impl HandshakeTransport {
+impl SocketUnderTls {
     fn socket(&mut self) -> Option<Pin<&mut dyn Socket>> {
         match self {
-            HandshakeTransport::Carrying(socket) => Some(Pin::new(&mut **socket)),
-            HandshakeTransport::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
-            HandshakeTransport::Moving => None,
+            SocketUnderTls::Carrying(socket) => Some(Pin::new(&mut **socket)),
+            SocketUnderTls::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
+            SocketUnderTls::Moving => None,
         }
     }
 }
@@ -205,17 +205,17 @@ fn nowhere<T>() -> Poll<Result<T>> {
     Poll::Ready(Err(ErrorKind::NotConnected.into()))
 }
 
-impl AsyncRead for HandshakeTransport {
+impl AsyncRead for SocketUnderTls {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         match &mut *self {
-            HandshakeTransport::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
-            HandshakeTransport::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
-            HandshakeTransport::Moving => nowhere(),
+            SocketUnderTls::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
+            SocketUnderTls::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
+            SocketUnderTls::Moving => nowhere(),
         }
     }
 }
 
-impl AsyncWrite for HandshakeTransport {
+impl AsyncWrite for SocketUnderTls {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         self.socket().map_or_else(nowhere, |socket| socket.poll_write(cx, bytes))
     }

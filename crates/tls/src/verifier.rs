@@ -4,7 +4,7 @@ use super::allowed;
 use super::authorities::Authorities;
 use super::certificate::{Certificate, CertificateUsage};
 use super::error::TlsError;
-use super::material::TlsFiles;
+use super::material::LoadedTlsFiles;
 use super::revoked::RevocationList;
 use super::settings::{AllowedNames, Settings};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -56,7 +56,7 @@ impl fmt::Display for NotAllowed {
 impl std::error::Error for NotAllowed {}
 
 impl ChainVerifier {
-    fn new(settings: &Settings, material: &TlsFiles, provider: &CryptoProvider) -> Result<ChainVerifier, TlsError> {
+    fn new(settings: &Settings, material: &LoadedTlsFiles, provider: &CryptoProvider) -> Result<ChainVerifier, TlsError> {
         Ok(ChainVerifier {
             authorities: Authorities::of(material.authorities.as_ref())?,
             revoked: material.revoked.as_ref().map(RevocationList::of).transpose()?.unwrap_or_default(),
@@ -119,7 +119,11 @@ fn not_allowed(why: String) -> Error {
 }
 
 impl ClientVerifier {
-    pub(crate) fn new(settings: &Settings, material: &TlsFiles, provider: &CryptoProvider) -> Result<ClientVerifier, TlsError> {
+    pub(crate) fn new(
+        settings: &Settings,
+        material: &LoadedTlsFiles,
+        provider: &CryptoProvider,
+    ) -> Result<ClientVerifier, TlsError> {
         let judge = ChainVerifier::new(settings, material, provider)?;
         let is_optional = settings.is_client_certificate_optional;
         Ok(ClientVerifier { names: judge.authorities.names(), judge, is_optional })
@@ -175,7 +179,11 @@ impl ClientCertVerifier for ClientVerifier {
 }
 
 impl ServerVerifier {
-    pub(crate) fn new(settings: &Settings, material: &TlsFiles, provider: &CryptoProvider) -> Result<ServerVerifier, TlsError> {
+    pub(crate) fn new(
+        settings: &Settings,
+        material: &LoadedTlsFiles,
+        provider: &CryptoProvider,
+    ) -> Result<ServerVerifier, TlsError> {
         Ok(ServerVerifier {
             judge: ChainVerifier::new(settings, material, provider)?,
             any: settings.trust_any_server,

@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tls::{Acceptor, AllowedNames, CertificateParams, Connector, HandshakeThread, Issuer, KeyPair, PeerIdentity, Settings};
+use tls::{
+    Acceptor, AllowedNames, CertificateAndKeyPaths, CertificateParams, ClientCertificateIdentity, Connector, HandshakeThread,
+    Issuer, Settings,
+};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -27,7 +30,7 @@ impl Pki {
         Pki { folder, issuer }
     }
 
-    fn issue(&self, common_name: &str, hosts: &[&str]) -> KeyPair {
+    fn issue(&self, common_name: &str, hosts: &[&str]) -> CertificateAndKeyPaths {
         let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
         let issued = self.issuer.issue(CertificateParams { common_name, hosts: &hosts, good_for: HOUR }).expect("random numbers");
         issued.write(self.folder.path(), common_name).expect("the folder can be written")
@@ -42,7 +45,7 @@ impl Pki {
     }
 }
 
-fn showing(own: KeyPair, authorities: Option<PathBuf>) -> Settings {
+fn showing(own: CertificateAndKeyPaths, authorities: Option<PathBuf>) -> Settings {
     Settings { own: Some(own), authorities, ..Settings::default() }
 }
 
@@ -51,7 +54,7 @@ fn acceptor(settings: Settings) -> Acceptor {
 }
 
 /// Lets the two talk: what each of them has in the end.
-async fn meet(server: &Acceptor, client: &Connector, name: &str) -> (Result<PeerIdentity>, Result<()>) {
+async fn meet(server: &Acceptor, client: &Connector, name: &str) -> (Result<ClientCertificateIdentity>, Result<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
     let there = listener.local_addr().expect("it is bound");
     let serving = async {

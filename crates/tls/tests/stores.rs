@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tls::{
-    Acceptor, Connector, EncryptedSocket, HandshakeThread, KeyPair, KeyStoreOptions, PasswordSource, Settings, StoreKind,
-    TlsError,
+    Acceptor, CertificateAndKeyPaths, Connector, EncryptedSocket, HandshakeThread, PasswordSource, Settings,
+    StoreFormatAndPassword, StoreKind, TlsError,
 };
 use tokio::net::{TcpListener, TcpStream};
 
@@ -23,12 +23,12 @@ fn kind(name: &str) -> StoreKind {
 }
 
 fn settings(own: &Path, trusted: &Path, password: &str) -> Settings {
-    let store = |path: &Path| KeyStoreOptions {
+    let store = |path: &Path| StoreFormatAndPassword {
         kind: kind(&path.display().to_string()),
         password: PasswordSource::Text(password.to_owned()),
     };
     Settings {
-        own: Some(KeyPair { certificate: own.to_owned(), key: own.to_owned() }),
+        own: Some(CertificateAndKeyPaths { certificate: own.to_owned(), key: own.to_owned() }),
         own_store: store(own),
         authorities: Some(trusted.to_owned()),
         authorities_store: store(trusted),

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Consensus, Entry, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position, Promise,
+    Append, Configuration, Consensus, Entry, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position, Promise,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -108,8 +108,10 @@ impl Ensemble {
     /// Nobody asks for election links: the driver opens them when there is something to send.
     fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
         match message.link() {
-            Link::Election if !self.running.contains_key(&to) => self.events.push_back((from, refused(to, Link::Election))),
-            Link::Quorum if !self.links.contains(&(from, to)) => {}
+            LinkKind::Election if !self.running.contains_key(&to) => {
+                self.events.push_back((from, refused(to, LinkKind::Election)))
+            }
+            LinkKind::Quorum if !self.links.contains(&(from, to)) => {}
             _ => self.events.push_back((to, Input::Receive { from, message })),
         }
     }
@@ -119,7 +121,7 @@ impl Ensemble {
         if self.links.remove(&(id, peer)) && self.links.remove(&(peer, id)) {
             let unread = |input: &_| matches!(input, Input::Receive { from, message: Message::Packet(_) } if *from == peer);
             self.events.retain(|(to, input)| *to != id || !unread(input));
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: Link::Quorum, how }));
+            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Quorum, how }));
         }
     }
 
@@ -167,7 +169,7 @@ impl Ensemble {
 }
 
 /// The connection was refused: no process listens there.
-fn refused(peer: NodeId, link: Link) -> Input<Message> {
+fn refused(peer: NodeId, link: LinkKind) -> Input<Message> {
     Input::Disconnected { peer, link, how: LinkLoss::Refused }
 }
 

@@ -14,7 +14,7 @@ pub(crate) const READ_BYTES_LIMIT: usize = 1 << 30;
 
 /// A pending read of old entries for the state machine.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PendingFetch {
+pub(crate) struct PendingReadForApply {
     /// The last of them at most.
     last: Position,
     /// So many bytes at most.
@@ -61,14 +61,14 @@ impl Zab {
     }
 
     fn read_for_machine(&mut self, last: Position, budget: usize) {
-        self.reading = Some(PendingFetch { last, budget, void: false });
+        self.reading = Some(PendingReadForApply { last, budget, void: false });
         let (first, last) = (self.applied.zxid(), last.zxid());
         self.out.push(Output::Fetch(Fetch { reader: Reader::Machine, first, last, budget }));
     }
 
     /// The disk's answer for the machine.
     pub(crate) fn on_fetched_for_machine(&mut self, mut entries: Vec<Entry>) {
-        let Some(PendingFetch { last, budget, void: false }) = self.reading.take() else { return };
+        let Some(PendingReadForApply { last, budget, void: false }) = self.reading.take() else { return };
         let applied = self.applied;
         let reaches_back = entries.first().is_some_and(|entry| entry.position <= applied);
         entries.retain(|entry| entry.position > applied && entry.position <= last);

@@ -210,6 +210,6 @@ impl Zab {
 }
 
 /// A packet over the quorum link.
-pub(crate) fn packet_to(to: NodeId, packet: Packet) -> crate::Outputs {
+pub(crate) fn packet_to(to: NodeId, packet: Packet) -> crate::ZabOutput {
     Output::Send { to, message: crate::Message::Packet(packet) }
 }

@@ -1,6 +1,6 @@
 //! The settings of a ZooKeeper server, and the state that it recovers from disk.
 
-use crate::Reconfiguration;
+use crate::ReconfigSetup;
 use alloc::vec::Vec;
 use consensus::{Configuration, Entry, NodeId, Position, Promise};
 use core::time::Duration;
@@ -21,7 +21,7 @@ pub struct Config {
     pub configuration_version: u64,
     /// Lets transactions change the list of servers. Then `configuration` and `configuration_version` say nothing, and `earlier` must be empty.
     /// `None`: the list is what each server was started with. zoo.cfg: reconfigEnabled.
-    pub reconfiguration: Option<Reconfiguration>,
+    pub reconfiguration: Option<ReconfigSetup>,
     /// The unit of `init_limit` and `sync_limit`. zoo.cfg: tickTime.
     pub tick: Duration,
     /// How many ticks each step may take that brings a leader and its learners from the election to the first proposal. zoo.cfg: initLimit.

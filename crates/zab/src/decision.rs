@@ -1,7 +1,7 @@
 //! The decisions of a server, with their reasons. They are structured data; `Display` formats them as sentences.
 
 use crate::Vote;
-use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, SyncMode, Zxid};
+use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, SyncMode, ZxidDisplay};
 use consensus::{NodeId, Position};
 use core::fmt;
 use core::time::Duration;
@@ -191,27 +191,27 @@ impl fmt::Display for Decision {
                 write!(f, "was not kept by {leader}, {times} times in a row: joins it again in {}", ShownDuration(*pause))
             }
             Decision::Leads { epoch, last, have, of } => {
-                write!(f, "leads epoch {epoch}: {have} of {of} have its history up to {}", Zxid(*last))
+                write!(f, "leads epoch {epoch}: {have} of {of} have its history up to {}", ZxidDisplay(*last))
             }
             Decision::Serves { leader: NodeId(leader), epoch } => write!(f, "follows {leader} in epoch {epoch} and serves"),
             Decision::BringsUpToDate { learner: NodeId(learner), from: Some(from), sync } => {
-                write!(f, "brings {learner} up to date from {}: {sync}", Zxid(*from))
+                write!(f, "brings {learner} up to date from {}: {sync}", ZxidDisplay(*from))
             }
             Decision::BringsUpToDate { learner: NodeId(learner), from: None, sync } => {
                 write!(f, "brings {learner} up to date, which has nothing that it trusts: {sync}")
             }
             Decision::IsBroughtUpToDate { leader: NodeId(leader), from, sync } => {
-                write!(f, "is brought up to date by {leader} from {}: {sync}", Zxid(*from))
+                write!(f, "is brought up to date by {leader} from {}: {sync}", ZxidDisplay(*from))
             }
             Decision::WantsSnapshot { leader: NodeId(leader), cut, applied } => {
-                let (cut, applied) = (Zxid(*cut), Zxid(*applied));
+                let (cut, applied) = (ZxidDisplay(*cut), ZxidDisplay(*applied));
                 write!(f, "asks {leader} for a snapshot: it cannot cut its history after {cut}, its state holds {applied}")
             }
             Decision::Reconfigured { version, voters: 1 } => {
-                write!(f, "the list of servers of {} is in force: 1 votes", Zxid(*version))
+                write!(f, "the list of servers of {} is in force: 1 votes", ZxidDisplay(*version))
             }
             Decision::Reconfigured { version, voters } => {
-                write!(f, "the list of servers of {} is in force: {voters} vote", Zxid(*version))
+                write!(f, "the list of servers of {} is in force: {voters} vote", ZxidDisplay(*version))
             }
             Decision::Left { leader: NodeId(leader), because } => write!(f, "left {leader}: {because}"),
             Decision::StoppedLeading { epoch: Some(epoch), because } => write!(f, "stopped leading epoch {epoch}: {because}"),

@@ -5,7 +5,7 @@ use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Decision, EPOCH_LEAP_MAX, EPOCH_MAX, LeaveReason, Packet, Zab};
 use alloc::collections::VecDeque;
-use consensus::{Entry, Instant, Link, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
+use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Ticket};
 
 /// The state of a server that follows an elected leader.
 #[derive(Clone, Debug)]
@@ -120,7 +120,7 @@ impl Zab {
     }
 
     fn connect(&mut self, leader: NodeId) {
-        self.outbox.push(Output::Connect { peer: leader, link: Link::Quorum });
+        self.outbox.push(Output::Connect { peer: leader, link: LinkKind::Quorum });
     }
 
     /// When a learner has something to do.

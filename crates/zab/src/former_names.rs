@@ -10,6 +10,8 @@ pub use crate::EpochPhase as Step;
 pub use crate::LeaveReason as Leaving;
 #[deprecated = "renamed to `ReconfigInfo`"]
 pub use crate::ReconfigInfo as Beside;
+#[deprecated = "renamed to `ReconfigSetup`"]
+pub use crate::ReconfigSetup as Reconfiguration;
 #[deprecated = "renamed to `StepDownReason`"]
 pub use crate::StepDownReason as Downfall;
 #[deprecated = "renamed to `SyncMode`"]

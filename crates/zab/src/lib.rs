@@ -143,8 +143,8 @@ mod watch;
 
 pub use config::{Config, Recovered};
 pub use decision::Decision;
-pub use former_names::{Believed, Beside, Dismissal, Downfall, Leaving, Step, Sync};
-pub use memberships::{Membership, ReconfigInfo, Reconfiguration};
+pub use former_names::{Believed, Beside, Dismissal, Downfall, Leaving, Reconfiguration, Step, Sync};
+pub use memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
@@ -155,10 +155,10 @@ pub use vote::Vote;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use apply::PendingFetch;
+use apply::PendingReadForApply;
 use broadcast::packet_to;
 use consensus::{
-    Chance, Consensus, DropReason, Dropped, Input, Instant, Link, NodeId, Output, Position, Promise, Reader, SideMessage,
+    Chance, Consensus, DropReason, Dropped, Input, Instant, LinkKind, NodeId, Output, Position, Promise, Reader, SideMessage,
     SmallMap, SmallSet, Ticket,
 };
 use core::mem;
@@ -172,7 +172,7 @@ use rejection::RejoinBackoff;
 use role::{EarlyLearner, RoleState};
 use sync::PendingLogRead;
 
-type Outputs = Output<Message, Decision>;
+type ZabOutput = Output<Message, Decision>;
 
 /// Epochs are the high halves of zxids, which Java's servers compare as signed numbers.
 const EPOCH_MAX: u64 = i32::MAX as u64;
@@ -236,7 +236,7 @@ pub struct Zab {
     /// The last entry that the state machine was handed and has not confirmed.
     applying: Option<Position>,
     /// What is being read of the log for the machine.
-    reading: Option<PendingFetch>,
+    reading: Option<PendingReadForApply>,
     /// Counts the connections of learners, so that what was asked for one is not given to the next.
     connections: u64,
     /// What is asked of the log for peers.
@@ -253,9 +253,9 @@ pub struct Zab {
     /// Epoch and role as they were last shown.
     shown: (u64, consensus::Role),
     /// What this step says to peers.
-    outbox: Vec<Outputs>,
+    outbox: Vec<ZabOutput>,
     /// What this step asks for.
-    out: Vec<Outputs>,
+    out: Vec<ZabOutput>,
 }
 
 impl Zab {
@@ -331,7 +331,7 @@ impl Consensus for Zab {
     type Message = Message;
     type Decision = Decision;
 
-    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<Outputs>) {
+    fn step(&mut self, now: Instant, input: Input<Message>, out: &mut Vec<ZabOutput>) {
         mem::swap(&mut self.out, out);
         self.now = self.now.max(now);
         self.notice_absence();
@@ -501,30 +501,30 @@ impl Zab {
         self.votes && (self.memberships.is_some() || matches!(self.is, RoleState::Looking(_)))
     }
 
-    fn on_connected(&mut self, peer: NodeId, link: Link) {
+    fn on_connected(&mut self, peer: NodeId, link: LinkKind) {
         match (link, &self.is) {
-            (Link::Election, _) => self.on_election_link(peer),
-            (Link::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link(),
-            (Link::Quorum, RoleState::Following(_)) if !self.may_lead_soon() && !self.is_observer_master() => {
+            (LinkKind::Election, _) => self.on_election_link(peer),
+            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link(),
+            (LinkKind::Quorum, RoleState::Following(_)) if !self.may_lead_soon() && !self.is_observer_master() => {
                 self.turn_away(peer, DropLearnerReason::DoesNotLead)
             }
-            (Link::Quorum, _) => {
+            (LinkKind::Quorum, _) => {
                 self.forget_learner(peer);
                 self.early.insert(peer, EarlyLearner { since: self.now, info: None });
             }
-            (Link::Peer, _) => {}
+            (LinkKind::Peer, _) => {}
         }
     }
 
-    fn on_disconnected(&mut self, peer: NodeId, link: Link, how: consensus::LinkLoss) {
-        if link == Link::Quorum {
+    fn on_disconnected(&mut self, peer: NodeId, link: LinkKind, how: consensus::LinkLoss) {
+        if link == LinkKind::Quorum {
             // The driver reports nothing about a closed connection, so no result will come for a snapshot that was being sent.
             self.sending.remove(&peer);
         }
         match (link, &self.is) {
-            (Link::Election, _) if how == consensus::LinkLoss::Refused => self.on_election_refused(peer),
-            (Link::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link_lost(how),
-            (Link::Quorum, _) => {
+            (LinkKind::Election, _) if how == consensus::LinkLoss::Refused => self.on_election_refused(peer),
+            (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => self.on_leader_link_lost(how),
+            (LinkKind::Quorum, _) => {
                 self.early.remove(&peer);
                 self.forget_learner(peer);
             }

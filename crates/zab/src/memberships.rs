@@ -31,7 +31,7 @@ pub struct Membership {
 
 /// Lets the log change the list of servers ([`Config::reconfiguration`](crate::Config)).
 #[derive(Clone, Debug)]
-pub struct Reconfiguration {
+pub struct ReconfigSetup {
     /// Returns the new membership if this transaction changes it. Its `version` must be the transaction's position, and it must have a voter.
     pub read: fn(&Entry) -> Option<Membership>,
     /// The membership in force.
@@ -77,8 +77,8 @@ struct PendingReconfig {
 
 impl Memberships {
     /// What a server begins with whose log ends at `last`, and whose currentEpoch is `current`.
-    pub(crate) fn new(reconfiguration: &Reconfiguration, current: u64, last: Position, tail: &[Entry]) -> Memberships {
-        let Reconfiguration { read, present, pending } = reconfiguration.clone();
+    pub(crate) fn new(reconfiguration: &ReconfigSetup, current: u64, last: Position, tail: &[Entry]) -> Memberships {
+        let ReconfigSetup { read, present, pending } = reconfiguration.clone();
         let (heard, announced) = (ReconfigInfo::default(), Position::ZERO);
         let mut memberships =
             Memberships { read, present, pending: Vec::new(), heard, announced, others: SmallMap::new(), named: None };

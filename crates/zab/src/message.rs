@@ -3,7 +3,7 @@
 use crate::Vote;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Entry, Link, Position, SessionNote};
+use consensus::{Entry, LinkKind, Position, SessionNote};
 
 /// A message. Two servers have two links, and each kind of message has its own.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,10 +16,10 @@ pub enum Message {
 
 impl Message {
     /// The link that this message travels over.
-    pub fn link(&self) -> Link {
+    pub fn link(&self) -> LinkKind {
         match self {
-            Message::Notification(_) => Link::Election,
-            Message::Packet(_) => Link::Quorum,
+            Message::Notification(_) => LinkKind::Election,
+            Message::Packet(_) => LinkKind::Quorum,
         }
     }
 }

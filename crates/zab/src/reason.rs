@@ -238,9 +238,9 @@ impl fmt::Display for ElectionEndReason {
 impl fmt::Display for SyncMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SyncMode::Diff { upto } => write!(f, "DIFF up to {}", Zxid(*upto)),
-            SyncMode::Truncate { to } => write!(f, "TRUNC to {}", Zxid(*to)),
-            SyncMode::Snapshot { position } => write!(f, "SNAP at {}", Zxid(*position)),
+            SyncMode::Diff { upto } => write!(f, "DIFF up to {}", ZxidDisplay(*upto)),
+            SyncMode::Truncate { to } => write!(f, "TRUNC to {}", ZxidDisplay(*to)),
+            SyncMode::Snapshot { position } => write!(f, "SNAP at {}", ZxidDisplay(*position)),
         }
     }
 }
@@ -276,17 +276,17 @@ impl fmt::Display for StepDownReason {
                 write!(f, "{voter} looks for another leader, and only {connected} of {of} are connected")
             }
             StepDownReason::FollowerAhead { follower: NodeId(follower), theirs, mine } => {
-                write!(f, "{follower} has fresher data, epoch {} zxid {}", theirs.0, Zxid(theirs.1))?;
-                write!(f, ", mine: epoch {} zxid {}", mine.0, Zxid(mine.1))
+                write!(f, "{follower} has fresher data, epoch {} zxid {}", theirs.0, ZxidDisplay(theirs.1))?;
+                write!(f, ", mine: epoch {} zxid {}", mine.0, ZxidDisplay(mine.1))
             }
             StepDownReason::PromisedElsewhere { peer: NodeId(peer), accepted } => {
                 write!(f, "{peer} has accepted epoch {accepted} and can only follow in a later one")
             }
             StepDownReason::DiskStuck { lasted } => write!(f, "its log write has been open for {}", ShownDuration(*lasted)),
-            StepDownReason::EpochFull { last } => write!(f, "the zxids of its epoch are used up at {}", Zxid(*last)),
+            StepDownReason::EpochFull { last } => write!(f, "the zxids of its epoch are used up at {}", ZxidDisplay(*last)),
             StepDownReason::Replaced { by: NodeId(by) } => write!(f, "the servers have changed, and {by} leads from now on"),
             StepDownReason::OldList { peer: NodeId(peer), version } => {
-                write!(f, "{peer} goes by a later list of servers, of {}", Zxid(*version))
+                write!(f, "{peer} goes by a later list of servers, of {}", ZxidDisplay(*version))
             }
             StepDownReason::HandsOver { to: Some(NodeId(to)) } => write!(f, "hands over, and votes for {to}"),
             StepDownReason::HandsOver { to: None } => f.write_str("hands over"),
@@ -310,15 +310,17 @@ impl fmt::Display for DropLearnerReason {
             DropLearnerReason::DoesNotLead => f.write_str("does not lead"),
             DropLearnerReason::CameTooEarly { waited } => write!(f, "did not come to lead within {}", ShownDuration(*waited)),
             DropLearnerReason::Ahead { theirs } => {
-                write!(f, "it has fresher data, epoch {} zxid {}, and cannot lead", theirs.0, Zxid(theirs.1))
+                write!(f, "it has fresher data, epoch {} zxid {}, and cannot lead", theirs.0, ZxidDisplay(theirs.1))
             }
-            DropLearnerReason::LaterList { version } => write!(f, "it goes by a later list of servers, of {}", Zxid(*version)),
+            DropLearnerReason::LaterList { version } => {
+                write!(f, "it goes by a later list of servers, of {}", ZxidDisplay(*version))
+            }
             DropLearnerReason::Silence { lasted } => write!(f, "heard nothing for {}", ShownDuration(*lasted)),
             DropLearnerReason::NoAck { oldest, lasted } => {
-                write!(f, "it has not acknowledged {} for {}", Zxid(*oldest), ShownDuration(*lasted))
+                write!(f, "it has not acknowledged {} for {}", ZxidDisplay(*oldest), ShownDuration(*lasted))
             }
             DropLearnerReason::Lags { bytes } => write!(f, "it has left {bytes} bytes unconfirmed"),
-            DropLearnerReason::LogTooShort { after } => write!(f, "the log no longer holds what follows {}", Zxid(*after)),
+            DropLearnerReason::LogTooShort { after } => write!(f, "the log no longer holds what follows {}", ZxidDisplay(*after)),
             DropLearnerReason::SnapshotLost => f.write_str("the snapshot did not get there"),
             DropLearnerReason::Nonsense { what } => f.write_str(what),
         }
@@ -326,9 +328,9 @@ impl fmt::Display for DropLearnerReason {
 }
 
 /// Displays a position as a zxid.
-pub(crate) struct Zxid(pub(crate) Position);
+pub(crate) struct ZxidDisplay(pub(crate) Position);
 
-impl fmt::Display for Zxid {
+impl fmt::Display for ZxidDisplay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:#x}", (self.0.epoch << 32) | (self.0.index & 0xffff_ffff))
     }

@@ -14,7 +14,7 @@ use crate::election::Looking;
 use crate::follow::Following;
 use crate::lead::Leading;
 use crate::{Decision, DropLearnerReason, LeaveReason, Packet, State, StepDownReason, Vote, Zab};
-use consensus::{DropReason, Dropped, Instant, Link, LinkLoss, NodeId, Output, Role};
+use consensus::{DropReason, Dropped, Instant, LinkKind, LinkLoss, NodeId, Output, Role};
 
 /// The role of a server, with its state.
 #[derive(Clone, Debug)]
@@ -157,7 +157,7 @@ impl Zab {
     }
 
     pub(crate) fn disconnect(&mut self, peer: NodeId) {
-        self.outbox.push(Output::Disconnect { peer, link: Link::Quorum, why: LinkLoss::Lost });
+        self.outbox.push(Output::Disconnect { peer, link: LinkKind::Quorum, why: LinkLoss::Lost });
     }
 
     /// Shows role and epoch if they changed.

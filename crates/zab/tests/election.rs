@@ -2,7 +2,7 @@
 
 use crate::support::single::Single;
 use crate::support::{Durable, World, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Hierarchy, Input, Link, LinkLoss, NodeId, Output};
+use consensus::{Configuration, Consensus as _, Hierarchy, Input, LinkKind, LinkLoss, NodeId, Output};
 use std::collections::BTreeMap;
 use zab::{Config, Decision, Notification, State, Vote};
 
@@ -143,16 +143,16 @@ fn a_quorum_is_believed_after_a_wait_in_which_a_better_vote_may_come() {
 
 #[test]
 fn the_wait_ends_early_once_nobody_is_left_who_could_vote_better() {
-    let refused = |peer| Input::Disconnected { peer: id(peer), link: Link::Election, how: LinkLoss::Refused };
+    let refused = |peer| Input::Disconnected { peer: id(peer), link: LinkKind::Election, how: LinkLoss::Refused };
     let mut single = one_of_five(3);
     for voter in [1, 2] {
         single.notify(voter, State::Looking, vote(3, 1, SAME), 1);
     }
     single.step(refused(4));
-    single.step(Input::Disconnected { peer: id(5), link: Link::Election, how: LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: id(5), link: LinkKind::Election, how: LinkLoss::Lost });
     assert_eq!(single.zab.state(), State::Looking, "5 may live");
     // One whose port was refused has come up since.
-    single.step(Input::Connected { peer: id(4), link: Link::Election, incarnation: 0 });
+    single.step(Input::Connected { peer: id(4), link: LinkKind::Election, incarnation: 0 });
     single.step(refused(5));
     assert_eq!(single.zab.state(), State::Looking, "4 lives");
     single.step(refused(4));

@@ -4,7 +4,7 @@ use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Fetch, Input, Link, NodeId, Output, Position, ReadId, Reader, SessionNote, SideMessage,
+    Configuration, Consensus as _, Fetch, Input, LinkKind, NodeId, Output, Position, ReadId, Reader, SessionNote, SideMessage,
 };
 use zab::{Config, Decision, Packet, State, StepDownReason, Vote};
 
@@ -157,7 +157,7 @@ fn a_copy_does_not_say_by_which_list_a_follower_goes() {
     single.notify(2, State::Looking, Vote { leader: 2, ..single.zab.vote() }, single.zab.round());
     assert_eq!(lead_on(&mut single), State::Leading);
     // If 2 itself was restarted with that list, its link has ended: now 2, 4 and 5 may have a leader of their own.
-    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     single.link(2);
     single.hear(2, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
     single.hear(2, Packet::AckEpoch { current: None, last: Some(at(4, 2)) });
@@ -289,7 +289,7 @@ fn what_was_acknowledged_over_a_link_that_broke_does_not_count() {
     let mut single = established();
     single.propose(&["x"]);
     single.hear(2, Packet::Ack { position: at(5, 1) });
-    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     single.sync();
     assert_eq!(single.zab.committed(), at(4, 2));
     single.link(2);
@@ -309,7 +309,7 @@ fn a_snapshot_whose_link_broke_is_sent_again() {
         single.hear(1, Packet::AckEpoch { current: Some(2), last: None });
         let sent = single.out.extract_if(.., |out| matches!(out, Output::SendSnapshot { .. })).count();
         assert_eq!(sent, 1);
-        single.step(Input::Disconnected { peer: id(1), link: Link::Quorum, how: consensus::LinkLoss::Lost });
+        single.step(Input::Disconnected { peer: id(1), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     }
 }
 
@@ -490,7 +490,7 @@ fn a_leader_that_hands_over_votes_for_its_heir() {
     assert_eq!(single.zab.leader(), Some(id(2)));
     // Only once: if that comes to nothing, it stands again.
     single.link(2);
-    single.step(Input::Disconnected { peer: id(2), link: Link::Quorum, how: consensus::LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
     single.wait(millis(2_000));
     assert_eq!(single.notifications(1).last().expect("it looks").vote.leader, 3);
 }

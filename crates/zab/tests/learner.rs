@@ -2,7 +2,9 @@
 
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, millis};
-use consensus::{Consensus as _, DropReason, Dropped, Input, Link, LinkLoss, Output, Promise, ReadId, SessionNote, SideMessage};
+use consensus::{
+    Consensus as _, DropReason, Dropped, Input, LinkKind, LinkLoss, Output, Promise, ReadId, SessionNote, SideMessage,
+};
 use zab::{Message, Notification, Packet, State};
 
 fn disk() -> Durable {
@@ -137,7 +139,7 @@ fn what_is_applied_cannot_be_cut_so_a_snapshot_is_asked_for() {
     assert_eq!(single.zab.leader(), Some(crate::support::id(3)), "it stays with its leader");
     single.out.clear();
     single.wait(millis(100));
-    assert!(single.out.contains(&Output::Connect { peer: crate::support::id(3), link: Link::Quorum }));
+    assert!(single.out.contains(&Output::Connect { peer: crate::support::id(3), link: LinkKind::Quorum }));
     single.link(3);
     single.packets(3);
     single.hear(3, Packet::LeaderInfo { epoch: 5 });
@@ -270,7 +272,7 @@ fn a_learner_leaves_a_silent_leader_after_sync_limit_and_a_dead_one_at_once() {
     assert!(single.decisions().contains(&"left 3: heard nothing for 10.0 s".to_owned()));
 
     single.follow(2);
-    single.step(Input::Disconnected { peer: crate::support::id(2), link: Link::Quorum, how: LinkLoss::Refused });
+    single.step(Input::Disconnected { peer: crate::support::id(2), link: LinkKind::Quorum, how: LinkLoss::Refused });
     assert_eq!(single.zab.state(), State::Looking);
     assert!(single.decisions().contains(&"left 2: no process listens there any more".to_owned()));
 }
@@ -279,7 +281,7 @@ fn a_learner_leaves_a_silent_leader_after_sync_limit_and_a_dead_one_at_once() {
 fn a_leader_that_does_not_listen_yet_is_tried_five_times() {
     let mut single = Single::new(1, 3, 0, &disk(), 9);
     single.follow(3);
-    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
     let vote = single.zab.vote();
     let round = single.zab.round();
     assert_eq!(single.zab.state(), State::Looking, "a link that stood is left at once");
@@ -290,7 +292,7 @@ fn a_leader_that_does_not_listen_yet_is_tried_five_times() {
     for attempt in 1..=5 {
         assert_eq!(single.zab.leader(), Some(crate::support::id(3)), "attempt {attempt}");
         single.out.clear();
-        single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Refused });
+        single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Refused });
         single.wait(millis(100));
     }
     assert_eq!(single.zab.state(), State::Looking);
@@ -348,7 +350,7 @@ fn a_read_waits_for_its_sync_and_for_what_came_before_it() {
     single.apply();
     assert!(single.out.contains(&ready));
     single.step(Input::Read { id: ReadId(3) });
-    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
     assert!(single.out.contains(&Output::Drop { what: Dropped::Read(ReadId(3)), reason: DropReason::LeaderChanged }));
 }
 
@@ -365,7 +367,7 @@ fn answer(single: &mut Single) {
 #[test]
 fn a_leader_that_turns_it_away_is_asked_again_once_a_second_and_no_election_waits_for_that() {
     let mut single = Single::new(1, 3, 0, &disk(), 9);
-    let connect = Output::Connect { peer: crate::support::id(3), link: Link::Quorum };
+    let connect = Output::Connect { peer: crate::support::id(3), link: LinkKind::Quorum };
     let (mut attempts, begin) = (Vec::new(), single.now);
     while single.now.since(begin) < millis(10_000) {
         answer(&mut single);
@@ -373,7 +375,7 @@ fn a_leader_that_turns_it_away_is_asked_again_once_a_second_and_no_election_wait
             single.out.clear();
             attempts.push(single.now.since(begin).as_millis());
             single.link(3);
-            single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Quorum, how: LinkLoss::Lost });
+            single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
         } else {
             single.wait(millis(1));
         }
@@ -384,7 +386,7 @@ fn a_leader_that_turns_it_away_is_asked_again_once_a_second_and_no_election_wait
 
     // 3 is dead: 2 looks for a leader, too, and the two agree at once.
     single.out.clear();
-    single.step(Input::Disconnected { peer: crate::support::id(3), link: Link::Election, how: LinkLoss::Refused });
+    single.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Election, how: LinkLoss::Refused });
     let (vote, round) = (zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 }, single.zab.round() + 1);
     single.notify(2, State::Looking, vote, round);
     assert_eq!(single.zab.leader(), Some(crate::support::id(2)), "{:?}", single.decisions());

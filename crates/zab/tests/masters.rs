@@ -3,7 +3,7 @@
 use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Input, Link, LinkLoss, Output, Position, ReadId, SessionNote, SideMessage};
+use consensus::{Configuration, Consensus as _, Input, LinkKind, LinkLoss, Output, Position, ReadId, SessionNote, SideMessage};
 use zab::{Config, Message, ObserverConfig, Packet, State, Vote};
 
 const LEADER: u64 = 3;
@@ -180,7 +180,7 @@ fn observers_that_are_slow_or_silent_are_let_go_and_all_when_the_leader_is_lost(
 
     let mut single = follower(|_, _| {});
     serve(&mut single, 4);
-    single.step(Input::Disconnected { peer: id(LEADER), link: Link::Quorum, how: LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: id(LEADER), link: LinkKind::Quorum, how: LinkLoss::Lost });
     assert!(single.disconnected(4) && !single.zab.is_observer_master());
 }
 
@@ -216,7 +216,7 @@ fn try_in_vain(single: &mut Single) -> u64 {
     let peer = join(single).expect("it connects");
     assert_eq!(single.zab.observer_master(), (peer != LEADER).then_some(id(peer)));
     single.link(peer);
-    single.step(Input::Disconnected { peer: id(peer), link: Link::Quorum, how: LinkLoss::Lost });
+    single.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
     peer
 }
 
@@ -243,7 +243,7 @@ fn an_observer_waits_before_it_connects_to_the_leader_if_it_is_told_to() {
     let delay = single.zab.deadline().since(single.now);
     assert!(delay < millis(60_000));
     single.wait(delay);
-    assert!(single.out.contains(&Output::Connect { peer: id(LEADER), link: Link::Quorum }));
+    assert!(single.out.contains(&Output::Connect { peer: id(LEADER), link: LinkKind::Quorum }));
 }
 
 #[test]

@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position,
-    Promise, ReadId, SessionNote, SideMessage, Snapshot,
+    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
+    Position, Promise, ReadId, SessionNote, SideMessage, Snapshot,
 };
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -244,12 +244,12 @@ impl Server {
             }
             22..=25 => {
                 let peer = self.familiar();
-                let link = if self.chance.one_in(2, 3) { Link::Quorum } else { Link::Election };
+                let link = if self.chance.one_in(2, 3) { LinkKind::Quorum } else { LinkKind::Election };
                 self.step(Input::Connected { peer, link, incarnation: 0 });
             }
             26..=27 => {
                 let peer = self.familiar();
-                let link = if self.chance.one_in(1, 2) { Link::Quorum } else { Link::Election };
+                let link = if self.chance.one_in(1, 2) { LinkKind::Quorum } else { LinkKind::Election };
                 let how = if self.chance.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 self.step(Input::Disconnected { peer, link, how });
             }
@@ -358,7 +358,7 @@ impl Server {
             }
             State::Following | State::Observing => {
                 let leader = self.zab.leader().expect("it follows");
-                self.step(Input::Connected { peer: leader, link: Link::Quorum, incarnation: 0 });
+                self.step(Input::Connected { peer: leader, link: LinkKind::Quorum, incarnation: 0 });
                 let epoch = epoch + 1;
                 let last = self.zab.last();
                 let packets = [

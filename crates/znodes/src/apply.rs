@@ -9,7 +9,9 @@ use crate::nodes::{Node, NodeSlot};
 use crate::owner::EphemeralOwner;
 use crate::path;
 use crate::quota::{self, QuotaValues};
-use crate::{Acl, Change, ErrorCode, Event, Header, Kind, MultiOpResult, NodeEventKind, OpResponse, Response, Stat, Tree, Txn};
+use crate::{
+    Acl, Change, ErrorCode, Event, Header, MultiOpResult, NodeEventKind, OpResponse, Response, Stat, Tree, Txn, TxnOpCode,
+};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,7 +34,7 @@ impl Tree {
         }
     }
 
-    fn apply_change(&mut self, header: &Header, kind: Kind, change: Change, events: &mut Vec<Event>) -> Response {
+    fn apply_change(&mut self, header: &Header, kind: TxnOpCode, change: Change, events: &mut Vec<Event>) -> Response {
         match change {
             Change::CreateSession { timeout } => {
                 self.sessions.insert(header.session, timeout);
@@ -49,7 +51,7 @@ impl Tree {
             }
             Change::Delete { path } => self.delete(header, &path, events).map(|()| OpResponse::Deleted),
             // The client that changed the list of servers gets the new list.
-            Change::SetData { path, data, version } if kind == Kind::RECONFIG => {
+            Change::SetData { path, data, version } if kind == TxnOpCode::RECONFIG => {
                 let stat = self.set_data(header, &path, data.clone(), version, events)?;
                 Ok(OpResponse::Data { data, stat })
             }
@@ -63,11 +65,11 @@ impl Tree {
         }
     }
 
-    fn apply_multi(&mut self, header: &Header, changes: Vec<(Kind, Change)>, events: &mut Vec<Event>) -> Response {
+    fn apply_multi(&mut self, header: &Header, changes: Vec<(TxnOpCode, Change)>, events: &mut Vec<Event>) -> Response {
         let code = |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
         if let Some(failed) = changes.iter().position(|(_, change)| code(change).is_some()) {
             // One failed: none was done, whatever the log says of those before it.
-            let outcome = |(at, (_, change)): (usize, &(Kind, Change))| MultiOpResult::Failed {
+            let outcome = |(at, (_, change)): (usize, &(TxnOpCode, Change))| MultiOpResult::Failed {
                 code: code(change).unwrap_or(if at < failed { 0 } else { ErrorCode::RuntimeInconsistency.number() }),
             };
             let answers: Vec<MultiOpResult> = changes.iter().enumerate().map(outcome).collect();
@@ -257,10 +259,10 @@ impl Tree {
 
 /// The number by which the result of one operation of a multi is known: whatever creates with a Stat says `create2`, whatever deletes
 /// says `delete` (Java: `OpResult`).
-fn result_kind(kind: Kind) -> i32 {
+fn result_kind(kind: TxnOpCode) -> i32 {
     match kind {
-        Kind::CREATE2 | Kind::CREATE_CONTAINER | Kind::CREATE_TTL => Kind::CREATE2.0,
-        Kind::DELETE | Kind::DELETE_CONTAINER => Kind::DELETE.0,
+        TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => TxnOpCode::CREATE2.0,
+        TxnOpCode::DELETE | TxnOpCode::DELETE_CONTAINER => TxnOpCode::DELETE.0,
         other => other.0,
     }
 }

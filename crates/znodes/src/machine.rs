@@ -5,14 +5,14 @@ use crate::owner::may_be_a_mark;
 use crate::pending::PendingChanges;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
-use crate::tree::LeaderState;
-use crate::{Event, Op, Query, Request, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn};
+use crate::tree::LeaderExpiryState;
+use crate::{ClientWriteRequest, Event, Query, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn, WriteOp};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, NodeId, Position, Restore, RestoreError, SessionNote, StateMachine, WallTime};
 
 impl StateMachine for Tree {
-    type Request = Request;
+    type Request = ClientWriteRequest;
     type Command = Txn;
     type Query = Query;
     type Response = Response;
@@ -23,7 +23,7 @@ impl StateMachine for Tree {
         (self.now, self.wall) = (now, millis(wall));
     }
 
-    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Request) -> Txn {
+    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: ClientWriteRequest) -> Txn {
         self.wall = millis(wall);
         self.prepare_txn(next, from, request)
     }
@@ -71,7 +71,7 @@ impl StateMachine for Tree {
         for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_a_mark(*id)) {
             tracker.track(now, id, 0);
         }
-        self.leading = Some(LeaderState {
+        self.leading = Some(LeaderExpiryState {
             tracker,
             sweep: ContainerSweep::new(now, &self.settings),
             ended: EndedSessions::default(),
@@ -105,13 +105,13 @@ impl StateMachine for Tree {
         leading.tracker.deadline().min(leading.sweep.deadline())
     }
 
-    fn due(&mut self, now: Instant) -> Vec<Request> {
+    fn due(&mut self, now: Instant) -> Vec<ClientWriteRequest> {
         self.now = now;
         let Some(mut leading) = self.leading.take() else { return Vec::new() };
         let expired = leading.tracker.expire(now);
         leading.expired = expired.iter().map(|id| (*id, self.sessions.get(id).copied().unwrap_or(0))).collect();
-        let mut due: Vec<(i64, Op)> = expired.into_iter().map(|session| (session, Op::CloseSession)).collect();
-        due.extend(leading.sweep.due(now, self).into_iter().map(|path| (0, Op::DeleteContainer { path })));
+        let mut due: Vec<(i64, WriteOp)> = expired.into_iter().map(|session| (session, WriteOp::CloseSession)).collect();
+        due.extend(leading.sweep.due(now, self).into_iter().map(|path| (0, WriteOp::DeleteContainer { path })));
         self.leading = Some(leading);
         due.into_iter().map(|(session, op)| self.own_request(session, op)).collect()
     }
@@ -145,13 +145,13 @@ impl Tree {
     }
 
     /// A request of the leader's own. Its number is one that no client gives its requests, so that none is taken for another.
-    fn own_request(&mut self, session: i64, op: Op) -> Request {
+    fn own_request(&mut self, session: i64, op: WriteOp) -> ClientWriteRequest {
         self.own_requests = self.own_requests.wrapping_add(1);
-        Request { session, cxid: i32::MIN | (self.own_requests & i32::MAX), ids: Vec::new(), op }
+        ClientWriteRequest { session, cxid: i32::MIN | (self.own_requests & i32::MAX), ids: Vec::new(), op }
     }
 
     /// What a leader keeps: begun now if nobody said that this member leads.
-    pub(crate) fn leading(&mut self) -> &mut LeaderState {
+    pub(crate) fn leading(&mut self) -> &mut LeaderExpiryState {
         if self.leading.is_none() {
             self.lead(self.now);
         }

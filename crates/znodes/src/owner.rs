@@ -7,7 +7,7 @@
 //!   anything else          the session whose ephemeral node it is
 //! ```
 
-use crate::Kind;
+use crate::TxnOpCode;
 use core::ops::RangeInclusive;
 
 /// What marks a container.
@@ -54,10 +54,10 @@ impl EphemeralOwner {
     }
 
     /// The field of a node that a transaction of this kind creates (Java: `DataTree.processTxn`).
-    pub(crate) fn field(kind: Kind, session: i64, ephemeral: bool, ttl: Option<i64>) -> i64 {
+    pub(crate) fn field(kind: TxnOpCode, session: i64, ephemeral: bool, ttl: Option<i64>) -> i64 {
         match kind {
-            Kind::CREATE_CONTAINER => CONTAINER,
-            Kind::CREATE_TTL => EXTENDED as i64 | (ttl.unwrap_or(0) & TTL_MAX),
+            TxnOpCode::CREATE_CONTAINER => CONTAINER,
+            TxnOpCode::CREATE_TTL => EXTENDED as i64 | (ttl.unwrap_or(0) & TTL_MAX),
             _ if ephemeral => session,
             _ => 0,
         }
@@ -71,11 +71,11 @@ mod tests {
     #[test]
     fn fields_say_what_they_were_made_of() {
         let of = |kind, ephemeral, ttl| EphemeralOwner::of(EphemeralOwner::field(kind, 7, ephemeral, ttl), true);
-        assert_eq!(of(Kind::CREATE, false, None), EphemeralOwner::Nobody);
-        assert_eq!(of(Kind::CREATE2, true, None), EphemeralOwner::Session(7));
-        assert_eq!(of(Kind::CREATE_CONTAINER, false, None), EphemeralOwner::Container);
-        assert_eq!(of(Kind::CREATE_TTL, false, Some(1_000)), EphemeralOwner::Ttl(1_000));
-        assert_eq!(EphemeralOwner::field(Kind::CREATE_TTL, 7, false, Some(1)) as u64, 0xff00_0000_0000_0001);
+        assert_eq!(of(TxnOpCode::CREATE, false, None), EphemeralOwner::Nobody);
+        assert_eq!(of(TxnOpCode::CREATE2, true, None), EphemeralOwner::Session(7));
+        assert_eq!(of(TxnOpCode::CREATE_CONTAINER, false, None), EphemeralOwner::Container);
+        assert_eq!(of(TxnOpCode::CREATE_TTL, false, Some(1_000)), EphemeralOwner::Ttl(1_000));
+        assert_eq!(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(1)) as u64, 0xff00_0000_0000_0001);
         assert_eq!(
             EphemeralOwner::of(0xff00_0000_0000_0001_u64 as i64, false),
             EphemeralOwner::Session(0xff00_0000_0000_0001_u64 as i64)
@@ -85,9 +85,10 @@ mod tests {
     #[test]
     fn marks_are_told_from_sessions() {
         let year = 365 * 86_400_000;
-        assert!(may_be_a_mark(EphemeralOwner::field(Kind::CREATE_TTL, 7, false, Some(year))));
+        assert!(may_be_a_mark(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(year))));
         assert!(
-            may_be_a_mark(EphemeralOwner::field(Kind::CREATE_TTL, 7, false, Some(TTL_MAX))) && may_be_a_mark(i64::MIN | year)
+            may_be_a_mark(EphemeralOwner::field(TxnOpCode::CREATE_TTL, 7, false, Some(TTL_MAX)))
+                && may_be_a_mark(i64::MIN | year)
         );
         // Of the servers 1, 128 and 255, each on a machine that has been up for a day.
         for session in [0x0100_0526_5c00_0000, 0x8000_0526_5c00_0000, 0xff00_0526_5c00_0000_u64] {

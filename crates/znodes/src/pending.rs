@@ -27,7 +27,7 @@ pub(crate) struct PendingNode {
 /// Changes that are prepared but not applied yet.
 #[derive(Debug)]
 pub(crate) struct PendingChanges {
-    records: HashMap<Arc<str>, PendingRecord, FixedState>,
+    records: HashMap<Arc<str>, LatestPendingChange, FixedState>,
     /// Which of these will have this in their owner's field: a session that ends must not look at all the others' nodes.
     owned: BTreeMap<i64, PathSet>,
     /// Which paths each transaction changes, in order.
@@ -39,7 +39,7 @@ pub(crate) struct PendingChanges {
 }
 
 #[derive(Clone, Debug)]
-struct PendingRecord {
+struct LatestPendingChange {
     position: Position,
     /// `None`: it will be deleted.
     state: Option<Box<PendingNode>>,
@@ -49,7 +49,7 @@ struct PendingRecord {
 struct UndoRecord {
     order: usize,
     ahead: Option<(Position, u64)>,
-    records: Vec<(Arc<str>, Option<PendingRecord>)>,
+    records: Vec<(Arc<str>, Option<LatestPendingChange>)>,
 }
 
 impl PendingChanges {
@@ -84,7 +84,7 @@ impl PendingChanges {
         }
         self.ahead = Some((position, digest));
         self.order.push_back((position, path.clone()));
-        let earlier = self.put(path.clone(), Some(PendingRecord { position, state: after.map(Box::new) }));
+        let earlier = self.put(path.clone(), Some(LatestPendingChange { position, state: after.map(Box::new) }));
         if let Some(undo) = &mut self.undo {
             undo.records.push((path, earlier));
         }
@@ -144,13 +144,13 @@ impl PendingChanges {
         (self.ahead, self.undo) = (None, None);
     }
 
-    fn put(&mut self, path: Arc<str>, record: Option<PendingRecord>) -> Option<PendingRecord> {
-        let owner = record.as_ref().and_then(PendingRecord::owner);
+    fn put(&mut self, path: Arc<str>, record: Option<LatestPendingChange>) -> Option<LatestPendingChange> {
+        let owner = record.as_ref().and_then(LatestPendingChange::owner);
         let earlier = match record {
             Some(record) => self.records.insert(path.clone(), record),
             None => self.records.remove(&path),
         };
-        if let Some(before) = earlier.as_ref().and_then(PendingRecord::owner)
+        if let Some(before) = earlier.as_ref().and_then(LatestPendingChange::owner)
             && let Some(paths) = self.owned.get_mut(&before)
         {
             paths.remove(&path);
@@ -165,7 +165,7 @@ impl PendingChanges {
     }
 }
 
-impl PendingRecord {
+impl LatestPendingChange {
     fn owner(&self) -> Option<i64> {
         self.state.as_ref().map(|node| node.numbers.owner).filter(|&owner| owner != 0)
     }

@@ -10,7 +10,10 @@ use crate::paths::{self, PathSet};
 use crate::pending::PendingNode;
 use crate::quota::{self, QuotaValues};
 use crate::sizes::{ENVELOPE, PART};
-use crate::{Acl, Change, CreateMode, ErrorCode, Header, Id, Kind, Op, Permissions, Reconfig, Request, Tree, TreeDigest, Txn};
+use crate::{
+    Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig, Tree, TreeDigest, Txn, TxnOpCode,
+    WriteOp,
+};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -31,45 +34,45 @@ struct RequestContext {
     time: i64,
 }
 
-type PreparedTxn = Result<(Kind, Change), ErrorCode>;
+type PreparedTxn = Result<(TxnOpCode, Change), ErrorCode>;
 
 impl Tree {
-    pub(crate) fn prepare_txn(&mut self, position: Position, from: NodeId, request: Request) -> Txn {
-        let Request { session, cxid, ids, op } = request;
+    pub(crate) fn prepare_txn(&mut self, position: Position, from: NodeId, request: ClientWriteRequest) -> Txn {
+        let ClientWriteRequest { session, cxid, ids, op } = request;
         let asking = RequestContext { session, ids, from, position, zxid: position.zxid() as i64, time: self.wall };
         let prepared = match op {
-            Op::Multi(ops) => self.prepare_multi(&asking, ops),
+            WriteOp::Multi(ops) => self.prepare_multi(&asking, ops),
             // Java has no such transaction outside a multi: its followers could not read the log.
-            Op::Check { .. } => Err(ErrorCode::Unimplemented),
+            WriteOp::Check { .. } => Err(ErrorCode::Unimplemented),
             op => self.prepare_op(&asking, op),
         };
         // What is refused still takes its place in the log; it says nothing of the digest.
         let (kind, change, digest) = match prepared {
             Ok((kind, change)) => (kind, change, self.settings.digest.then(|| self.digest_ahead())),
-            Err(code) => (Kind::ERROR, Change::Error { code: code.number() }, None),
+            Err(code) => (TxnOpCode::ERROR, Change::Error { code: code.number() }, None),
         };
         let header = Header { session, cxid, position, time: asking.time, kind };
         Txn { header, change, digest: digest.map(|value| TreeDigest { version: TreeDigest::VERSION, value }) }
     }
 
-    fn prepare_op(&mut self, asking: &RequestContext, op: Op) -> PreparedTxn {
+    fn prepare_op(&mut self, asking: &RequestContext, op: WriteOp) -> PreparedTxn {
         match op {
-            Op::CreateSession { timeout } => self.prepare_create_session(asking, timeout),
-            Op::CloseSession => Ok(self.prepare_close_session(asking)),
-            Op::Create { path, data, acl, mode, op } => self.prepare_create(asking, path, data, acl, mode, op),
-            Op::Delete { path, version } => self.prepare_delete(asking, path, version),
-            Op::DeleteContainer { path } => self.prepare_delete_container(asking, path),
-            Op::SetData { path, data, version } => self.prepare_set_data(asking, path, data, version),
-            Op::SetAcl { path, acl, version } => self.prepare_set_acl(asking, path, acl, version),
-            Op::Check { path, version } => self.prepare_check(asking, path, version),
-            Op::Reconfig(ask) => self.prepare_reconfig(asking, &ask),
-            Op::Multi(_) => Err(ErrorCode::MarshallingError),
-            Op::Refused { error, .. } => Err(error),
+            WriteOp::CreateSession { timeout } => self.prepare_create_session(asking, timeout),
+            WriteOp::CloseSession => Ok(self.prepare_close_session(asking)),
+            WriteOp::Create { path, data, acl, mode, op } => self.prepare_create(asking, path, data, acl, mode, op),
+            WriteOp::Delete { path, version } => self.prepare_delete(asking, path, version),
+            WriteOp::DeleteContainer { path } => self.prepare_delete_container(asking, path),
+            WriteOp::SetData { path, data, version } => self.prepare_set_data(asking, path, data, version),
+            WriteOp::SetAcl { path, acl, version } => self.prepare_set_acl(asking, path, acl, version),
+            WriteOp::Check { path, version } => self.prepare_check(asking, path, version),
+            WriteOp::Reconfig(ask) => self.prepare_reconfig(asking, &ask),
+            WriteOp::Multi(_) => Err(ErrorCode::MarshallingError),
+            WriteOp::Refused { error, .. } => Err(error),
         }
     }
 
     /// All or nothing. Like Java the transaction keeps what stood before the operation that failed, though none of it will be done.
-    fn prepare_multi(&mut self, asking: &RequestContext, ops: Vec<Op>) -> PreparedTxn {
+    fn prepare_multi(&mut self, asking: &RequestContext, ops: Vec<WriteOp>) -> PreparedTxn {
         if !ops.iter().all(may_be_in_a_multi) {
             return Err(ErrorCode::MarshallingError);
         }
@@ -82,7 +85,7 @@ impl Tree {
             let (kind, change) = prepared.unwrap_or_else(|code| {
                 self.outlook.undo();
                 failed = true;
-                (Kind::ERROR, Change::Error { code: code.number() })
+                (TxnOpCode::ERROR, Change::Error { code: code.number() })
             });
             bytes += PART + change.weight();
             if bytes > self.settings.txn_bytes_max {
@@ -93,7 +96,7 @@ impl Tree {
             changes.push((kind, change));
         }
         self.outlook.keep();
-        Ok((Kind::MULTI, Change::Multi(changes)))
+        Ok((TxnOpCode::MULTI, Change::Multi(changes)))
     }
 
     fn prepare_create_session(&mut self, asking: &RequestContext, timeout: i32) -> PreparedTxn {
@@ -101,11 +104,11 @@ impl Tree {
         let tracker = &mut self.leading().tracker;
         tracker.track(now, asking.session, timeout);
         tracker.set_owner(asking.session, asking.from)?;
-        Ok((Kind::CREATE_SESSION, Change::CreateSession { timeout }))
+        Ok((TxnOpCode::CREATE_SESSION, Change::CreateSession { timeout }))
     }
 
     /// Whose session it is does not matter: time itself may ask.
-    fn prepare_close_session(&mut self, asking: &RequestContext) -> (Kind, Change) {
+    fn prepare_close_session(&mut self, asking: &RequestContext) -> (TxnOpCode, Change) {
         let mut paths = self.ephemerals.get(&asking.session).cloned().unwrap_or_default().into_set();
         // Pending changes override the tree, even if they give a node to another session.
         paths.retain(|path| self.outlook.get(path).is_none());
@@ -128,7 +131,7 @@ impl Tree {
         self.expect_all(asking, above);
         self.leading().tracker.close(asking.session);
         let paths = paths.iter().map(|path| path.to_string()).collect();
-        (Kind::CLOSE_SESSION, Change::CloseSession { paths })
+        (TxnOpCode::CLOSE_SESSION, Change::CloseSession { paths })
     }
 
     fn prepare_create(
@@ -140,9 +143,9 @@ impl Tree {
         mode: CreateMode,
         op: i32,
     ) -> PreparedTxn {
-        let kind = match Kind(op) {
-            kind @ (Kind::CREATE2 | Kind::CREATE_CONTAINER | Kind::CREATE_TTL) => kind,
-            _ => Kind::CREATE,
+        let kind = match TxnOpCode(op) {
+            kind @ (TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL) => kind,
+            _ => TxnOpCode::CREATE,
         };
         let (sequential, ephemeral, ttl) = match mode {
             CreateMode::Persistent { sequential } => (sequential, false, None),
@@ -154,7 +157,7 @@ impl Tree {
             return Err(ErrorCode::Unimplemented);
         }
         // A time to live without createTTL, or the reverse, or one that does not fit into the owner's field.
-        if ttl.is_some() != (kind == Kind::CREATE_TTL) || ttl.is_some_and(|ttl| !(1..=TTL_MAX).contains(&ttl)) {
+        if ttl.is_some() != (kind == TxnOpCode::CREATE_TTL) || ttl.is_some_and(|ttl| !(1..=TTL_MAX).contains(&ttl)) {
             return Err(ErrorCode::BadArguments);
         }
         // Only what the whole ensemble knows can end with its nodes: a server makes such a session of a local one before it asks.
@@ -215,7 +218,7 @@ impl Tree {
             return Err(ErrorCode::NotEmpty);
         }
         self.expect_deleted(asking, node, parent);
-        Ok((Kind::DELETE, Change::Delete { path }))
+        Ok((TxnOpCode::DELETE, Change::Delete { path }))
     }
 
     /// The leader's own: nobody's permission is asked, but the node must still be what it was when it was found.
@@ -230,7 +233,7 @@ impl Tree {
             return Err(ErrorCode::BadVersion);
         }
         self.expect_deleted(asking, node, parent);
-        Ok((Kind::DELETE_CONTAINER, Change::Delete { path }))
+        Ok((TxnOpCode::DELETE_CONTAINER, Change::Delete { path }))
     }
 
     fn prepare_set_data(&mut self, asking: &RequestContext, path: String, data: Option<Bytes>, version: i32) -> PreparedTxn {
@@ -248,7 +251,7 @@ impl Tree {
         let change = Change::SetData { path, data, version };
         self.check_size(&change)?;
         self.expect(asking, Some(before), node);
-        Ok((Kind::SET_DATA, change))
+        Ok((TxnOpCode::SET_DATA, change))
     }
 
     fn prepare_set_acl(&mut self, asking: &RequestContext, path: String, acl: Vec<Acl>, version: i32) -> PreparedTxn {
@@ -264,7 +267,7 @@ impl Tree {
         let change = Change::SetAcl { path, acl, version };
         self.check_size(&change)?;
         self.expect(asking, Some(before), node);
-        Ok((Kind::SET_ACL, change))
+        Ok((TxnOpCode::SET_ACL, change))
     }
 
     /// What a reconfig asks for becomes a transaction that sets the data of `/zookeeper/config`. Its version stays -1.
@@ -291,7 +294,7 @@ impl Tree {
         self.check_size(&change)?;
         self.expect(asking, Some(before), node);
         self.prepared_reconfig = asking.position;
-        Ok((Kind::RECONFIG, change))
+        Ok((TxnOpCode::RECONFIG, change))
     }
 
     fn prepare_check(&mut self, asking: &RequestContext, path: String, version: i32) -> PreparedTxn {
@@ -300,7 +303,7 @@ impl Tree {
         let node = self.expected(&path)?;
         self.settings.permit(&node.acl, Permissions::READ, &asking.ids)?;
         let version = check_version(node.numbers.version, version)?;
-        Ok((Kind::CHECK, Change::Check { path, version }))
+        Ok((TxnOpCode::CHECK, Change::Check { path, version }))
     }
 
     fn check_session(&mut self, asking: &RequestContext) -> Result<(), ErrorCode> {
@@ -401,8 +404,15 @@ impl Tree {
 }
 
 /// What Java's `MultiOperationRecord` can hold, and what was refused when it was read.
-fn may_be_in_a_multi(op: &Op) -> bool {
-    matches!(op, Op::Create { .. } | Op::Delete { .. } | Op::SetData { .. } | Op::Check { .. } | Op::Refused { .. })
+fn may_be_in_a_multi(op: &WriteOp) -> bool {
+    matches!(
+        op,
+        WriteOp::Create { .. }
+            | WriteOp::Delete { .. }
+            | WriteOp::SetData { .. }
+            | WriteOp::Check { .. }
+            | WriteOp::Refused { .. }
+    )
 }
 
 fn check_path(path: &str) -> Result<(), ErrorCode> {

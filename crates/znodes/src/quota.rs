@@ -14,11 +14,11 @@ const STATS: &str = "zookeeper_stats";
 
 /// Which nodes have a quota (Java: `PathTrie`).
 #[derive(Default)]
-pub(crate) struct Quotas {
+pub(crate) struct PathsWithQuota {
     prefixes: BTreeSet<String>,
 }
 
-impl Quotas {
+impl PathsWithQuota {
     pub(crate) fn insert(&mut self, path: &str) {
         self.prefixes.insert(path.into());
     }
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn the_lowest_quota_counts() {
-        let mut quotas = Quotas::default();
+        let mut quotas = PathsWithQuota::default();
         quotas.insert("/a");
         quotas.insert("/a/b/c");
         assert_eq!(quotas.of("/a/b"), Some("/a"));

@@ -9,7 +9,7 @@ use consensus::Position;
 
 /// The content of `/zookeeper/config`. It describes the ensemble that serves a tree, not the one that the tree came from.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct ConfigNode {
+pub struct ConfigZnodeContent {
     text: Bytes,
     version: i64,
     time: i64,
@@ -17,9 +17,9 @@ pub struct ConfigNode {
 
 impl Tree {
     /// What `/zookeeper/config` holds here.
-    pub fn config_node(&self) -> ConfigNode {
-        let Some(node) = self.nodes.find(CONFIG).map(|slot| self.nodes.get(slot)) else { return ConfigNode::default() };
-        ConfigNode { text: node.data.clone().unwrap_or_default(), version: node.numbers.mzxid, time: node.numbers.mtime }
+    pub fn config_node(&self) -> ConfigZnodeContent {
+        let Some(node) = self.nodes.find(CONFIG).map(|slot| self.nodes.get(slot)) else { return ConfigZnodeContent::default() };
+        ConfigZnodeContent { text: node.data.clone().unwrap_or_default(), version: node.numbers.mzxid, time: node.numbers.mtime }
     }
 
     /// The highest zxid in a tree that was just read from a snapshot. Looks at every node.
@@ -31,7 +31,7 @@ impl Tree {
     }
 
     /// Makes such a tree, which may come from anywhere, stand for `position` in the history of the ensemble that `config` tells of.
-    pub fn stand_for(&mut self, position: Position, config: &ConfigNode) {
+    pub fn stand_for(&mut self, position: Position, config: &ConfigZnodeContent) {
         self.applied = position;
         // Digests of another history mean nothing here.
         self.verify = DigestCheck::default();

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// A write, as a client's server hands it to the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Request {
+pub struct ClientWriteRequest {
     /// The session that asks.
     pub session: i64,
     /// The number that the client gave its request.
@@ -15,12 +15,12 @@ pub struct Request {
     /// As whom the client is known.
     pub ids: Vec<Id>,
     /// What it wants.
-    pub op: Op,
+    pub op: WriteOp,
 }
 
 /// A write.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Op {
+pub enum WriteOp {
     /// Begin a session.
     CreateSession {
         /// After so many milliseconds without a word it expires.
@@ -81,7 +81,7 @@ pub enum Op {
     /// reconfig.
     Reconfig(Reconfig),
     /// All or nothing.
-    Multi(Vec<Op>),
+    Multi(Vec<WriteOp>),
     /// Something that cannot be done, and why: it is answered through the log like every write.
     Refused {
         /// The operation's number.

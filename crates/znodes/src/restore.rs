@@ -14,7 +14,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Position, RestoreError};
-use reader::Reader;
+use reader::SnapshotFieldReader;
 
 /// Maps the snapshot's access list numbers to this tree's keys.
 type AclNumbers = BTreeMap<i64, AclKey>;
@@ -22,7 +22,7 @@ type AclNumbers = BTreeMap<i64, AclKey>;
 impl Tree {
     /// The machine that a snapshot holds. [`consensus::StateMachine::restore`] does the same with default settings.
     pub fn restore_with(settings: Settings, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
-        let mut reader = Reader::new(chunks);
+        let mut reader = SnapshotFieldReader::new(chunks);
         let zxid = reader.i64("a zxid")?;
         let mut tree = Tree::bare(settings, StoredStat::default());
         tree.applied = Position::from_zxid(zxid as u64);
@@ -38,7 +38,7 @@ impl Tree {
         Ok(tree)
     }
 
-    fn restore_acls(&mut self, reader: &mut Reader) -> Result<AclNumbers, RestoreError> {
+    fn restore_acls(&mut self, reader: &mut SnapshotFieldReader) -> Result<AclNumbers, RestoreError> {
         let mut lists = AclNumbers::new();
         for _ in 0..reader.count("how many access lists there are")? {
             let at = reader.offset();
@@ -49,7 +49,7 @@ impl Tree {
             }
             let key = self.list_key(number);
             if lists.insert(number, key).is_some() || self.acls.restore(key, acl).is_none() {
-                return Err(Reader::error_at(at, "an access list's number that was not there before"));
+                return Err(SnapshotFieldReader::error_at(at, "an access list's number that was not there before"));
             }
         }
         Ok(lists)
@@ -63,10 +63,10 @@ impl Tree {
         }
     }
 
-    fn restore_nodes(&mut self, reader: &mut Reader, lists: &mut AclNumbers) -> Result<(), RestoreError> {
+    fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, lists: &mut AclNumbers) -> Result<(), RestoreError> {
         let at = reader.offset();
         if !reader.string("the root's path")?.is_empty() {
-            return Err(Reader::error_at(at, "the root's path, which is empty"));
+            return Err(SnapshotFieldReader::error_at(at, "the root's path, which is empty"));
         }
         let (data, acl, numbers) = self.restore_node(reader, "/", lists)?;
         self.become_root(data, acl, numbers);
@@ -78,10 +78,10 @@ impl Tree {
             }
             let parent = path::parent(&path).filter(|_| path.starts_with('/') && !path::name(&path).is_empty());
             let Some(parent) = parent.and_then(|parent| self.nodes.find(parent)) else {
-                return Err(Reader::error_at(at, &format!("a path below a node that came before, not {path:?}")));
+                return Err(SnapshotFieldReader::error_at(at, &format!("a path below a node that came before, not {path:?}")));
             };
             if self.nodes.find(&path).is_some() {
-                return Err(Reader::error_at(at, &format!("a path that did not come before, not {path:?}")));
+                return Err(SnapshotFieldReader::error_at(at, &format!("a path that did not come before, not {path:?}")));
             }
             let (data, acl, numbers) = self.restore_node(reader, &path, lists)?;
             self.horizon = self.horizon.max(numbers.czxid);
@@ -91,7 +91,7 @@ impl Tree {
 
     fn restore_node(
         &mut self,
-        reader: &mut Reader,
+        reader: &mut SnapshotFieldReader,
         path: &str,
         lists: &mut AclNumbers,
     ) -> Result<(Option<Vec<u8>>, AclKey, StoredStat), RestoreError> {
@@ -139,7 +139,7 @@ impl Tree {
         }
     }
 
-    fn restore_digest(&mut self, reader: &mut Reader) -> Result<(), RestoreError> {
+    fn restore_digest(&mut self, reader: &mut SnapshotFieldReader) -> Result<(), RestoreError> {
         if reader.is_at_end() {
             return Ok(());
         }
@@ -162,14 +162,14 @@ impl Tree {
     }
 }
 
-fn read_acl(reader: &mut Reader) -> Result<Acl, RestoreError> {
+fn read_acl(reader: &mut SnapshotFieldReader) -> Result<Acl, RestoreError> {
     let permissions = Permissions(reader.i32("permissions")?);
     let scheme = reader.string("a scheme")?;
     let id = reader.string("an id")?;
     Ok(Acl { permissions, id: Id { scheme, id } })
 }
 
-fn read_numbers(reader: &mut Reader, content: u32) -> Result<StoredStat, RestoreError> {
+fn read_numbers(reader: &mut SnapshotFieldReader, content: u32) -> Result<StoredStat, RestoreError> {
     Ok(StoredStat {
         czxid: reader.i64("a node's czxid")?,
         mzxid: reader.i64("a node's mzxid")?,

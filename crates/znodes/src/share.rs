@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// A node as it is now. Path, data and access list share their memory with the tree.
 #[derive(Clone, Debug)]
-pub struct SharedNode {
+pub struct PublishableNode {
     /// Where it is.
     pub path: Arc<str>,
     /// What it holds.
@@ -20,11 +20,11 @@ pub struct SharedNode {
 
 impl Tree {
     /// A copy of a node. [`Tree::take_outdated`] names it once the node, or the list of its children, has changed.
-    pub fn share(&self, path: &str) -> Option<SharedNode> {
+    pub fn share(&self, path: &str) -> Option<PublishableNode> {
         let slot = self.nodes.find(path)?;
         let node = self.nodes.share(slot);
         let (stat, acl) = (self.stat_of(slot), self.acls.get(node.acl).clone());
-        Some(SharedNode { path: node.path.clone(), data: node.data.clone(), stat, acl })
+        Some(PublishableNode { path: node.path.clone(), data: node.data.clone(), stat, acl })
     }
 
     /// The paths of shared nodes that have changed since this was last asked. `None` the first time: whatever copies there are may be

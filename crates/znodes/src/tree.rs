@@ -8,7 +8,7 @@ use crate::owner::EphemeralOwner;
 use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
 use crate::paths::PathSet;
 use crate::pending::PendingChanges;
-use crate::quota::Quotas;
+use crate::quota::PathsWithQuota;
 use crate::snapshot::StateAtSnapshotStart;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
@@ -36,14 +36,14 @@ pub struct Tree {
     pub(crate) ephemerals: BTreeMap<i64, PathSet>,
     pub(crate) containers: BTreeSet<NodeSlot>,
     pub(crate) ttls: BTreeSet<NodeSlot>,
-    pub(crate) quotas: Quotas,
+    pub(crate) quotas: PathsWithQuota,
     pub(crate) digest: u64,
     /// Bytes of paths and data.
     pub(crate) data_size: u64,
     pub(crate) verify: DigestCheck,
 
     pub(crate) outlook: PendingChanges,
-    pub(crate) leading: Option<LeaderState>,
+    pub(crate) leading: Option<LeaderExpiryState>,
     /// What the leader's server says of the ensemble.
     pub(crate) servers: Option<EnsembleState>,
     /// The last reconfig that this leader has prepared. `servers` may be older, and know nothing of it.
@@ -59,7 +59,7 @@ pub struct Tree {
 
 /// State that only the leader keeps.
 #[derive(Debug)]
-pub(crate) struct LeaderState {
+pub(crate) struct LeaderExpiryState {
     pub(crate) tracker: SessionTracker,
     pub(crate) sweep: ContainerSweep,
     pub(crate) ended: EndedSessions,
@@ -96,7 +96,7 @@ impl Tree {
             ephemerals: BTreeMap::new(),
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
-            quotas: Quotas::default(),
+            quotas: PathsWithQuota::default(),
             digest,
             data_size: 1, // the root's path
             verify: DigestCheck::default(),

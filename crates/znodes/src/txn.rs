@@ -29,30 +29,30 @@ pub struct Header {
     /// The leader's wall clock, in milliseconds since 1970.
     pub time: i64,
     /// What it is.
-    pub kind: Kind,
+    pub kind: TxnOpCode,
 }
 
 /// The number of the operation in a transaction's header, which decides how the client is answered: `create` and `create2` change
 /// the tree alike.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Kind(pub i32);
+pub struct TxnOpCode(pub i32);
 
 #[expect(missing_docs, reason = "the names are ZooKeeper's own (ZooDefs.OpCode)")]
-impl Kind {
-    pub const CREATE: Kind = Kind(1);
-    pub const DELETE: Kind = Kind(2);
-    pub const SET_DATA: Kind = Kind(5);
-    pub const SET_ACL: Kind = Kind(7);
-    pub const CHECK: Kind = Kind(13);
-    pub const MULTI: Kind = Kind(14);
-    pub const CREATE2: Kind = Kind(15);
-    pub const RECONFIG: Kind = Kind(16);
-    pub const CREATE_CONTAINER: Kind = Kind(19);
-    pub const DELETE_CONTAINER: Kind = Kind(20);
-    pub const CREATE_TTL: Kind = Kind(21);
-    pub const ERROR: Kind = Kind(-1);
-    pub const CREATE_SESSION: Kind = Kind(-10);
-    pub const CLOSE_SESSION: Kind = Kind(-11);
+impl TxnOpCode {
+    pub const CREATE: TxnOpCode = TxnOpCode(1);
+    pub const DELETE: TxnOpCode = TxnOpCode(2);
+    pub const SET_DATA: TxnOpCode = TxnOpCode(5);
+    pub const SET_ACL: TxnOpCode = TxnOpCode(7);
+    pub const CHECK: TxnOpCode = TxnOpCode(13);
+    pub const MULTI: TxnOpCode = TxnOpCode(14);
+    pub const CREATE2: TxnOpCode = TxnOpCode(15);
+    pub const RECONFIG: TxnOpCode = TxnOpCode(16);
+    pub const CREATE_CONTAINER: TxnOpCode = TxnOpCode(19);
+    pub const DELETE_CONTAINER: TxnOpCode = TxnOpCode(20);
+    pub const CREATE_TTL: TxnOpCode = TxnOpCode(21);
+    pub const ERROR: TxnOpCode = TxnOpCode(-1);
+    pub const CREATE_SESSION: TxnOpCode = TxnOpCode(-10);
+    pub const CLOSE_SESSION: TxnOpCode = TxnOpCode(-11);
 }
 
 /// What a transaction changes.
@@ -119,7 +119,7 @@ pub enum Change {
         code: i32,
     },
     /// Several at once.
-    Multi(Vec<(Kind, Change)>),
+    Multi(Vec<(TxnOpCode, Change)>),
 }
 
 /// A digest of the whole tree.

@@ -4,13 +4,13 @@ use crate::support::model::Model;
 use crate::support::{Leader, ME, entry};
 use consensus::StateMachine;
 use proptest::prelude::*;
-use znodes::{Acl, CreateMode, Op, Permissions, Settings, Tree};
+use znodes::{Acl, CreateMode, Permissions, Settings, Tree, WriteOp};
 
 /// One request of one of three sessions.
 #[derive(Clone, Debug)]
 struct Ask {
     session: i64,
-    op: Op,
+    op: WriteOp,
 }
 
 const PATHS: [&str; 8] = ["/a", "/b", "/a/x", "/a/y", "/a/x/z", "/a/x0000000001", "/b/n", "/"];
@@ -46,26 +46,26 @@ fn version() -> impl Strategy<Value = i32> {
     prop_oneof![3 => Just(-1), 2 => 0..3]
 }
 
-fn write() -> impl Strategy<Value = Op> {
+fn write() -> impl Strategy<Value = WriteOp> {
     prop_oneof![
-        6 => (below_the_root(), data(), acl(), mode()).prop_map(|(path, data, acl, (mode, op))| Op::Create { path, data, acl, mode, op }),
-        4 => (below_the_root(), version()).prop_map(|(path, version)| Op::Delete { path, version }),
-        3 => (path(), data(), version()).prop_map(|(path, data, version)| Op::SetData { path, data, version }),
+        6 => (below_the_root(), data(), acl(), mode()).prop_map(|(path, data, acl, (mode, op))| WriteOp::Create { path, data, acl, mode, op }),
+        4 => (below_the_root(), version()).prop_map(|(path, version)| WriteOp::Delete { path, version }),
+        3 => (path(), data(), version()).prop_map(|(path, data, version)| WriteOp::SetData { path, data, version }),
     ]
 }
 
-fn multi() -> impl Strategy<Value = Op> {
-    let check = (path(), version()).prop_map(|(path, version)| Op::Check { path, version });
-    prop::collection::vec(prop_oneof![6 => write(), 1 => check], 0..5).prop_map(Op::Multi)
+fn multi() -> impl Strategy<Value = WriteOp> {
+    let check = (path(), version()).prop_map(|(path, version)| WriteOp::Check { path, version });
+    prop::collection::vec(prop_oneof![6 => write(), 1 => check], 0..5).prop_map(WriteOp::Multi)
 }
 
 fn ask() -> impl Strategy<Value = Ask> {
     let op = prop_oneof![
         12 => write(),
         3 => multi(),
-        1 => (path(), acl(), version()).prop_map(|(path, acl, version)| Op::SetAcl { path, acl, version }),
-        1 => Just(Op::CloseSession),
-        2 => Just(Op::CreateSession { timeout: 5_000 }),
+        1 => (path(), acl(), version()).prop_map(|(path, acl, version)| WriteOp::SetAcl { path, acl, version }),
+        1 => Just(WriteOp::CloseSession),
+        2 => Just(WriteOp::CreateSession { timeout: 5_000 }),
     ];
     (1..4_i64, op).prop_map(|(session, op)| Ask { session, op })
 }
@@ -73,14 +73,14 @@ fn ask() -> impl Strategy<Value = Ask> {
 /// Three sessions, then whatever comes.
 fn history() -> impl Strategy<Value = Vec<Ask>> {
     prop::collection::vec(ask(), 1..60).prop_map(|asks| {
-        let begin = (1..4).map(|session| Ask { session, op: Op::CreateSession { timeout: 5_000 } });
+        let begin = (1..4).map(|session| Ask { session, op: WriteOp::CreateSession { timeout: 5_000 } });
         // A session that ended does not begin again under its number.
         let mut ended = std::collections::BTreeSet::new();
         begin
             .chain(asks)
             .filter(|ask| match ask.op {
-                Op::CreateSession { .. } => !ended.contains(&ask.session),
-                Op::CloseSession => {
+                WriteOp::CreateSession { .. } => !ended.contains(&ask.session),
+                WriteOp::CloseSession => {
                     ended.insert(ask.session);
                     true
                 }

@@ -3,7 +3,7 @@
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, ephemeral, set};
 use consensus::{Instant, NodeId, SessionNote, StateMachine};
 use core::time::Duration;
-use znodes::{Change, CreateMode, ErrorCode, Event, NodeEventKind, Op, OpResponse, QueryOp, Settings, Tree};
+use znodes::{Change, CreateMode, ErrorCode, Event, NodeEventKind, OpResponse, QueryOp, Settings, Tree, WriteOp};
 
 const OTHER: NodeId = NodeId(2);
 
@@ -32,7 +32,7 @@ fn a_session_takes_its_ephemeral_nodes_along() {
     let more = leader.prepare(ME, request);
     let request = leader.request(7, &[], delete("/a/2", -1));
     let less = leader.prepare(ME, request);
-    let request = leader.request(7, &[], Op::CloseSession);
+    let request = leader.request(7, &[], WriteOp::CloseSession);
     let close = leader.prepare(ME, request);
     assert_eq!(close.change, Change::CloseSession { paths: vec!["/3".into(), "/a/4".into()] });
     for txn in [more, less] {
@@ -57,7 +57,7 @@ fn to_end_a_session_twice_takes_nothing_from_others() {
         let request = leader.request(session, &[], op);
         leader.prepare(ME, request)
     };
-    let txns = [prepare(7, Op::CloseSession), prepare(SESSION, ephemeral("/e")), prepare(7, Op::CloseSession)];
+    let txns = [prepare(7, WriteOp::CloseSession), prepare(SESSION, ephemeral("/e")), prepare(7, WriteOp::CloseSession)];
     assert_eq!(txns[2].change, Change::CloseSession { paths: vec![] });
     for txn in txns {
         leader.apply(txn).unwrap();
@@ -68,7 +68,7 @@ fn to_end_a_session_twice_takes_nothing_from_others() {
 #[test]
 fn nothing_more_comes_of_a_session_that_is_closing() {
     let mut leader = leader();
-    let request = leader.request(SESSION, &[], Op::CloseSession);
+    let request = leader.request(SESSION, &[], WriteOp::CloseSession);
     let close = leader.prepare(ME, request);
     let request = leader.request(SESSION, &[], create("/late", ""));
     let late = leader.prepare(ME, request);
@@ -77,7 +77,7 @@ fn nothing_more_comes_of_a_session_that_is_closing() {
     assert_eq!(leader.ask(create("/later", "")), Err(ErrorCode::SessionExpired));
     assert_eq!(leader.ask(ephemeral("/later")), Err(ErrorCode::SessionExpired));
     // To end what has ended does no harm: a client may ask twice.
-    assert_eq!(leader.ask(Op::CloseSession), Ok(OpResponse::SessionClosed));
+    assert_eq!(leader.ask(WriteOp::CloseSession), Ok(OpResponse::SessionClosed));
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_session_lives_where_its_client_came_to_last() {
     assert!(leader.apply(moved).is_ok());
     assert_eq!(leader.ask(create("/b", "")), Err(ErrorCode::SessionMoved));
     // As an operation of a multi, too, it is the connection that fails.
-    assert_eq!(leader.ask(Op::Multi(vec![create("/b", "")])), Err(ErrorCode::SessionMoved));
+    assert_eq!(leader.ask(WriteOp::Multi(vec![create("/b", "")])), Err(ErrorCode::SessionMoved));
     let ask = SessionNote::Revalidate { session: 99, timeout: 10_000 };
     assert_eq!(leader.hear(OTHER, ask), Some(SessionNote::Revalidated { session: 99, valid: false }));
 }
@@ -186,9 +186,9 @@ fn what_was_used_again_meanwhile_stays() {
     leader.ask(create_as("/c", "", CreateMode::Container)).unwrap();
     leader.ask(create("/p", "")).unwrap();
     leader.ask(create("/c/x", "")).unwrap();
-    assert_eq!(leader.ask_as(0, &[], Op::DeleteContainer { path: "/c".into() }), Err(ErrorCode::NotEmpty));
-    assert_eq!(leader.ask_as(0, &[], Op::DeleteContainer { path: "/p".into() }), Err(ErrorCode::BadVersion));
-    assert_eq!(leader.ask_as(0, &[], Op::DeleteContainer { path: "/q".into() }), Err(ErrorCode::NoNode));
+    assert_eq!(leader.ask_as(0, &[], WriteOp::DeleteContainer { path: "/c".into() }), Err(ErrorCode::NotEmpty));
+    assert_eq!(leader.ask_as(0, &[], WriteOp::DeleteContainer { path: "/p".into() }), Err(ErrorCode::BadVersion));
+    assert_eq!(leader.ask_as(0, &[], WriteOp::DeleteContainer { path: "/q".into() }), Err(ErrorCode::NoNode));
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn a_containers_deletion_is_told_like_any_other() {
     let mut leader = leader();
     leader.ask(create_as("/c", "", CreateMode::Container)).unwrap();
     leader.events.clear();
-    leader.ask_as(0, &[], Op::DeleteContainer { path: "/c".into() }).unwrap();
+    leader.ask_as(0, &[], WriteOp::DeleteContainer { path: "/c".into() }).unwrap();
     assert!(matches!(leader.events[..], [Event::Node { what: NodeEventKind::Deleted, .. }]));
 }
 
@@ -293,7 +293,7 @@ fn a_session_that_another_server_keeps_to_itself_may_write() {
     leader.begin(LOCAL);
     leader.ask_as(LOCAL, &[], ephemeral("/e")).unwrap();
     // Once all knew it, its end is the end, though a server that lags may not have heard of it.
-    leader.ask_as(LOCAL, &[], Op::CloseSession).unwrap();
+    leader.ask_as(LOCAL, &[], WriteOp::CloseSession).unwrap();
     assert_eq!(leader.ask_as(LOCAL, &[], create("/late", "")), Err(ErrorCode::SessionExpired));
     // The leader has local sessions of its own. Without the setting nobody has.
     leader.ask_as(0x0100_0000_0000_0007, &[], create("/b", "")).unwrap();

@@ -2,7 +2,7 @@
 
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, entry, ephemeral, id, set, set_acl};
 use std::time::{Duration, Instant};
-use znodes::{Change, CreateMode, ErrorCode, Id, Kind, Op, Permissions, Settings, Txn};
+use znodes::{Change, CreateMode, ErrorCode, Id, Permissions, Settings, Txn, TxnOpCode, WriteOp};
 
 const LIMIT: usize = 2_097_150;
 const TOO_LONG: ErrorCode = ErrorCode::MarshallingError;
@@ -39,7 +39,7 @@ fn a_session_has_no_more_ephemeral_nodes_than_its_end_can_name() {
     leader.ask_as(0x200, &[], ephemeral(&name(4))).unwrap();
     leader.ask(delete(&name(1), -1)).unwrap();
     leader.ask(ephemeral(&name(5))).unwrap();
-    let request = leader.request(SESSION, &[], Op::CloseSession);
+    let request = leader.request(SESSION, &[], WriteOp::CloseSession);
     let end = leader.prepare(ME, request);
     assert!(matches!(&end.change, Change::CloseSession { paths } if paths.len() == 2));
     assert!(length(&end) <= LIMIT);
@@ -59,7 +59,7 @@ fn ephemeral_nodes_on_their_way_count() {
     }
     assert_eq!(txns[2].change, Change::Error { code: TOO_LONG.number() });
     // Nor do they come in by a multi, which leaves nothing behind.
-    let request = leader.request(SESSION, &[], Op::Multi(vec![create("/a", ""), ephemeral(&name(4))]));
+    let request = leader.request(SESSION, &[], WriteOp::Multi(vec![create("/a", ""), ephemeral(&name(4))]));
     txns.push(leader.prepare(ME, request));
     for txn in txns {
         let _refused = leader.apply(txn);
@@ -97,11 +97,11 @@ fn a_multi_is_prepared_as_far_as_it_can_be_read() {
     let mut leader = leader();
     leader.ask(create("/a", "")).unwrap();
     let data = "d".repeat(300_000);
-    let sets = |first: i32, count: i32| Op::Multi((first..first + count).map(|version| set("/a", &data, version)).collect());
+    let sets = |first: i32, count: i32| WriteOp::Multi((first..first + count).map(|version| set("/a", &data, version)).collect());
     leader.ask(sets(0, 6)).unwrap();
     let before = leader.stat("/a");
     assert_eq!(leader.ask(sets(6, 7)), Err(TOO_LONG));
-    assert_eq!(leader.log.last().map(|txn| txn.header.kind), Some(Kind::ERROR));
+    assert_eq!(leader.log.last().map(|txn| txn.header.kind), Some(TxnOpCode::ERROR));
     assert_eq!(leader.stat("/a"), before);
     leader.ask(sets(6, 6)).unwrap();
     assert_no_trace(&leader, 5 + 1);

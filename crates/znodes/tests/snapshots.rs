@@ -3,7 +3,7 @@
 use crate::support::{Leader, SESSION, create, create_as, delete, entry, ephemeral, open, sequential, set, set_acl, snapshot};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Position, StateMachine};
-use znodes::{CreateMode, ErrorCode, Op, Permissions, QueryOp, Settings, Tree, Txn};
+use znodes::{CreateMode, ErrorCode, Permissions, QueryOp, Settings, Tree, Txn, WriteOp};
 
 fn restore(chunks: Vec<Bytes>) -> Result<Tree, consensus::RestoreError> {
     Tree::restore_with(Settings { extended_types: true, ..Settings::default() }, &mut chunks.into_iter())
@@ -79,14 +79,14 @@ fn replay(tree: &mut Tree, log: &[Txn]) {
 #[test]
 fn a_snapshot_that_was_overtaken_comes_out_right() {
     // What is done to the tree at each step of the walk; every kind of change, before and behind it.
-    let changes: Vec<Vec<Op>> = vec![
+    let changes: Vec<Vec<WriteOp>> = vec![
         vec![delete("/e", -1), create("/e", "not ephemeral any more")],
         vec![set_acl("/d", open(), -1), set("/d", "x", -1)],
         vec![set_acl("/d", vec![entry(Permissions::ALL, "ip", "10.0.0.1")], -1)],
         vec![create("/a/b/new", ""), create("/a/b/new/below", "")],
-        vec![Op::Multi(vec![create("/m", ""), delete("/m", -1), create("/m", "2")])],
+        vec![WriteOp::Multi(vec![create("/m", ""), delete("/m", -1), create("/m", "2")])],
         vec![delete("/a/s0000000002", -1), sequential("/a/s")],
-        vec![Op::CloseSession],
+        vec![WriteOp::CloseSession],
     ];
     for budget in [1, 60, 200, 400] {
         for offset in 0..changes.len() {
@@ -99,7 +99,7 @@ fn a_snapshot_that_was_overtaken_comes_out_right() {
             while let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, budget) {
                 chunks.push(chunk);
                 for op in coming.next().into_iter().flatten() {
-                    let session = if matches!(op, Op::CloseSession) { 7 } else { SESSION };
+                    let session = if matches!(op, WriteOp::CloseSession) { 7 } else { SESSION };
                     let _outcome = leader.ask_as(session, &super_user, op.clone());
                 }
             }

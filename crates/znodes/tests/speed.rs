@@ -4,7 +4,7 @@ use crate::support::{Leader, ME, SESSION, create, ephemeral, set};
 use consensus::{Chance, StateMachine};
 use std::hint::black_box;
 use std::time::{Duration, Instant};
-use znodes::{AddMode, Op, OpResponse, Query, QueryOp, Settings, Tree, Watches};
+use znodes::{AddMode, OpResponse, Query, QueryOp, Settings, Tree, Watches, WriteOp};
 
 const NODES: u64 = 320_000;
 const ROUNDS: u64 = 1_000_000;
@@ -105,7 +105,7 @@ fn measure() {
         leader.log.clear();
     }
     leader.events.clear();
-    let request = leader.request(SESSION, &[], Op::CloseSession);
+    let request = leader.request(SESSION, &[], WriteOp::CloseSession);
     let begun = Instant::now();
     let end = leader.prepare(ME, request);
     each("closeSession, each ephemeral node prepared", EPHEMERALS, begun.elapsed());

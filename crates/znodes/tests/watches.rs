@@ -2,7 +2,8 @@
 
 use crate::support::{Leader, create, delete, entry, ephemeral, id, set};
 use znodes::{
-    AddMode, CreateMode, Event, Id, Op, Permissions, SetWatches, Settings, WatchEventKind, WatchSummary, WatcherType, Watches,
+    AddMode, CreateMode, Event, Id, Permissions, SetWatches, Settings, WatchEventKind, WatchSummary, WatcherType, Watches,
+    WriteOp,
 };
 
 struct Room {
@@ -18,7 +19,7 @@ impl Room {
     }
 
     /// Who hears what of a write: (watcher, event, path).
-    fn after(&mut self, op: Op) -> Vec<(u32, WatchEventKind, String)> {
+    fn after(&mut self, op: WriteOp) -> Vec<(u32, WatchEventKind, String)> {
         self.leader.events.clear();
         let ids = [id("super", "")];
         self.leader.ask_as(crate::support::SESSION, &ids, op).unwrap();
@@ -150,7 +151,7 @@ fn who_may_not_read_does_not_hear() {
     let mode = CreateMode::Persistent { sequential: false };
     room.watches.add("/", 1, AddMode::PersistentRecursive);
     room.watches.watch_children("/", 1);
-    let op = Op::Create { path: "/s".into(), data: None, acl: secret, mode, op: 1 };
+    let op = WriteOp::Create { path: "/s".into(), data: None, acl: secret, mode, op: 1 };
     // The root is open: that it has a child now is no secret.
     assert_eq!(room.after(op), [heard(1, WatchEventKind::ChildrenChanged, "/")]);
     room.watches.watch_data("/s", 1);
@@ -165,7 +166,7 @@ fn the_end_of_a_session_is_heard_by_nobody_who_watches() {
     let mut room = Room::new();
     room.after(ephemeral("/e"));
     room.watches.watch_data("/e", 1);
-    assert_eq!(room.after(Op::CloseSession), [heard(1, WatchEventKind::Deleted, "/e")]);
+    assert_eq!(room.after(WriteOp::CloseSession), [heard(1, WatchEventKind::Deleted, "/e")]);
     assert_eq!(room.watches.fire(&Event::SessionClosed(5), |_, _, _| true), []);
 }
 

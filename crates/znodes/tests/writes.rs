@@ -5,8 +5,8 @@ use crate::support::{
 };
 use std::time::{Duration, Instant};
 use znodes::{
-    Acl, Change, CreateMode, ErrorCode, Event, Kind, MultiOpResult, NodeEventKind, Op, OpResponse, Permissions, QueryOp,
-    Settings, Stat, Tree,
+    Acl, Change, CreateMode, ErrorCode, Event, MultiOpResult, NodeEventKind, OpResponse, Permissions, QueryOp, Settings, Stat,
+    Tree, TxnOpCode, WriteOp,
 };
 
 fn leader() -> Leader {
@@ -27,7 +27,7 @@ fn a_second_reconfig_waits_for_the_first_though_the_protocol_has_not_heard_of_th
             voters_min: 1,
             change,
         }));
-        leader.ask(Op::Reconfig(znodes::Reconfig { joining: None, leaving: None, members: None, from_version: -1 })).err()
+        leader.ask(WriteOp::Reconfig(znodes::Reconfig { joining: None, leaving: None, members: None, from_version: -1 })).err()
     };
     let first = leader.next;
     assert_eq!(reconfig(&mut leader, consensus::Position::ZERO), None);
@@ -76,7 +76,10 @@ fn creations_are_refused_in_javas_order() {
         (create("/x/y", ""), ErrorCode::NoNode),
         (create("/e/x", ""), ErrorCode::NoChildrenForEphemerals),
         (create_as("/t", "", CreateMode::Ttl { ttl: 5, sequential: false }), ErrorCode::Unimplemented),
-        (Op::Create { path: "/b".into(), data: None, acl: vec![], mode: CreateMode::Container, op: 19 }, ErrorCode::InvalidAcl),
+        (
+            WriteOp::Create { path: "/b".into(), data: None, acl: vec![], mode: CreateMode::Container, op: 19 },
+            ErrorCode::InvalidAcl,
+        ),
     ];
     for (op, error) in cases {
         assert_eq!(leader.ask(op.clone()), Err(error), "{op:?}");
@@ -135,10 +138,10 @@ fn refusals_take_their_place_in_the_log_without_a_digest() {
     let mut leader = leader();
     let request = leader.request(SESSION, &[], delete("/nowhere", -1));
     let txn = leader.prepare(ME, request);
-    assert_eq!((txn.header.kind, txn.digest), (Kind::ERROR, None));
+    assert_eq!((txn.header.kind, txn.digest), (TxnOpCode::ERROR, None));
     assert_eq!(txn.change, Change::Error { code: -101 });
     assert_eq!(leader.apply(txn), Err(ErrorCode::NoNode));
-    assert_eq!(leader.ask(Op::Refused { op: 1, error: ErrorCode::MarshallingError }), Err(ErrorCode::MarshallingError));
+    assert_eq!(leader.ask(WriteOp::Refused { op: 1, error: ErrorCode::MarshallingError }), Err(ErrorCode::MarshallingError));
     assert_eq!(leader.ask(check("/", -1)), Err(ErrorCode::Unimplemented));
 }
 
@@ -147,7 +150,7 @@ fn access_lists_are_checked_where_java_checks_them() {
     let mut leader = leader();
     let bob = [id("ip", "10.0.0.1"), id("digest", "bob:x")];
     let acl = vec![entry(Permissions::ALL, "auth", "")];
-    let op = Op::Create { path: "/b".into(), data: None, acl, mode: CreateMode::Persistent { sequential: false }, op: 1 };
+    let op = WriteOp::Create { path: "/b".into(), data: None, acl, mode: CreateMode::Persistent { sequential: false }, op: 1 };
     leader.ask_as(SESSION, &bob, op).unwrap();
     for op in [create("/b/c", ""), set("/b", "", -1), set_acl("/b", open(), -1)] {
         assert_eq!(leader.ask(op.clone()), Err(ErrorCode::NoAuth), "{op:?}");
@@ -190,12 +193,12 @@ fn a_long_list_loses_soon_what_is_twice_and_keeps_its_order() {
 fn a_multi_is_all() {
     let mut leader = leader();
     let ops = vec![create("/a", ""), sequential("/a/n"), set("/a", "x", 0), check("/a", 1), delete("/a/n0000000000", -1)];
-    let Ok(OpResponse::Multi(answers)) = leader.ask(Op::Multi(ops)) else { panic!() };
+    let Ok(OpResponse::Multi(answers)) = leader.ask(WriteOp::Multi(ops)) else { panic!() };
     let kinds: Vec<i32> =
         answers.iter().map(|answer| if let MultiOpResult::Done { kind, .. } = answer { *kind } else { 0 }).collect();
     assert_eq!(kinds, [15, 15, 5, 13, 2]);
     assert_eq!((leader.stat("/a").num_children, leader.stat("/a").cversion, leader.stat("/a").version), (0, 2, 1));
-    assert_eq!(leader.ask(Op::Multi(vec![])), Ok(OpResponse::Multi(vec![])));
+    assert_eq!(leader.ask(WriteOp::Multi(vec![])), Ok(OpResponse::Multi(vec![])));
 }
 
 #[test]
@@ -204,7 +207,7 @@ fn or_nothing() {
     leader.ask(create("/q", "")).unwrap();
     let digest = leader.tree.digest();
     let ops = vec![sequential("/q/n"), create("/a", ""), check("/a", 7), create("/b", "")];
-    let request = leader.request(SESSION, &[], Op::Multi(ops));
+    let request = leader.request(SESSION, &[], WriteOp::Multi(ops));
     let failed = leader.prepare(ME, request);
     // Prepared before the failure is applied: nothing is expected of it.
     let request = leader.request(SESSION, &[], sequential("/q/n"));
@@ -222,11 +225,11 @@ fn or_nothing() {
 #[test]
 fn a_multi_may_not_hold_everything() {
     let mut leader = leader();
-    for op in [set_acl("/", open(), -1), Op::CloseSession, Op::Multi(vec![])] {
-        assert_eq!(leader.ask(Op::Multi(vec![op])), Err(ErrorCode::MarshallingError));
+    for op in [set_acl("/", open(), -1), WriteOp::CloseSession, WriteOp::Multi(vec![])] {
+        assert_eq!(leader.ask(WriteOp::Multi(vec![op])), Err(ErrorCode::MarshallingError));
     }
-    let refused = Op::Refused { op: 16, error: ErrorCode::Unimplemented };
-    assert_eq!(leader.ask(Op::Multi(vec![refused])), Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }])));
+    let refused = WriteOp::Refused { op: 16, error: ErrorCode::Unimplemented };
+    assert_eq!(leader.ask(WriteOp::Multi(vec![refused])), Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }])));
 }
 
 #[test]
@@ -252,7 +255,8 @@ fn changes_are_told_with_the_lists_that_decide_who_may_hear() {
 #[test]
 fn null_data_stays_null() {
     let mut leader = leader();
-    let op = Op::Create { path: "/a".into(), data: None, acl: open(), mode: CreateMode::Persistent { sequential: false }, op: 1 };
+    let op =
+        WriteOp::Create { path: "/a".into(), data: None, acl: open(), mode: CreateMode::Persistent { sequential: false }, op: 1 };
     leader.ask(op).unwrap();
     let data = |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("no data") };
     assert_eq!(data(leader.read(QueryOp::GetData { path: "/a".into() })), None);

@@ -3,14 +3,14 @@
 use crate::connection::WaitingRequest;
 use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use consensus::{Instant, Position};
-use replica::{Refusal, Token};
+use replica::{Refusal, RequestToken};
 use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
 use zookeeper::client::{encode_answer, encode_header};
 use zookeeper::opcode;
 
 impl Connections {
     /// What was asked under `token` has ended. Reads that wait for it are not answered before the turn has settled.
-    pub(crate) fn answered(&mut self, view: &ServerView<'_>, token: Token, outcome: Outcome) {
+    pub(crate) fn answered(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
         let Some(asked) = self.asked.remove(&token) else { return };
         if let Some(name) = asked.name {
             self.in_flight.remove(&name);

@@ -13,7 +13,7 @@ use alloc::{format, vec, vec::Vec};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
-use replica::Token;
+use replica::RequestToken;
 use znodes::Id;
 use zookeeper::client::RequestWithHeader;
 
@@ -59,7 +59,7 @@ pub(crate) enum WaitingRequest {
     /// It went to the member: a write, or `sync`. Answered once the outcome is here and nothing waits before it.
     Submitted {
         /// Under this name.
-        token: Token,
+        token: RequestToken,
         xid: i32,
         op: i32,
         since: Instant,

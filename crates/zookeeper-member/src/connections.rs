@@ -4,14 +4,14 @@ use crate::connection::{Connection, ConnectionStage};
 use crate::publish::Publisher;
 use crate::turn::TurnOutputForClients;
 use crate::{
-    ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, Counters, LoginSettings, QueuedReplicaRequests,
-    SessionTouch, Totals,
+    ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoginSettings, MntrCounters, QueuedReplicaRequests,
+    SessionTouch, SrvrTrafficStats,
 };
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
-use replica::Token;
+use replica::RequestToken;
 use znodes::{SessionTracker, Watches};
 use zookeeper::words::FourLetterWord;
 
@@ -35,7 +35,7 @@ pub struct Settings {
 }
 
 /// A write or query that waits for the replica's answer.
-pub(crate) struct PendingRequest {
+pub(crate) struct RequestAwaitingReplica {
     pub(crate) connection: ConnectionId,
     /// What names it in the log, for writes.
     pub(crate) name: Option<(i64, i32)>,
@@ -57,7 +57,7 @@ pub struct Connections {
     pub(crate) last_signs: Vec<SessionTouch>,
     pub(crate) next_session: i64,
     next_token: u64,
-    pub(crate) asked: BTreeMap<Token, PendingRequest>,
+    pub(crate) asked: BTreeMap<RequestToken, RequestAwaitingReplica>,
     /// Session and cxid of the writes on their way. The log names a write by them, so there are no two of a name.
     pub(crate) in_flight: BTreeSet<(i64, i32)>,
     /// Who waits until such a name is free again.
@@ -85,8 +85,8 @@ pub struct Connections {
     pub(crate) kept_bytes: usize,
     /// `None`: connections have no relays.
     pub(crate) publisher: Option<Publisher>,
-    pub(crate) counters: Counters,
-    pub(crate) totals: Totals,
+    pub(crate) counters: MntrCounters,
+    pub(crate) totals: SrvrTrafficStats,
     #[cfg(feature = "mutants")]
     pub(crate) mutant: Option<crate::Mutant>,
 }
@@ -119,7 +119,7 @@ pub struct ConnectionSummary<'a> {
 impl Connections {
     /// Nobody is connected yet. Sessions count on from `first_session`, see [`zookeeper::session::first_id`], and what is asked of the
     /// replica from `first_token`.
-    pub fn new(settings: Settings, first_session: i64, first_token: Token) -> Connections {
+    pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
             places: Vec::new(),
             free: Vec::new(),
@@ -147,8 +147,8 @@ impl Connections {
             was_read_only: false,
             kept_bytes: 0,
             publisher: None,
-            counters: Counters::default(),
-            totals: Totals::default(),
+            counters: MntrCounters::default(),
+            totals: SrvrTrafficStats::default(),
             settings,
             #[cfg(feature = "mutants")]
             mutant: None,
@@ -257,18 +257,18 @@ impl Connections {
     }
 
     /// What was counted over all connections.
-    pub fn counters(&self) -> &Counters {
+    pub fn counters(&self) -> &MntrCounters {
         &self.counters
     }
 
     /// What `srvr` tells of it.
-    pub fn totals(&self) -> &Totals {
+    pub fn totals(&self) -> &SrvrTrafficStats {
         &self.totals
     }
 
     /// `srst`: counts anew.
     pub fn reset_counters(&mut self) {
-        self.counters = Counters::default();
+        self.counters = MntrCounters::default();
         self.totals.reset();
     }
 
@@ -419,8 +419,8 @@ impl Connections {
     }
 
     /// A name for what is asked of the replica.
-    pub(crate) fn token(&mut self) -> Token {
-        let token = Token(self.next_token);
+    pub(crate) fn token(&mut self) -> RequestToken {
+        let token = RequestToken(self.next_token);
         self.next_token += 1;
         token
     }

@@ -1,10 +1,10 @@
 //! Counters over all connections, under ZooKeeper's names.
 
-use crate::{Distribution, PacketSizes, Summary};
+use crate::{AvgMinMax, Distribution, PacketSizes};
 
 /// Counters since startup or `srst`.
 #[derive(Clone, Debug, Default)]
-pub struct Counters {
+pub struct MntrCounters {
     /// Bytes that clients sent.
     pub bytes_received_count: u64,
     /// Bytes of replies.
@@ -43,22 +43,22 @@ pub struct Counters {
 
 /// Totals over all connections, for `srvr`.
 #[derive(Clone, Debug, Default)]
-pub struct Totals {
+pub struct SrvrTrafficStats {
     /// Packets from clients.
     pub received: u64,
     /// Packets to clients.
     pub sent: u64,
     /// Milliseconds from a request's arrival to its answer.
-    pub latency: Summary,
+    pub latency: AvgMinMax,
     /// Clients that did not show who they are. Not reset.
     pub auth_failed: u64,
     /// Bytes of replies and events.
     pub response_bytes: PacketSizes,
 }
 
-impl Totals {
+impl SrvrTrafficStats {
     pub(crate) fn reset(&mut self) {
-        *self = Totals { auth_failed: self.auth_failed, ..Totals::default() };
+        *self = SrvrTrafficStats { auth_failed: self.auth_failed, ..SrvrTrafficStats::default() };
     }
 
     /// A packet of so many bytes is on its way.

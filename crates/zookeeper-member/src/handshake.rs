@@ -1,12 +1,12 @@
 //! The handshake that creates or resumes a session.
 
 use crate::connection::{ConnectionStage, WaitingRequest};
-use crate::connections::PendingRequest;
+use crate::connections::RequestAwaitingReplica;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, SessionNote};
-use znodes::{Op, OpResponse, Request};
+use znodes::{ClientWriteRequest, OpResponse, WriteOp};
 use zookeeper::client::{ConnectRequest, ConnectResponse};
 use zookeeper::{opcode, session};
 
@@ -75,8 +75,8 @@ impl Connections {
             self.local.track(view.now, session, timeout);
             return self.session_begun(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
         }
-        let op = Op::CreateSession { timeout };
-        let request = Request { session, cxid: 0, ids: Vec::new(), op };
+        let op = WriteOp::CreateSession { timeout };
+        let request = ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op };
         self.write(view, id, opcode::CREATE_SESSION, request);
     }
 
@@ -139,10 +139,10 @@ impl Connections {
     }
 
     /// Leaves a write with the member; its answer has its turn after those of all that wait already.
-    pub(crate) fn write(&mut self, view: &ServerView<'_>, id: ConnectionId, op: i32, request: Request) {
+    pub(crate) fn write(&mut self, view: &ServerView<'_>, id: ConnectionId, op: i32, request: ClientWriteRequest) {
         let token = self.token();
         let name = (request.session, request.cxid);
-        self.asked.insert(token, PendingRequest { connection: id, name: Some(name) });
+        self.asked.insert(token, RequestAwaitingReplica { connection: id, name: Some(name) });
         self.in_flight.insert(name);
         self.wait(id, WaitingRequest::Submitted { token, xid: request.cxid, op, since: view.now, outcome: None });
         self.requests.writes.push((token, request));

@@ -56,7 +56,7 @@ mod tests;
 
 pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
-pub use counters::{Counters, Totals};
+pub use counters::{MntrCounters, SrvrTrafficStats};
 pub use login::{KerberosOutcome, LoginSettings};
 pub use notice::{ConnectionEvent, ConnectionEventKind, Severity};
 pub use published::{PublishedNodes, PublishedUpdate};
@@ -65,7 +65,7 @@ pub use requests::QueuedReplicaRequests;
 pub use send::{SendResult, Sockets};
 pub use session::SessionTouch;
 pub use stats::ConnectionStats;
-pub use summary::{Distribution, PacketSizes, Summary};
+pub use summary::{AvgMinMax, Distribution, PacketSizes};
 pub use view::{ServerView, last_told};
 
 /// A known bug that the simulator must find.

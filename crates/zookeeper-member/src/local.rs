@@ -7,7 +7,7 @@
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use consensus::Instant;
-use znodes::{CreateMode, ErrorCode, MultiOpResult, Op, OpResponse, Request, Response, SessionTracker};
+use znodes::{ClientWriteRequest, CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, SessionTracker, WriteOp};
 use zookeeper::client::{encode_answer, encode_header};
 use zookeeper::opcode;
 
@@ -37,12 +37,12 @@ impl Connections {
         id: ConnectionId,
         xid: i32,
         op: i32,
-        write: &Op,
+        write: &WriteOp,
     ) -> LocalWriteAction {
         let Some(session) = self.session_of(id).filter(|&session| self.local.knows(session)) else {
             return LocalWriteAction::Forward;
         };
-        if matches!(write, Op::CloseSession) {
+        if matches!(write, WriteOp::CloseSession) {
             self.local.remove(session);
             self.answer_in_turn(view, id, true, |out| encode_header(xid, view.zxid, 0, out));
             return LocalWriteAction::Answered;
@@ -60,7 +60,7 @@ impl Connections {
         }
         self.local.remove(session);
         let timeout = self.get(id).map_or(0, |connection| connection.timeout);
-        let request = Request { session, cxid: UPGRADE_XID, ids: Vec::new(), op: Op::CreateSession { timeout } };
+        let request = ClientWriteRequest { session, cxid: UPGRADE_XID, ids: Vec::new(), op: WriteOp::CreateSession { timeout } };
         self.write(view, id, opcode::CREATE_SESSION, request);
         LocalWriteAction::Forward
     }
@@ -84,18 +84,18 @@ impl Connections {
 }
 
 /// Whether it creates an ephemeral node.
-fn needs_global_session(write: &Op) -> bool {
+fn needs_global_session(write: &WriteOp) -> bool {
     match write {
-        Op::Create { mode, .. } => matches!(mode, CreateMode::Ephemeral { .. }),
-        Op::Multi(ops) => ops.iter().any(needs_global_session),
+        WriteOp::Create { mode, .. } => matches!(mode, CreateMode::Ephemeral { .. }),
+        WriteOp::Multi(ops) => ops.iter().any(needs_global_session),
         _ => false,
     }
 }
 
 /// The answer to a write that creates an ephemeral node. Of a multi nothing is done: the first such node is what failed.
-fn refusal(write: &Op) -> Response {
+fn refusal(write: &WriteOp) -> Response {
     let error = ErrorCode::EphemeralOnLocalSession;
-    let Op::Multi(ops) = write else { return Err(error) };
+    let WriteOp::Multi(ops) = write else { return Err(error) };
     let failed = ops.iter().position(needs_global_session).unwrap_or(0);
     let code = |at: usize| match at.cmp(&failed) {
         core::cmp::Ordering::Less => 0,

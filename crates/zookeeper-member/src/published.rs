@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use consensus::Instant;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use znodes::{Id, Permissions, SharedNode};
+use znodes::{Id, Permissions, PublishableNode};
 
 /// With more nodes than this, or more bytes of children's names, all are withdrawn. Those that are still read come back.
 pub(crate) const NODES_MAX: usize = 50_000;
@@ -30,7 +30,7 @@ pub struct PublishedNodes {
 
 #[derive(Debug)]
 pub(crate) struct PublishedNode {
-    pub(crate) node: SharedNode,
+    pub(crate) node: PublishableNode,
     /// The names of its children, each followed by a slash. `None`: nobody has asked for them.
     pub(crate) children: Option<Box<str>>,
 }

@@ -1,12 +1,12 @@
 //! Handles a client's requests once it has a session.
 
 use crate::connection::WaitingRequest;
-use crate::connections::PendingRequest;
+use crate::connections::RequestAwaitingReplica;
 use crate::local::LocalWriteAction;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::boxed::Box;
 use bytes::{Bytes, BytesMut};
-use znodes::{ErrorCode, Op, Query, QueryOp, Request};
+use znodes::{ClientWriteRequest, ErrorCode, Query, QueryOp, WriteOp};
 use zookeeper::client::{RequestBody, RequestWithHeader, encode_header};
 use zookeeper::jute::length_limit;
 use zookeeper::opcode;
@@ -36,7 +36,7 @@ impl Connections {
         };
         let RequestWithHeader { xid, op, request } = call;
         let request = match request {
-            RequestBody::Reconfig(ask) if self.settings.reconfigures => RequestBody::Write(Op::Reconfig(ask)),
+            RequestBody::Reconfig(ask) if self.settings.reconfigures => RequestBody::Write(WriteOp::Reconfig(ask)),
             request => request,
         };
         let Some(connection) = self.get(id) else { return true };
@@ -62,14 +62,14 @@ impl Connections {
         let Some(connection) = self.get_mut(id) else { return true };
         match request {
             RequestBody::Write(write) => {
-                connection.ignores_input |= matches!(write, Op::CloseSession);
-                let request = Request { session, cxid: xid, ids: connection.ids.clone(), op: write };
+                connection.ignores_input |= matches!(write, WriteOp::CloseSession);
+                let request = ClientWriteRequest { session, cxid: xid, ids: connection.ids.clone(), op: write };
                 self.write(view, id, op, request);
             }
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
                 let token = self.token();
-                self.asked.insert(token, PendingRequest { connection: id, name: None });
+                self.asked.insert(token, RequestAwaitingReplica { connection: id, name: None });
                 self.wait(id, WaitingRequest::Submitted { token, xid, op, since: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
@@ -115,7 +115,7 @@ impl Connections {
     /// A server without a leader ends the sessions that it has given out itself, and writes nothing else (Java:
     /// `ReadOnlyRequestProcessor`).
     fn refuse_to_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
-        let ends = matches!(request, RequestBody::Write(Op::CloseSession));
+        let ends = matches!(request, RequestBody::Write(WriteOp::CloseSession));
         let error = if ends { 0 } else { ErrorCode::NotReadOnly.number() };
         self.answer_in_turn(view, id, ends, |out| encode_header(xid, view.zxid, error, out));
     }

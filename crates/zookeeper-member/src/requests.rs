@@ -2,16 +2,16 @@
 
 use alloc::vec::Vec;
 use consensus::SessionNote;
-use replica::{Event, Token};
-use znodes::{Query, Request};
+use replica::{Event, RequestToken};
+use znodes::{ClientWriteRequest, Query};
 
 /// Client requests queued for the replica. Its next turn begins with them.
 #[derive(Debug, Default)]
 pub struct QueuedReplicaRequests {
     /// Each is answered once, with [`crate::Connections::answered`].
-    pub(crate) writes: Vec<(Token, Request)>,
+    pub(crate) writes: Vec<(RequestToken, ClientWriteRequest)>,
     /// To be answered from a state that holds everything committed before: `sync`. Each is answered once, too.
-    pub(crate) queries: Vec<(Token, Query)>,
+    pub(crate) queries: Vec<(RequestToken, Query)>,
     /// For the leader, be it this very server. Lost if nobody leads.
     pub(crate) notes: Vec<SessionNote>,
 }
@@ -30,7 +30,7 @@ impl QueuedReplicaRequests {
     }
 
     /// The same as events: writes that were asked for together are proposed together, questions are confirmed together.
-    pub fn into_events<Machine>(self) -> impl Iterator<Item = Event<Machine, Request, Query>> {
+    pub fn into_events<Machine>(self) -> impl Iterator<Item = Event<Machine, ClientWriteRequest, Query>> {
         let QueuedReplicaRequests { writes, queries, notes } = self;
         let writes = (!writes.is_empty()).then(|| Event::Requests(writes));
         let queries = (!queries.is_empty()).then(|| Event::Queries(queries));

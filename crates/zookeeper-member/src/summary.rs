@@ -4,14 +4,14 @@ use alloc::boxed::Box;
 
 /// Count, sum, least and greatest (Java: `AvgMinMaxCounter`).
 #[derive(Clone, Default, Debug)]
-pub struct Summary {
+pub struct AvgMinMax {
     count: u64,
     sum: u64,
     least: u64,
     greatest: u64,
 }
 
-impl Summary {
+impl AvgMinMax {
     /// One more.
     pub fn add(&mut self, value: u64) {
         self.least = if self.count == 0 { value } else { self.least.min(value) };
@@ -92,7 +92,7 @@ impl PacketSizes {
 /// A summary, and how the values are spread: exact below 16, then to an eighth.
 #[derive(Clone, Debug)]
 pub struct Distribution {
-    summary: Summary,
+    summary: AvgMinMax,
     buckets: Box<[u64; BUCKETS]>,
 }
 
@@ -101,7 +101,7 @@ const BUCKETS: usize = 16 + 28 * 8;
 
 impl Default for Distribution {
     fn default() -> Distribution {
-        Distribution { summary: Summary::default(), buckets: Box::new([0; BUCKETS]) }
+        Distribution { summary: AvgMinMax::default(), buckets: Box::new([0; BUCKETS]) }
     }
 }
 
@@ -119,7 +119,7 @@ impl Distribution {
     }
 
     /// Without how they are spread.
-    pub fn summary(&self) -> &Summary {
+    pub fn summary(&self) -> &AvgMinMax {
         &self.summary
     }
 
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_mean_has_four_decimals() {
-        let mut summary = Summary::default();
+        let mut summary = AvgMinMax::default();
         assert_eq!(summary.mean(), 0.0);
         for value in [1, 1, 2] {
             summary.add(value);

@@ -9,18 +9,18 @@ mod sessions;
 mod watches;
 
 use crate::connection::ConnectionStage;
-use crate::view::ReplyByteCounter;
+use crate::view::ReplyBytesThisStep;
 use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
-use replica::{Answer, Token};
+use replica::{Answer, RequestToken};
 use std::borrow::ToOwned;
 use std::collections::HashMap;
 use std::string::String;
 use std::time::Duration;
 use std::{format, vec, vec::Vec};
-use znodes::{Acl, Event, Id, Op, Permissions, QueryOp, Request, Tree};
-use zookeeper::client::{ConnectRequest, ConnectResponse, Incoming, Reply, RequestWithHeader, decode, frame};
+use znodes::{Acl, ClientWriteRequest, Event, Id, Permissions, QueryOp, Tree, WriteOp};
+use zookeeper::client::{ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
 
 const ME: NodeId = NodeId(1);
 
@@ -71,7 +71,7 @@ impl World {
         let mut tree = Tree::new(settings.tree.clone());
         tree.lead(Instant::ZERO);
         World {
-            connections: Connections::new(settings, zookeeper::session::first_id(ME.0, 1), Token(1)),
+            connections: Connections::new(settings, zookeeper::session::first_id(ME.0, 1), RequestToken(1)),
             tree,
             now: Instant::from_nanos(1),
             serving: true,
@@ -91,7 +91,7 @@ impl World {
             now: self.now,
             serving: self.serving,
             read_only: self.read_only,
-            work: ReplyByteCounter::default(),
+            work: ReplyBytesThisStep::default(),
         };
         let result = act(&mut self.connections, &view);
         match &mut self.relays {
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Applies a write as if it came from a client of another server.
-    fn apply(&mut self, request: Request) -> (Position, znodes::Response) {
+    fn apply(&mut self, request: ClientWriteRequest) -> (Position, znodes::Response) {
         let applied = self.tree.applied();
         let position = Position::new(1, applied.index + 1);
         let txn = self.tree.prepare(position, WallTime(Duration::from_secs(1)), ME, request);
@@ -182,7 +182,7 @@ impl World {
     }
 
     /// The messages sent to a client since the last call.
-    fn hear(&mut self, id: ConnectionId) -> Vec<Incoming> {
+    fn hear(&mut self, id: ConnectionId) -> Vec<FrameFromServer> {
         let frames = self.frames(id);
         let operations = self.operations.entry(id).or_default();
         frames.iter().map(|frame| decode(frame, |xid| operations.get(&xid).copied()).expect("a reply")).collect()
@@ -222,8 +222,8 @@ fn greeting(session: i64, password: Bytes, last_zxid_seen: i64) -> BytesMut {
     bytes
 }
 
-fn create(path: &str, data: &'static str) -> Op {
-    Op::Create {
+fn create(path: &str, data: &'static str) -> WriteOp {
+    WriteOp::Create {
         path: path.to_owned(),
         data: Some(Bytes::from_static(data.as_bytes())),
         acl: everybody(),
@@ -236,19 +236,19 @@ fn everybody() -> Vec<Acl> {
     vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }]
 }
 
-fn set(path: &str, data: &'static str) -> Op {
-    Op::SetData { path: path.to_owned(), data: Some(Bytes::from_static(data.as_bytes())), version: -1 }
+fn set(path: &str, data: &'static str) -> WriteOp {
+    WriteOp::SetData { path: path.to_owned(), data: Some(Bytes::from_static(data.as_bytes())), version: -1 }
 }
 
 fn get(path: &str) -> QueryOp {
     QueryOp::GetData { path: path.to_owned() }
 }
 
-fn describe(incoming: &Incoming) -> String {
+fn describe(incoming: &FrameFromServer) -> String {
     match incoming {
-        Incoming::Event { event, path, .. } => format!("event {event:?} {path}"),
-        Incoming::Reply { xid, reply, .. } => match reply {
-            Ok(Reply::Answer(znodes::OpResponse::Data { data, .. })) => {
+        FrameFromServer::Event { event, path, .. } => format!("event {event:?} {path}"),
+        FrameFromServer::Reply { xid, reply, .. } => match reply {
+            Ok(ReplyBody::Answer(znodes::OpResponse::Data { data, .. })) => {
                 format!("{xid} {}", String::from_utf8_lossy(data.as_deref().unwrap_or_default()))
             }
             Ok(_) => format!("{xid} ok"),

@@ -18,7 +18,7 @@
 use crate::{Connections, Outcome, ServerView};
 use alloc::vec::Vec;
 use consensus::{Consensus, Input, Instant, Position, Role, SessionNote};
-use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, Token};
+use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, RequestToken};
 use zab::{Message, Packet};
 
 /// Room for so much news is kept from turn to turn.
@@ -27,7 +27,7 @@ const NEWS_RESERVED: usize = 4096;
 /// A result of a turn that concerns clients.
 pub(crate) enum TurnOutputForClients {
     Happened(Position, Vec<znodes::Event>),
-    Answer(Token, Outcome),
+    Answer(RequestToken, Outcome),
     Session(SessionNote),
     ServesNoMore,
 }
@@ -91,7 +91,7 @@ impl Connections {
     }
 
     /// What was asked under `token` ended so.
-    pub fn on_answer(&mut self, token: Token, outcome: Outcome) {
+    pub fn on_answer(&mut self, token: RequestToken, outcome: Outcome) {
         self.told.push(TurnOutputForClients::Answer(token, outcome));
     }
 

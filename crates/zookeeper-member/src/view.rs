@@ -19,7 +19,7 @@ pub struct ServerView<'a> {
     pub(crate) serving: bool,
     /// Whether those are who put up with reading only.
     pub(crate) read_only: bool,
-    pub(crate) work: ReplyByteCounter,
+    pub(crate) work: ReplyBytesThisStep,
 }
 
 impl<'a> ServerView<'a> {
@@ -37,7 +37,7 @@ impl<'a> ServerView<'a> {
             now,
             serving,
             read_only: false,
-            work: ReplyByteCounter::default(),
+            work: ReplyBytesThisStep::default(),
         }
     }
 
@@ -63,9 +63,9 @@ pub(crate) const WORK_MAX: usize = 1 << 20;
 /// The bytes of the replies that were built in one step. The queued output does not show this number: a reply that turned out too long was
 /// built too, but leaves only 20 bytes.
 #[derive(Default)]
-pub(crate) struct ReplyByteCounter(Cell<usize>);
+pub(crate) struct ReplyBytesThisStep(Cell<usize>);
 
-impl ReplyByteCounter {
+impl ReplyBytesThisStep {
     pub(crate) fn add(&self, bytes: usize) {
         self.0.set(self.0.get().saturating_add(bytes));
     }

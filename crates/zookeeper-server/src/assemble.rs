@@ -2,7 +2,7 @@
 
 use super::codec::ZooKeeperCodec;
 use super::config::Config;
-use super::disk::TreeLoader;
+use super::disk::TreeFactory;
 use super::engine::{Protocol, ProtocolRunner, Replica, Tree};
 use super::error::FatalError;
 use super::lists::ServerLists;
@@ -11,7 +11,7 @@ use consensus::Chance;
 use replica::Options;
 use server::clock::{Clock, unforeseen};
 use std::time::Duration;
-use storage::zookeeper::{Recovered, Store};
+use storage::zookeeper::{OpenedStoreParts, Recovered};
 use znodes::{AuthSchemes, Settings};
 
 /// A leader may not know yet that it leads: Java's listens only then, and its learners knock five times, 100 ms apart
@@ -61,7 +61,7 @@ pub(crate) fn layout(config: &Config) -> storage::zookeeper::Options {
 }
 
 /// The tree that the newest snapshot holds.
-pub(crate) fn tree(store: &Store, restorer: &TreeLoader) -> Result<Tree, FatalError> {
+pub(crate) fn tree(store: &OpenedStoreParts, restorer: &TreeFactory) -> Result<Tree, FatalError> {
     match &store.newest {
         Some(newest) => restorer.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?),
         None => Ok(restorer.empty()),

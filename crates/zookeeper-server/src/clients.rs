@@ -21,14 +21,14 @@ mod socket_task;
 mod sockets;
 mod threads;
 
-pub use kerberos_login::ClientKerberos;
-pub(crate) use listen::{ClientPorts, open_files};
+pub use kerberos_login::ClientKerberosSettings;
+pub(crate) use listen::{ReservedClientHttpPorts, open_files};
 
 use super::member::{Mode, SharedServerState};
 use super::metrics::{MemberCounters, MetricsInput};
 use super::words::{self, RemainingOutput};
 use consensus::{Instant, Role};
-use replica::Token;
+use replica::RequestToken;
 use server::clock::{unforeseen, wall};
 use socket_task::SocketWriter;
 use sockets::ClientSockets;
@@ -39,7 +39,7 @@ use std::rc::Rc;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 use threads::SocketThreads;
-use tls::PeerCertificate;
+use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info};
 use zookeeper::words::FourLetterWord;
@@ -91,7 +91,7 @@ impl Clients {
             tree: core.tree().settings().clone(),
         };
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
-        let mut connections = Connections::new(settings, zookeeper::session::first_id(config.id, millis), Token(1));
+        let mut connections = Connections::new(settings, zookeeper::session::first_id(config.id, millis), RequestToken(1));
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
         let clients = Clients {
             connections: RefCell::new(connections),
@@ -307,7 +307,12 @@ impl Clients {
         self.connections.borrow_mut().refused();
     }
 
-    fn connect(&self, address: SocketAddr, line: &Rc<SocketWriter>, shown: Option<PeerCertificate>) -> Option<ConnectionId> {
+    fn connect(
+        &self,
+        address: SocketAddr,
+        line: &Rc<SocketWriter>,
+        shown: Option<VerifiedPeerCertificate>,
+    ) -> Option<ConnectionId> {
         if *self.stopping.borrow() {
             return None;
         }

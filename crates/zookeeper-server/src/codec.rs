@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind};
 use replica::{DecodedEntry, RequestId, Undecodable};
 use std::cell::RefCell;
-use znodes::{Kind, Request, Tree, Txn};
+use znodes::{ClientWriteRequest, Tree, Txn, TxnOpCode};
 use zookeeper::{Malformed, request, txn};
 
 /// Bytes of a [`EncodeBuffer`], and with how few left another one is begun.
@@ -45,22 +45,22 @@ impl ZooKeeperCodec {
 impl replica::Codec for ZooKeeperCodec {
     type Machine = Tree;
 
-    fn id(&mut self, request: &Request) -> RequestId {
+    fn id(&mut self, request: &ClientWriteRequest) -> RequestId {
         RequestId(request::id(request.session, request.cxid))
     }
 
-    fn encode_request(&self, _: RequestId, request: &Request) -> Bytes {
+    fn encode_request(&self, _: RequestId, request: &ClientWriteRequest) -> Bytes {
         self.requests.encode(|out| request::append(request, out))
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Request), Undecodable> {
+    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, ClientWriteRequest), Undecodable> {
         let request = request::decode(data, self.length_max).map_err(undecodable)?;
         Ok((RequestId(request::id(request.session, request.cxid)), request))
     }
 
     /// What is logged is not what was asked for but what comes of it.
     fn encode(&self, _: RequestId, command: &Txn, _: Bytes) -> Bytes {
-        if command.header.kind == Kind::CLOSE_SESSION && !self.names_ephemerals {
+        if command.header.kind == TxnOpCode::CLOSE_SESSION && !self.names_ephemerals {
             return txn::encode_bare_end(command);
         }
         self.transactions.encode(|out| txn::append(command, out))

@@ -1,9 +1,9 @@
 //! The settings that a server is started with.
 
-use super::clients::ClientKerberos;
+use super::clients::ClientKerberosSettings;
 use super::encryption::{ClientTls, PeerTls};
 use super::peer_login::PeerLogins;
-use super::reconfig::ReconfigAtStart;
+use super::reconfig::ReconfigSettings;
 use consensus::{Configuration, NodeId};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -25,7 +25,7 @@ pub struct Config {
     /// `server.N`, `group.G` and `weight.N`: everybody, this server among them. Without servers: it stands alone.
     pub ensemble: Ensemble,
     /// `reconfigEnabled`: clients may change that list. `None`: it stays until this server is started with another one.
-    pub reconfig: Option<ReconfigAtStart>,
+    pub reconfig: Option<ReconfigSettings>,
     /// `quorumListenOnAllIPs`: listen for other servers on every address of this machine and not only on the one in `server.N`.
     pub quorum_listen_on_all_ips: bool,
     /// `observerMasterPort`: where followers serve observers, and where observers look for them. `None`: observers go to the leader.
@@ -95,7 +95,7 @@ pub struct Config {
     /// How clients log in by SASL, and whether they have to show who they are.
     pub logins: LoginSettings,
     /// How they do with Kerberos. `None`: with passwords, if at all.
-    pub client_kerberos: Option<ClientKerberos>,
+    pub client_kerberos: Option<ClientKerberosSettings>,
     /// How this server and others log in to each other. `None`: they do not (`quorum.auth.enableSasl=false`).
     pub peer_logins: Option<Arc<PeerLogins>>,
     /// `authProvider.N` names the provider for `sasl`: access lists may name who has logged in.

@@ -15,9 +15,9 @@ mod restore;
 mod transfer;
 mod upload;
 
-pub(crate) use data::DataCommand;
+pub(crate) use data::SnapshotAndFetchCommand;
 pub(crate) use log::LogCommand;
-pub(crate) use restore::TreeLoader;
+pub(crate) use restore::TreeFactory;
 pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
 pub(crate) use upload::{UploadedSnapshotImporter, UploadedTree};
 
@@ -25,7 +25,7 @@ use super::engine::Tree;
 use super::error::FatalError;
 use consensus::{Entry, Position, Reader, Ticket};
 use std::time::Duration;
-use storage::zookeeper::DurableSnapshot;
+use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// An event from the disk threads to the member.
@@ -44,7 +44,7 @@ pub(crate) enum DiskEvent {
     /// A piece of the snapshot was written.
     ChunkWritten,
     /// The snapshot being taken is durable.
-    Saved(DurableSnapshot),
+    Saved(PublishedSnapshot),
     /// The snapshot that arrived is in force, with what followed it, and this is the tree that it holds.
     Installed { position: Position, tree: Box<Tree> },
     /// The disk failed, or holds what cannot be understood: the server stops.

@@ -19,12 +19,12 @@ mod tests;
 
 use super::config::Config;
 use super::encryption::PeerTls;
-use super::inbox::{ConnectionId, Inbox, PeerEvent};
+use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use super::lists::ServerLists;
 use super::peer_login::PeerLogins;
 use super::socket::Socket;
 use bytes::{Bytes, BytesMut};
-use consensus::{Link, LinkLoss, NodeId, SmallMap};
+use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use server::panic_watch::PanicWatch;
 use server::task::spawn_local;
 use std::cell::RefCell;
@@ -38,7 +38,7 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::debug;
 use zab::Notification;
-use zookeeper::config::{Address, HostPort, Server};
+use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// So many servers that nobody has configured may have a say at a time.
 const STRANGERS_MAX: usize = 32;
@@ -92,14 +92,14 @@ struct Peer {
 }
 
 struct Connection {
-    id: ConnectionId,
+    id: PeerConnectionId,
     since: Instant,
     task: AbortHandle,
 }
 
 impl ElectionTransport {
     pub(crate) fn new(config: &Config, lists: &ServerLists, inbox: Inbox, panic_watch: PanicWatch) -> Rc<ElectionTransport> {
-        let places = |server: &Server| server.addresses.iter().map(Address::election).collect::<Vec<_>>();
+        let places = |server: &Server| server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>();
         let others = lists.servers().filter(|&(id, _)| id != config.me());
         // Ids are checked when they are configured: they are Java's longs.
         let peers =
@@ -127,7 +127,7 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         for (id, server) in lists.servers().filter(|(id, _)| id.0 as i64 != self.me) {
             let peer = peers.get_or_default(id.0 as i64);
-            let places: Vec<HostPort> = server.addresses.iter().map(Address::election).collect();
+            let places: Vec<HostPort> = server.addresses.iter().map(QuorumAndElectionAddress::election).collect();
             if peer.configured {
                 peer.places = places;
             } else {
@@ -186,7 +186,7 @@ impl ElectionTransport {
             peers.remove(&sid);
             return;
         }
-        self.inbox.put(PeerEvent::Unreachable { peer: node(sid), link: Link::Election, how });
+        self.inbox.put(PeerEvent::Unreachable { peer: node(sid), link: LinkKind::Election, how });
         if how == LinkLoss::Refused {
             self.call_soon(sid, peer);
         }
@@ -240,7 +240,7 @@ impl ElectionTransport {
         let wake = peer.wake.clone();
         wake.notify_one();
         if peer.configured {
-            self.inbox.put(PeerEvent::Connected { peer: node(sid), link: Link::Election, connection: id });
+            self.inbox.put(PeerEvent::Connected { peer: node(sid), link: LinkKind::Election, connection: id });
         }
         let stranger = !peer.configured;
         let conversing = connection::converse(self.clone(), sid, stranger, id, stream, unread, wake);
@@ -267,7 +267,7 @@ impl ElectionTransport {
         if let Some(earlier) = peer.connection.take() {
             earlier.task.abort();
             if peer.configured {
-                let (peer, link, connection) = (node(sid), Link::Election, earlier.id);
+                let (peer, link, connection) = (node(sid), LinkKind::Election, earlier.id);
                 self.inbox.put(PeerEvent::Ended { peer, link, connection, how: LinkLoss::Lost });
             }
         }
@@ -294,13 +294,13 @@ impl ElectionTransport {
 
     /// A connection has ended. If it stood for a while its server is called again at once: a process that died is found out by that
     /// (nobody listens any more), and need not be waited for in the election that may be going on.
-    fn on_end(self: &Rc<ElectionTransport>, sid: i64, connection: ConnectionId, why: &std::io::Error) {
+    fn on_end(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, why: &std::io::Error) {
         debug!(sid, %why, "a connection for elections has ended");
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
         if peer.configured {
-            self.inbox.put(PeerEvent::Ended { peer: node(sid), link: Link::Election, connection, how: LinkLoss::Lost });
+            self.inbox.put(PeerEvent::Ended { peer: node(sid), link: LinkKind::Election, connection, how: LinkLoss::Lost });
             // What was said last may not have arrived.
             peer.waiting = peer.waiting.take().or_else(|| peer.last.clone());
             if ended.since.elapsed() >= STOOD_FOR_A_WHILE {

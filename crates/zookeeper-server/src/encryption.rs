@@ -7,7 +7,7 @@ use super::socket::Socket;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, PeerCertificate, Settings, TlsError};
+use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, Settings, TlsError, VerifiedPeerCertificate};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper::config::HostPort;
@@ -99,7 +99,7 @@ impl ClientTls {
         socket: TcpStream,
         from: SocketAddr,
         is_optional: bool,
-    ) -> Result<(ClientStream, Option<PeerCertificate>)> {
+    ) -> Result<(ClientStream, Option<VerifiedPeerCertificate>)> {
         let admit = async {
             if is_optional && !speaks_tls(&socket).await? {
                 return Ok((ClientStream::Plain(socket), None));

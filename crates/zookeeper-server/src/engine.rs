@@ -13,6 +13,6 @@ pub(crate) type ProtocolEffect = replica::ProtocolEffect<zab::Message, zab::Deci
 /// The state machine's half of a member.
 pub(crate) type Replica = replica::Replica<Tree, Codec>;
 /// An input to the replica.
-pub(crate) type Event = replica::Event<Tree, znodes::Request, znodes::Query>;
+pub(crate) type Event = replica::Event<Tree, znodes::ClientWriteRequest, znodes::Query>;
 /// An action that the replica requests.
 pub(crate) type Effect = replica::Effect<znodes::Response, znodes::Event>;

@@ -10,12 +10,12 @@ use tracing::error;
 
 /// Whether this server has checked for TTL nodes yet, and whether it has logged the error.
 #[derive(Debug, Default)]
-pub(crate) struct TtlNodeCheck {
+pub(crate) struct UnsupportedTtlNodeDetector {
     served: bool,
     told: bool,
 }
 
-impl TtlNodeCheck {
+impl UnsupportedTtlNodeDetector {
     /// Looks at the tree that is about to be served, or is being served.
     pub(crate) fn look(&mut self, tree: &Tree) -> Result<(), FatalError> {
         let begins = !std::mem::replace(&mut self.served, true);

@@ -1,6 +1,6 @@
 //! The single queue through which messages from other servers reach the member.
 
-use consensus::{Link, LinkLoss, NodeId};
+use consensus::{LinkKind, LinkLoss, NodeId};
 use server::leader_probe::ProbeResult;
 use std::cell::Cell;
 use std::net::IpAddr;
@@ -17,33 +17,33 @@ const UNREAD_BYTES_MAX: usize = 16 << 20;
 
 /// A unique id of a connection. It is never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct ConnectionId(u64);
+pub(crate) struct PeerConnectionId(u64);
 
 /// An event from the election port or the quorum port to the member. Events of a connection that is not the latest of its link are not passed on.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A connection stands, in place of any earlier one of that link.
-    Connected { peer: NodeId, link: Link, connection: ConnectionId },
+    Connected { peer: NodeId, link: LinkKind, connection: PeerConnectionId },
     /// It has ended.
-    Ended { peer: NodeId, link: Link, connection: ConnectionId, how: LinkLoss },
+    Ended { peer: NodeId, link: LinkKind, connection: PeerConnectionId, how: LinkLoss },
     /// No connection could be opened.
-    Unreachable { peer: NodeId, link: Link, how: LinkLoss },
+    Unreachable { peer: NodeId, link: LinkKind, how: LinkLoss },
     /// A peer sent these messages.
     Said {
         peer: NodeId,
-        link: Link,
-        connection: ConnectionId,
+        link: LinkKind,
+        connection: PeerConnectionId,
         messages: Vec<Message>,
         /// What some of them say beside, by their places.
         also: Vec<(usize, PacketExtras)>,
         room: InboxSpace,
     },
     /// A snapshot is on its way here, and comes on.
-    SnapshotComes { peer: NodeId, connection: ConnectionId },
+    SnapshotComes { peer: NodeId, connection: PeerConnectionId },
     /// A snapshot is here whole: its file waits to be installed.
-    SnapshotArrived { peer: NodeId, connection: ConnectionId, message: Message },
+    SnapshotArrived { peer: NodeId, connection: PeerConnectionId, message: Message },
     /// A snapshot has left, or has not.
-    SnapshotSent { to: NodeId, connection: ConnectionId, delivered: bool },
+    SnapshotSent { to: NodeId, connection: PeerConnectionId, delivered: bool },
     /// This was found where a leader should be that says nothing.
     Seen { peer: NodeId, sight: ProbeResult },
     /// A server that is in no configuration has voted, and wants to know this server's vote.
@@ -51,7 +51,7 @@ pub(crate) enum PeerEvent {
     /// A server says by which lists of servers it goes, the present one first, and calls from there.
     GoesBy { peer: NodeId, lists: Vec<Ensemble>, from: Option<IpAddr>, is_quorate: bool },
     /// What was to be written to a learner has gone, down to little: more may follow.
-    Drained { peer: NodeId, connection: ConnectionId },
+    Drained { peer: NodeId, connection: PeerConnectionId },
 }
 
 /// The inbox space that unread messages use. It is released on drop.
@@ -73,14 +73,14 @@ impl Inbox {
     }
 
     /// Names a new connection.
-    pub(crate) fn connection(&self) -> ConnectionId {
+    pub(crate) fn connection(&self) -> PeerConnectionId {
         self.connections.set(self.connections.get() + 1);
-        ConnectionId(self.connections.get())
+        PeerConnectionId(self.connections.get())
     }
 
     /// The connection that was named last.
-    pub(crate) fn newest(&self) -> ConnectionId {
-        ConnectionId(self.connections.get())
+    pub(crate) fn newest(&self) -> PeerConnectionId {
+        PeerConnectionId(self.connections.get())
     }
 
     /// Hands an event over. Whether the member still runs is nothing that a connection could act on.

@@ -1,7 +1,7 @@
 //! Records a server's decisions for its status page, and in its journal, where the operator can read them later.
 
 use super::config::Config;
-use super::disk::DataCommand;
+use super::disk::SnapshotAndFetchCommand;
 use super::status::{LoggedDecision, SharedStatus, lock};
 use server::clock::wall;
 use server::journal_queue::{JournalLimiter, JournalNote};
@@ -18,12 +18,12 @@ pub(crate) struct DecisionLog {
     server: u64,
     notes: Arc<JournalLimiter>,
     status: Arc<SharedStatus>,
-    data: Sender<DataCommand>,
+    data: Sender<SnapshotAndFetchCommand>,
 }
 
 impl DecisionLog {
     /// Writes what each file of the journal begins with: of whom it tells.
-    pub(crate) fn begin(config: &Config, status: Arc<SharedStatus>, data: Sender<DataCommand>) -> DecisionLog {
+    pub(crate) fn begin(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
         let log = DecisionLog { server: config.me().0, notes: Arc::new(JournalLimiter::new()), status, data };
         let servers: Vec<String> = config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
         let among = if servers.is_empty() { "alone".to_owned() } else { format!("among the servers {}", servers.join(", ")) };
@@ -60,7 +60,7 @@ impl DecisionLog {
         decisions.push_back(LoggedDecision { wall_ms, text: text.to_owned() });
         if let Some(note) = note {
             // A disk thread that is gone has said why, or is about to.
-            let _ = self.data.send(DataCommand::Note(note));
+            let _ = self.data.send(SnapshotAndFetchCommand::Note(note));
         }
     }
 }

@@ -39,19 +39,19 @@ mod socket;
 mod status;
 mod words;
 
-pub use clients::ClientKerberos;
+pub use clients::ClientKerberosSettings;
 pub use config::Config;
 pub use encryption::{ClientTls, PeerTls, PeerTlsOptions};
 pub use error::{FatalError, StartError, StartOrFatalError};
-pub use peer_login::{IncomingLogins, OutgoingLogin, PeerAcceptor, PeerInitiator, PeerLogins};
-pub use reconfig::ReconfigAtStart;
+pub use peer_login::{AcceptedPeerCredentials, OwnLoginCredentials, PeerAcceptor, PeerInitiator, PeerLogins};
+pub use reconfig::ReconfigSettings;
 pub use zookeeper_member::LoginSettings;
 
 use std::future::Future;
 use tokio::sync::{mpsc, oneshot};
 
 /// A request for a short report of what the server is busy with.
-pub type ActivityRequest = oneshot::Sender<String>;
+pub type ActivityReportRequest = oneshot::Sender<String>;
 
 /// Runs a server until `stop` returns: it hands leadership over then, and ends. Returns earlier only with an error.
 ///
@@ -65,7 +65,7 @@ pub async fn run_until(config: Config, stop: impl Future<Output = ()>) -> Result
 pub async fn run_and_tell(
     config: Config,
     stop: impl Future<Output = ()>,
-    questions: mpsc::UnboundedReceiver<ActivityRequest>,
+    questions: mpsc::UnboundedReceiver<ActivityReportRequest>,
 ) -> Result<(), StartOrFatalError> {
     server::run_until(config, Box::pin(stop), questions).await
 }

@@ -1,22 +1,22 @@
 //! The state of the links to other servers, for status reports.
 
 use super::status::lock;
-use consensus::{Link, LinkLoss, NodeId, SmallMap};
+use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use server::page::LinkState;
 use std::sync::Mutex;
 
 /// The last known state of each connection. Two servers have one for elections, and a leader has another one to each learner.
 #[derive(Default)]
-pub(crate) struct LinkStates(Mutex<SmallMap<(NodeId, Link), LinkState>>);
+pub(crate) struct LinkStates(Mutex<SmallMap<(NodeId, LinkKind), LinkState>>);
 
 impl LinkStates {
     /// A connection stands.
-    pub(crate) fn stands(&self, peer: NodeId, link: Link) {
+    pub(crate) fn stands(&self, peer: NodeId, link: LinkKind) {
         lock(&self.0).insert((peer, link), LinkState::Up);
     }
 
     /// It was lost, or there is none.
-    pub(crate) fn is_gone(&self, peer: NodeId, link: Link, how: LinkLoss) {
+    pub(crate) fn is_gone(&self, peer: NodeId, link: LinkKind, how: LinkLoss) {
         let state = if how == LinkLoss::Refused { LinkState::Refused } else { LinkState::Lost };
         lock(&self.0).insert((peer, link), state);
     }
@@ -45,12 +45,12 @@ mod tests {
         let links = LinkStates::default();
         let (one, other) = (NodeId(1), NodeId(2));
         assert_eq!(links.to(one), LinkState::New);
-        links.stands(one, Link::Election);
-        links.stands(one, Link::Quorum);
-        links.is_gone(one, Link::Quorum, LinkLoss::Lost);
-        links.is_gone(other, Link::Election, LinkLoss::Refused);
+        links.stands(one, LinkKind::Election);
+        links.stands(one, LinkKind::Quorum);
+        links.is_gone(one, LinkKind::Quorum, LinkLoss::Lost);
+        links.is_gone(other, LinkKind::Election, LinkLoss::Refused);
         assert_eq!(links.all(), [(one, LinkState::Up), (other, LinkState::Refused)]);
-        links.is_gone(one, Link::Election, LinkLoss::Lost);
+        links.is_gone(one, LinkKind::Election, LinkLoss::Lost);
         assert_eq!(links.to(one), LinkState::Lost);
     }
 }

@@ -19,7 +19,7 @@ use super::metrics::MemberCounters;
 use super::replica_loop::AdminRequest;
 use super::status::{LoggedDecision, ProtocolStatus, SharedStatus, lock};
 use consensus::{NodeId, Position, Role};
-use replica::Token;
+use replica::RequestToken;
 use server::clock::Clock;
 use server::page::LeaderHistory;
 use server::panic_watch::PanicWatch;
@@ -58,7 +58,7 @@ pub(crate) struct SharedServerState {
 #[derive(Default)]
 pub(crate) struct CommandsFromClients {
     pub(crate) requests: QueuedReplicaRequests,
-    pub(crate) hand_over: Vec<(Token, oneshot::Sender<Outcome>)>,
+    pub(crate) hand_over: Vec<(RequestToken, oneshot::Sender<Outcome>)>,
     pub(crate) orders: Vec<AdminRequest>,
     /// To be written down.
     pub(crate) news: Vec<&'static str>,
@@ -168,7 +168,7 @@ impl SharedServerState {
     pub(crate) fn hand_over(&self) -> oneshot::Receiver<Outcome> {
         let (tell, told) = oneshot::channel();
         // Those of clients count from below.
-        let token = Token(self.next_token.replace(self.next_token.get() - 1));
+        let token = RequestToken(self.next_token.replace(self.next_token.get() - 1));
         self.asked.borrow_mut().hand_over.push((token, tell));
         self.wake();
         told

@@ -10,10 +10,10 @@ mod text;
 pub(crate) use process::process;
 
 pub(crate) use tally::MetricsTransitionTracker;
-use text::Value;
-use zookeeper_member::{Counters, Distribution, PacketSizes};
+use text::MetricValueByType;
+use zookeeper_member::{Distribution, MntrCounters, PacketSizes};
 
-/// The member side's metrics since startup or `srst`. For the client side, see [`Counters`].
+/// The member side's metrics since startup or `srst`. For the client side, see [`MntrCounters`].
 #[derive(Default)]
 pub(crate) struct MemberCounters {
     /// How often this server looked for a leader.
@@ -57,16 +57,16 @@ macro_rules! each {
     ($sink:ident, $kind:ident of $from:expr => $($name:ident),*) => {
         $($sink(stringify!($name), each!($kind, $from.$name));)*
     };
-    (Counter, $value:expr) => { Value::Counter($value) };
-    ($kind:ident, $value:expr) => { Value::$kind(&$value) };
+    (Counter, $value:expr) => { MetricValueByType::Counter($value) };
+    ($kind:ident, $value:expr) => { MetricValueByType::$kind(&$value) };
 }
 
 /// Values that are sampled on request instead of counted: `name`, value.
-pub(crate) type Gauges = Vec<(&'static str, GaugeValue)>;
+pub(crate) type Gauges = Vec<(&'static str, GaugeNumber)>;
 
 /// A sampled value.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum GaugeValue {
+pub(crate) enum GaugeNumber {
     /// A whole number.
     Whole(i64),
     /// Another one.
@@ -78,16 +78,16 @@ pub(crate) struct MetricsInput<'a> {
     /// What is looked at.
     pub(crate) gauges: Gauges,
     /// What the clients' half has counted.
-    pub(crate) of_clients: &'a Counters,
+    pub(crate) of_clients: &'a MntrCounters,
     /// What the member's half has counted.
     pub(crate) of_member: &'a MemberCounters,
 }
 
 impl MetricsInput<'_> {
     /// Everything by name: first the gauges, then what is kept.
-    fn each(&self, sink: &mut dyn FnMut(&'static str, Value<'_>)) {
+    fn each(&self, sink: &mut dyn FnMut(&'static str, MetricValueByType<'_>)) {
         for &(name, gauge) in &self.gauges {
-            sink(name, Value::Gauge(gauge));
+            sink(name, MetricValueByType::Gauge(gauge));
         }
         let (clients, member) = (self.of_clients, self.of_member);
         each!(sink, Counter of clients => bytes_received_count, response_bytes, watch_bytes, connection_request_count);
@@ -108,7 +108,7 @@ impl MetricsInput<'_> {
     }
 
     /// `mntr`'s lines after the first ones, as `key`, value: a summary is five of them, a distribution nine.
-    pub(crate) fn flat(&self) -> Vec<(String, GaugeValue)> {
+    pub(crate) fn flat(&self) -> Vec<(String, GaugeNumber)> {
         let mut lines = Vec::new();
         self.each(&mut |name, value| text::flatten(name, value, &mut lines));
         lines

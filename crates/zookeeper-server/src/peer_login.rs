@@ -46,15 +46,15 @@ const ERROR: i32 = -1;
 #[derive(Debug)]
 pub struct PeerLogins {
     /// How this server logs in to others. `None`: it does not (`learnerRequireSasl=false`).
-    pub own: Option<OutgoingLogin>,
+    pub own: Option<OwnLoginCredentials>,
     /// How others log in here.
-    pub others: IncomingLogins,
+    pub others: AcceptedPeerCredentials,
     /// Whether they have to (`serverRequireSasl`).
     pub required: bool,
 }
 
 /// The section `QuorumLearner` of jaas.conf.
-pub enum OutgoingLogin {
+pub enum OwnLoginCredentials {
     /// With DIGEST-MD5.
     Password {
         /// Who this server is to others.
@@ -67,7 +67,7 @@ pub enum OutgoingLogin {
 }
 
 /// The section `QuorumServer` of jaas.conf.
-pub enum IncomingLogins {
+pub enum AcceptedPeerCredentials {
     /// With DIGEST-MD5: the passwords of those who may.
     Passwords(BTreeMap<String, String>),
     /// With Kerberos.
@@ -75,21 +75,21 @@ pub enum IncomingLogins {
 }
 
 /// Without the password.
-impl fmt::Debug for OutgoingLogin {
+impl fmt::Debug for OwnLoginCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            OutgoingLogin::Password { user, .. } => user.fmt(f),
-            OutgoingLogin::Kerberos(own) => own.fmt(f),
+            OwnLoginCredentials::Password { user, .. } => user.fmt(f),
+            OwnLoginCredentials::Kerberos(own) => own.fmt(f),
         }
     }
 }
 
 /// Without a password.
-impl fmt::Debug for IncomingLogins {
+impl fmt::Debug for AcceptedPeerCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            IncomingLogins::Passwords(users) => users.keys().fmt(f),
-            IncomingLogins::Kerberos(tickets) => tickets.fmt(f),
+            AcceptedPeerCredentials::Passwords(users) => users.keys().fmt(f),
+            AcceptedPeerCredentials::Kerberos(tickets) => tickets.fmt(f),
         }
     }
 }
@@ -102,7 +102,7 @@ struct QuorumAuthPacket {
 impl PeerLogins {
     /// These lists of servers count from now on.
     pub(crate) fn learn(&self, lists: &ServerLists) {
-        if let IncomingLogins::Kerberos(tickets) = &self.others {
+        if let AcceptedPeerCredentials::Kerberos(tickets) = &self.others {
             tickets.set_hosts(lists.hosts());
         }
     }
@@ -111,10 +111,10 @@ impl PeerLogins {
     pub(crate) async fn log_in(&self, socket: &Socket, places: &[HostPort]) -> Result<()> {
         let (user, password) = match &self.own {
             None => return Ok(()),
-            Some(OutgoingLogin::Kerberos(own)) => {
+            Some(OwnLoginCredentials::Kerberos(own)) => {
                 return own.log_in(socket, places.first().map_or("", |place| &place.host)).await;
             }
-            Some(OutgoingLogin::Password { user, password }) => (user, password),
+            Some(OwnLoginCredentials::Password { user, password }) => (user, password),
         };
         let refused =
             |why: &str| Error::new(ErrorKind::PermissionDenied, format!("this server cannot log in to it as {user}: {why}"));
@@ -168,8 +168,8 @@ impl PeerLogins {
         }
         let first = hear(socket, unread).await?;
         let users = match &self.others {
-            IncomingLogins::Kerberos(tickets) => return tickets.judge(socket, unread, first.token).await,
-            IncomingLogins::Passwords(users) => users,
+            AcceptedPeerCredentials::Kerberos(tickets) => return tickets.judge(socket, unread, first.token).await,
+            AcceptedPeerCredentials::Passwords(users) => users,
         };
         let nonce = nonce();
         say(socket, IN_PROGRESS, SERVERS.challenge(&nonce).as_bytes()).await?;
@@ -228,8 +228,8 @@ mod tests {
 
     fn logins(password: &str, required: bool) -> PeerLogins {
         let (user, password) = ("servers".to_owned(), password.to_owned());
-        let others = IncomingLogins::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
-        PeerLogins { own: Some(OutgoingLogin::Password { user, password }), others, required }
+        let others = AcceptedPeerCredentials::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
+        PeerLogins { own: Some(OwnLoginCredentials::Password { user, password }), others, required }
     }
 
     /// Returns whether the login succeeds for the caller and for the called server, and whether the next bytes arrive intact.

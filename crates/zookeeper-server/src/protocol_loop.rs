@@ -11,11 +11,11 @@ mod servers;
 pub(crate) use restore::PreparedRestore;
 
 use super::config::Config;
-use super::disk::{DataCommand, DiskEvent, LogCommand, SnapshotTransfers};
+use super::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand, SnapshotTransfers};
 use super::election::ElectionTransport;
 use super::engine::{ProtocolEffect, ProtocolRunner};
 use super::error::FatalError;
-use super::inbox::{ConnectionId, Inbox, PeerEvent};
+use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use super::journal::DecisionLog;
 use super::lists::ServerLists;
 use super::metrics::MetricsTransitionTracker;
@@ -24,16 +24,16 @@ use super::reconfig::DynamicConfigFiles;
 use super::replica_loop::MessageFromProtocol;
 use super::status::{SharedStatus, lock};
 use bytes::Bytes;
-use consensus::{Input, Instant, Link, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet};
+use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet};
 use replica::ProtocolCommand;
 use server::clock::{Clock, ClockJumpDetector, wall};
 use server::panic_watch::PanicWatch;
-use server::protocol_queues::{ProtocolBatch, ProtocolQueues};
+use server::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
 use server::timer::LoopTimer;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use storage::zookeeper::DurableSnapshot;
+use storage::zookeeper::PublishedSnapshot;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info};
@@ -60,14 +60,14 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) clock: Clock,
     pub(crate) protocol: ProtocolRunner,
     pub(crate) lists: ServerLists,
-    pub(crate) newest: Option<DurableSnapshot>,
+    pub(crate) newest: Option<PublishedSnapshot>,
     pub(crate) election_ports: Vec<std::net::TcpListener>,
     pub(crate) quorum_ports: Vec<std::net::TcpListener>,
     pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
     pub(crate) from_replica: mpsc::UnboundedReceiver<MessageFromReplica>,
     pub(crate) to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
     pub(crate) log: Sender<LogCommand>,
-    pub(crate) data: Sender<DataCommand>,
+    pub(crate) data: Sender<SnapshotAndFetchCommand>,
     pub(crate) snapshotting: SnapshotTransfers,
     pub(crate) status: Arc<SharedStatus>,
     pub(crate) journal: DecisionLog,
@@ -85,7 +85,7 @@ struct ProtocolLoop {
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
     log: Sender<LogCommand>,
-    data: Sender<DataCommand>,
+    data: Sender<SnapshotAndFetchCommand>,
     snapshotting: SnapshotTransfers,
     status: Arc<SharedStatus>,
     journal: DecisionLog,
@@ -93,11 +93,11 @@ struct ProtocolLoop {
     /// What the replica is told at the end of this turn.
     for_replica: Vec<MessageFromProtocol>,
     /// The newest snapshot of this server.
-    newest: Option<DurableSnapshot>,
+    newest: Option<PublishedSnapshot>,
     /// The connections that are believed in. Nothing is heard of any other.
-    connections: SmallMap<(NodeId, Link), ConnectionId>,
+    connections: SmallMap<(NodeId, LinkKind), PeerConnectionId>,
     /// The last connection that there was when the link to a peer was last closed: what is still to be heard of it is void.
-    closed_through: SmallMap<NodeId, ConnectionId>,
+    closed_through: SmallMap<NodeId, PeerConnectionId>,
     /// What peers want to be read, once they have taken what was read before.
     fetches: SmallMap<NodeId, consensus::Fetch>,
     /// Whom this server heard no more when it led. Whether it hears them look for another leader shows which way its network is closed.
@@ -158,7 +158,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         drops_old_commands: false,
     };
     let stop = match opened {
-        Ok(()) => it.run(ProtocolQueues { peers, disk, replica: from_replica }).await,
+        Ok(()) => it.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
         Err(error) => FatalError::Setting(format!("the ports for other servers cannot be watched: {error}")),
     };
     // The replica's loop may be busy: it says the same when it ends the server.
@@ -167,9 +167,9 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
 }
 
 impl ProtocolLoop {
-    async fn run(&mut self, mut queues: ProtocolQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
+    async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
         let (mut timer, mut wall_watch) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
-        let mut batch = ProtocolBatch::default();
+        let mut batch = ProtocolInputBatch::default();
         loop {
             timer.set(self.protocol.deadline());
             // What other servers send waits outside while the replica lags too far behind: it would end up in memory.
@@ -192,7 +192,7 @@ impl ProtocolLoop {
         }
     }
 
-    fn turn(&mut self, batch: &mut ProtocolBatch<PeerEvent, DiskEvent, MessageFromReplica>) -> Result<(), FatalError> {
+    fn turn(&mut self, batch: &mut ProtocolInputBatch<PeerEvent, DiskEvent, MessageFromReplica>) -> Result<(), FatalError> {
         for event in batch.disk.drain(..) {
             self.on_disk(event)?;
         }
@@ -305,9 +305,9 @@ impl ProtocolLoop {
                 }
             }
             ProtocolEffect::Fetch(fetch) => self.fetch(fetch),
-            ProtocolEffect::Connect { peer, link: Link::Quorum } => {
+            ProtocolEffect::Connect { peer, link: LinkKind::Quorum } => {
                 // Whatever this peer was before, it is the leader now.
-                self.connections.remove(&(peer, Link::Quorum));
+                self.connections.remove(&(peer, LinkKind::Quorum));
                 self.closed_through.insert(peer, self.quorum.newest());
                 if self.protocol.consensus().observer_master() == Some(peer) {
                     self.quorum.connect_to_master(peer);
@@ -317,17 +317,17 @@ impl ProtocolLoop {
             }
             // The election's connections are opened when there is something to say.
             ProtocolEffect::Connect { .. } => {}
-            ProtocolEffect::Disconnect { peer, link: Link::Quorum } => {
+            ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum } => {
                 self.closed_through.insert(peer, self.quorum.newest());
                 self.quorum.close(peer);
-                self.forget(peer, Link::Quorum, LinkLoss::Lost);
+                self.forget(peer, LinkKind::Quorum, LinkLoss::Lost);
             }
             ProtocolEffect::Disconnect { .. } => {}
             ProtocolEffect::WriteSnapshot { snapshot, chunk } => {
                 self.tally.on_snapshot(self.now);
-                self.tell_data(DataCommand::Write { position: snapshot.position, chunk });
+                self.tell_data(SnapshotAndFetchCommand::Write { position: snapshot.position, chunk });
             }
-            ProtocolEffect::FinishSnapshot(snapshot) => self.tell_data(DataCommand::Finish(snapshot.position)),
+            ProtocolEffect::FinishSnapshot(snapshot) => self.tell_data(SnapshotAndFetchCommand::Finish(snapshot.position)),
             ProtocolEffect::CutLog { .. } => {
                 if let Some(covered) = self.newest.clone() {
                     self.persist(persists);
@@ -345,7 +345,7 @@ impl ProtocolLoop {
                 let arrived = arrived.filter(|arrived| arrived.sealed.position() == snapshot.position).ok_or_else(|| {
                     FatalError::Data(format!("the snapshot of {} that was to be put into force is gone", snapshot.position))
                 })?;
-                self.tell_data(DataCommand::Merge { arrived, entries });
+                self.tell_data(SnapshotAndFetchCommand::Merge { arrived, entries });
             }
             ProtocolEffect::DiscardSnapshot => {
                 if let Some(arrived) = self.snapshotting.take_arrived() {
@@ -401,7 +401,7 @@ impl ProtocolLoop {
             Reader::Peer(peer) if !self.quorum.is_drained(peer) => {
                 self.fetches.insert(peer, fetch);
             }
-            _ => self.tell_data(DataCommand::Fetch(fetch)),
+            _ => self.tell_data(SnapshotAndFetchCommand::Fetch(fetch)),
         }
     }
 
@@ -436,7 +436,7 @@ impl ProtocolLoop {
         let _ = self.log.send(command);
     }
 
-    fn tell_data(&self, command: DataCommand) {
+    fn tell_data(&self, command: SnapshotAndFetchCommand) {
         let _ = self.data.send(command);
     }
 }

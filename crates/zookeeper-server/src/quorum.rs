@@ -26,12 +26,12 @@ pub(crate) use outbox::OutgoingSnapshot;
 use super::address::connect;
 use super::config::Config;
 use super::encryption::PeerTls;
-use super::inbox::{ConnectionId, Inbox, PeerEvent};
+use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use super::lists::ServerLists;
 use super::peer_login::PeerLogins;
 use bytes::{Bytes, BytesMut};
-use consensus::{Link as LinkKind, LinkLoss, NodeId, Position, SmallMap};
-use link::Link;
+use consensus::{LinkKind, LinkLoss, NodeId, Position, SmallMap};
+use link::QuorumConnection;
 use listen::PortKind;
 use observers::ObserverPort;
 use server::leader_probe::ProbeResult;
@@ -45,9 +45,9 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use tracing::{debug, info, warn};
-use wire::QuorumSocket;
+use wire::SocketWithCutSwitch;
 use zab::{Message, Packet, ReconfigInfo};
-use zookeeper::config::{Address, HostPort, Server, list_of};
+use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server, list_of};
 use zookeeper::quorum::SenderInfo;
 
 /// So many connections may be without a first packet at a time.
@@ -77,7 +77,7 @@ pub(crate) struct QuorumTransport {
     begin: BeginSnapshot,
     inbox: Inbox,
     panic_watch: PanicWatch,
-    links: RefCell<SmallMap<NodeId, OpenLink>>,
+    links: RefCell<SmallMap<NodeId, LinkTaskHandle>>,
     dialing: RefCell<SmallMap<NodeId, AbortHandle>>,
     /// What was encoded in this turn, for the next learner that it goes to.
     encoded: RefCell<SmallMap<(bool, Position), Bytes>>,
@@ -96,8 +96,8 @@ pub(crate) struct LinkTraffic {
 }
 
 /// An established link.
-struct OpenLink {
-    link: Rc<Link>,
+struct LinkTaskHandle {
+    link: Rc<QuorumConnection>,
     task: AbortHandle,
     /// This server opened it: the other one is its leader.
     outgoing: bool,
@@ -178,7 +178,7 @@ impl QuorumTransport {
 
     /// A server calls from `from`, and names this port for its learners. That is tried once it is not found where the lists say.
     pub(crate) fn learn_place(&self, peer: NodeId, from: IpAddr, server: &Server) {
-        let Some(place) = server.addresses.first().map(Address::quorum) else { return };
+        let Some(place) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else { return };
         if self.places.borrow().get(&peer).is_some_and(|places| !places.contains(&place)) {
             self.moved.borrow_mut().insert(peer, HostPort { host: from.to_string(), port: place.port });
         } else {
@@ -262,7 +262,7 @@ impl QuorumTransport {
     /// Replaces `all` with the figures of each link.
     pub(crate) fn traffic(&self, all: &mut Vec<LinkTraffic>) {
         all.clear();
-        all.extend(self.links.borrow().iter().map(|(&peer, OpenLink { link, .. })| LinkTraffic {
+        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkTraffic {
             peer,
             address: link.address(),
             heard: link.heard(),
@@ -271,7 +271,7 @@ impl QuorumTransport {
     }
 
     /// The connection that was opened last, to whomever.
-    pub(crate) fn newest(&self) -> ConnectionId {
+    pub(crate) fn newest(&self) -> PeerConnectionId {
         self.inbox.newest()
     }
 
@@ -286,7 +286,7 @@ impl QuorumTransport {
         self.encoded.borrow_mut().get_or_insert_with(key, || self.speaker.encode(packet)).clone()
     }
 
-    fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: QuorumSocket) {
+    fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: SocketWithCutSwitch) {
         self.dialing.borrow_mut().remove(&peer);
         self.stand(peer, stream, true, BytesMut::new(), None);
     }
@@ -297,7 +297,7 @@ impl QuorumTransport {
     }
 
     /// Handles a connection whose first packet identified the peer as a learner.
-    fn on_learner(self: &Rc<QuorumTransport>, peer: NodeId, stream: QuorumSocket, unread: BytesMut, first: Packet) {
+    fn on_learner(self: &Rc<QuorumTransport>, peer: NodeId, stream: SocketWithCutSwitch, unread: BytesMut, first: Packet) {
         let follows = self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|it| it.outgoing);
         let is_listed = |peer: &NodeId| self.places.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
@@ -320,7 +320,7 @@ impl QuorumTransport {
 
     /// Where a learner is connected from, if that is another machine than the one that calls under its id now. A link whose server has gone
     /// does not stand for long; and what a copy acknowledges would be taken for the word of the one that it was copied from.
-    fn is_elsewhere(&self, peer: NodeId, newcomer: &QuorumSocket) -> Option<SocketAddr> {
+    fn is_elsewhere(&self, peer: NodeId, newcomer: &SocketWithCutSwitch) -> Option<SocketAddr> {
         let established = self.links.borrow().get(&peer).filter(|standing| !standing.outgoing)?.link.address()?;
         let from = newcomer.peer_addr().ok()?;
         (established.ip() != from.ip()).then_some(established)
@@ -329,23 +329,23 @@ impl QuorumTransport {
     fn stand(
         self: &Rc<QuorumTransport>,
         peer: NodeId,
-        stream: QuorumSocket,
+        stream: SocketWithCutSwitch,
         outgoing: bool,
         unread: BytesMut,
         first: Option<Packet>,
     ) {
         let id = self.inbox.connection();
-        let link = Rc::new(Link::new(id, stream));
+        let link = Rc::new(QuorumConnection::new(id, stream));
         self.inbox.put(PeerEvent::Connected { peer, link: LinkKind::Quorum, connection: id });
         let living = link::live(self.clone(), peer, link.clone(), unread, first.map(Message::Packet));
         let task = spawn_local(self.panic_watch.task(living)).abort_handle();
-        let standing = OpenLink { link, task, outgoing, dirty: false };
+        let standing = LinkTaskHandle { link, task, outgoing, dirty: false };
         if let Some(earlier) = self.links.borrow_mut().insert(peer, standing) {
             earlier.task.abort();
         }
     }
 
-    fn on_end(&self, peer: NodeId, connection: ConnectionId, how: LinkLoss) {
+    fn on_end(&self, peer: NodeId, connection: PeerConnectionId, how: LinkLoss) {
         let mut links = self.links.borrow_mut();
         if links.get(&peer).is_some_and(|standing| standing.link.id == connection) {
             links.remove(&peer);
@@ -357,5 +357,5 @@ impl QuorumTransport {
 /// Where all others serve their learners, as the lists say.
 fn places(lists: &ServerLists, me: NodeId) -> SmallMap<NodeId, Vec<HostPort>> {
     let others = lists.servers().filter(|&(id, _)| id != me);
-    others.map(|(id, server)| (id, server.addresses.iter().map(Address::quorum).collect())).collect()
+    others.map(|(id, server)| (id, server.addresses.iter().map(QuorumAndElectionAddress::quorum).collect())).collect()
 }

@@ -14,12 +14,12 @@ use std::fs::{File, canonicalize, remove_file, rename};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
-use zab::Reconfiguration;
+use zab::ReconfigSetup;
 use zookeeper::config::{Ensemble, membership, read_membership};
 
 /// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ReconfigAtStart {
+pub struct ReconfigSettings {
     /// zoo.cfg, which this server rewrites when the list changes.
     pub file: PathBuf,
     /// What `zoo.cfg.dynamic.next` says: a list that may not be committed.
@@ -29,10 +29,10 @@ pub struct ReconfigAtStart {
 }
 
 /// With what the protocol begins.
-pub(crate) fn reconfiguration(config: &Config) -> Option<Reconfiguration> {
+pub(crate) fn reconfiguration(config: &Config) -> Option<ReconfigSetup> {
     let reconfig = config.reconfig.as_ref()?;
     let pending = reconfig.pending.iter().map(membership).collect();
-    Some(Reconfiguration { read: read_membership, present: membership(&config.ensemble), pending })
+    Some(ReconfigSetup { read: read_membership, present: membership(&config.ensemble), pending })
 }
 
 /// The dynamic configuration files beside zoo.cfg.
@@ -47,7 +47,7 @@ pub(crate) struct DynamicConfigFiles {
 
 impl DynamicConfigFiles {
     pub(crate) fn new(config: &Config) -> Option<DynamicConfigFiles> {
-        let ReconfigAtStart { file, pending, .. } = config.reconfig.clone()?;
+        let ReconfigSettings { file, pending, .. } = config.reconfig.clone()?;
         Some(DynamicConfigFiles { zoo_cfg: file, me: config.me(), version: config.ensemble.version, pending })
     }
 

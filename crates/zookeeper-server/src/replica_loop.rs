@@ -10,7 +10,7 @@ pub(crate) use admin_requests::AdminRequest;
 use super::clients::Clients;
 use super::engine::{Effect, Event, Replica, Tree};
 use super::error::FatalError;
-use super::extended::TtlNodeCheck;
+use super::extended::UnsupportedTtlNodeDetector;
 use super::journal::DecisionLog;
 use super::member::{CommandsFromClients, SharedServerState};
 use super::metrics::MetricsTransitionTracker;
@@ -18,7 +18,7 @@ use super::protocol_loop::MessageFromReplica;
 use super::status::lock;
 use admin_requests::AdminRequests;
 use consensus::{Instant, NodeId, Position, SmallMap, Snapshot, StateMachine, WallTime};
-use replica::{ProtocolReport, Token};
+use replica::{ProtocolReport, RequestToken};
 use server::clock::wall;
 use server::page::wall_ms;
 use server::task::gather;
@@ -27,7 +27,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
-use storage::zookeeper::DurableSnapshot;
+use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{spawn_blocking, yield_now};
 use tracing::{error, info};
@@ -44,7 +44,7 @@ pub(crate) enum MessageFromProtocol {
     /// A piece of the snapshot was written; the next may follow.
     ChunkWritten,
     /// The snapshot being taken is durable.
-    Saved(DurableSnapshot),
+    Saved(PublishedSnapshot),
     /// The leader's snapshot is in force, and this is the tree that it holds.
     Installed { position: Position, tree: Box<Tree> },
     /// The list of servers has changed. If this server is to be found elsewhere now: by which transaction.
@@ -63,14 +63,14 @@ pub(crate) struct ReplicaLoop {
     clients: Rc<Clients>,
     protocol: mpsc::UnboundedSender<MessageFromReplica>,
     journal: DecisionLog,
-    handing_over: SmallMap<Token, oneshot::Sender<Outcome>>,
+    handing_over: SmallMap<RequestToken, oneshot::Sender<Outcome>>,
     orders: AdminRequests,
     /// When this turn began.
     now: Instant,
     wall: WallTime,
     effects: Vec<Effect>,
     was_ready: bool,
-    extended_types: TtlNodeCheck,
+    extended_types: UnsupportedTtlNodeDetector,
     tally: MetricsTransitionTracker,
     /// See [`MessageFromProtocol::ListChanged`].
     moved_by: Option<Position>,
@@ -78,7 +78,7 @@ pub(crate) struct ReplicaLoop {
 
 /// The inputs collected for one turn.
 #[derive(Default)]
-struct ReplicaBatch {
+struct ReplicaTurnInputs {
     protocol: Vec<MessageFromProtocol>,
     asked: CommandsFromClients,
     timeout: bool,
@@ -102,7 +102,7 @@ impl ReplicaLoop {
             wall: wall(),
             effects: Vec::new(),
             was_ready: false,
-            extended_types: TtlNodeCheck::default(),
+            extended_types: UnsupportedTtlNodeDetector::default(),
             tally: MetricsTransitionTracker::default(),
             moved_by: None,
         }
@@ -111,7 +111,7 @@ impl ReplicaLoop {
     /// Runs until the disk fails or the log holds what cannot be understood.
     pub(crate) async fn run(mut self, mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>) -> FatalError {
         let mut timer = LoopTimer::new(self.core.clock());
-        let mut batch = ReplicaBatch::default();
+        let mut batch = ReplicaTurnInputs::default();
         // True once the sockets were read for the expiry that is due.
         let mut has_listened = false;
         loop {
@@ -148,7 +148,7 @@ impl ReplicaLoop {
         }
     }
 
-    fn turn(&mut self, batch: &mut ReplicaBatch) -> Result<(), FatalError> {
+    fn turn(&mut self, batch: &mut ReplicaTurnInputs) -> Result<(), FatalError> {
         // In the order of `zookeeper_member::turn`.
         self.on_asked(std::mem::take(&mut batch.asked));
         for message in batch.protocol.drain(..) {

@@ -5,12 +5,12 @@
 //!   stop: hand leadership over, stop accepting, let answers leave, end the disk's threads
 //! ```
 
-use super::ActivityRequest;
+use super::ActivityReportRequest;
 use super::address::{ReservedPort, listen, take_in_time};
 use super::assemble::{self, layout, settings};
-use super::clients::{ClientPorts, Clients};
+use super::clients::{Clients, ReservedClientHttpPorts};
 use super::config::Config;
-use super::disk::{self, SnapshotTransfers, TreeLoader, UploadedSnapshotImporter};
+use super::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter};
 use super::error::{FatalError, StartError, StartOrFatalError};
 use super::journal::DecisionLog;
 use super::lists::ServerLists;
@@ -23,7 +23,7 @@ use super::words::report;
 use consensus::{Position, Role};
 use server::busy::busy;
 use server::clock::{Clock, moment, wall};
-use server::second_loop::{SecondLoop, loops_have_own_threads};
+use server::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use server::task::spawn_local;
 use std::future::Future;
 use std::pin::Pin;
@@ -32,13 +32,13 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::Disk;
-use storage::zookeeper::{Store, journal_add, open};
+use storage::zookeeper::{OpenedStoreParts, journal_add, open};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
-use zookeeper::config::Address;
+use zookeeper::config::QuorumAndElectionAddress;
 
 /// How long a stopping server waits for another to lead.
 const HANDOVER: Duration = Duration::from_secs(2);
@@ -47,7 +47,7 @@ const DRAIN: Duration = Duration::from_secs(1);
 const DRAIN_LOOK: Duration = Duration::from_millis(5);
 
 /// Incoming requests for an activity report.
-type ActivityRequests = mpsc::UnboundedReceiver<ActivityRequest>;
+type ActivityReportRequests = mpsc::UnboundedReceiver<ActivityReportRequest>;
 
 /// The signal to stop.
 type StopSignal<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
@@ -56,12 +56,12 @@ type StopSignal<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 pub(crate) fn run_until<'a>(
     config: Config,
     stop: StopSignal<'a>,
-    questions: ActivityRequests,
+    questions: ActivityReportRequests,
 ) -> Pin<Box<dyn Future<Output = Result<(), StartOrFatalError>> + 'a>> {
     Box::pin(run(config, stop, questions))
 }
 
-async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) -> Result<(), StartOrFatalError> {
+async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityReportRequests) -> Result<(), StartOrFatalError> {
     let disk = if config.lossy_disk {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
         Disk::lossy
@@ -88,15 +88,15 @@ async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityRequests) 
 }
 
 /// How a server stopped, and the disk's threads, to be waited for.
-type ServerEnd = (Result<(), FatalError>, Vec<JoinHandle<()>>);
+type StopResultAndThreads = (Result<(), FatalError>, Vec<JoinHandle<()>>);
 
 async fn live(
     data: Disk,
     log: Disk,
     config: Rc<Config>,
     stop: StopSignal<'_>,
-    questions: ActivityRequests,
-) -> Result<ServerEnd, StartError> {
+    questions: ActivityReportRequests,
+) -> Result<StopResultAndThreads, StartError> {
     // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
     let ports = Ports::bind(&config).await?;
     if let Some(files) = DynamicConfigFiles::new(&config) {
@@ -106,7 +106,7 @@ async fn live(
             ))
         })?;
     }
-    let restorer = TreeLoader::new(&config, settings(&config));
+    let restorer = TreeFactory::new(&config, settings(&config));
     let kept = data.clone();
     let reading = format!("reading the log in {}", config.data_log_dir.display());
     let store = busy(reading, || open(data, log, layout(&config), || restorer.first_snapshot()));
@@ -116,7 +116,8 @@ async fn live(
     }
     let has_history = store.recovered.last > Position::ZERO || store.recovered.promise.epoch > 0;
     let lists = ServerLists::open(kept, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
-    let RunningServer { core, turns, protocol, clients, threads } = assemble(&config, lists, restorer, store, ports, questions)?;
+    let RunningServerParts { core, turns, protocol, clients, threads } =
+        assemble(&config, lists, restorer, store, ports, questions)?;
     let mut turns = tokio::task::spawn_local(turns);
     let stopped = tokio::select! {
         stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -144,31 +145,31 @@ struct Ports {
     /// it can vote.
     election: Vec<ReservedPort>,
     quorum: Vec<TcpListener>,
-    clients: ClientPorts,
+    clients: ReservedClientHttpPorts,
 }
 
 impl Ports {
     async fn bind(config: &Config) -> Result<Ports, StartError> {
-        let clients = ClientPorts::take(config)?;
+        let clients = ReservedClientHttpPorts::take(config)?;
         if config.is_standalone() {
             return Ok(Ports { election: Vec::new(), quorum: Vec::new(), clients });
         }
         let me = config.ensemble.servers.get(&config.me()).ok_or(StartError::NotAServer { id: config.id })?;
-        let places = |port: fn(&Address) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
+        let places = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
         let take = async |places: Vec<_>| take_in_time(&places, config.quorum_listen_on_all_ips, config.port_attempts).await;
         Ok(Ports {
-            election: take(places(Address::election)).await?,
-            quorum: listen(take(places(Address::quorum)).await?)?,
+            election: take(places(QuorumAndElectionAddress::election)).await?,
+            quorum: listen(take(places(QuorumAndElectionAddress::quorum)).await?)?,
             clients,
         })
     }
 }
 
 /// The running parts of a server.
-struct RunningServer<T> {
+struct RunningServerParts<T> {
     core: Rc<SharedServerState>,
     turns: T,
-    protocol: SecondLoop,
+    protocol: SpawnedLoopHandle,
     clients: Rc<Clients>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -177,15 +178,15 @@ struct RunningServer<T> {
 fn assemble(
     config: &Rc<Config>,
     lists: ServerLists,
-    restorer: TreeLoader,
-    store: Store,
+    restorer: TreeFactory,
+    store: OpenedStoreParts,
     ports: Ports,
-    questions: ActivityRequests,
-) -> Result<RunningServer<impl Future<Output = FatalError> + use<>>, StartError> {
+    questions: ActivityReportRequests,
+) -> Result<RunningServerParts<impl Future<Output = FatalError> + use<>>, StartError> {
     let clock = Clock::new();
     let reading = format!("reading the newest snapshot in {}", config.data_dir.display());
     let tree = busy(reading, || assemble::tree(&store, &restorer)).map_err(|error| StartError::Data(error.to_string()))?;
-    let Store { recovered, log, newest, snapshots, journal, lock, .. } = store;
+    let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
     let (protocol, replica) = assemble::member(config, &lists, recovered, tree, clock);
     let status = Arc::new(SharedStatus::new(config.ensemble.clone(), protocol.consensus()));
     let core = SharedServerState::new(
@@ -234,16 +235,17 @@ fn assemble(
     };
     let run = |parts: ProtocolLoopParts| parts.panic_watch.clone().task(protocol_loop::run(parts));
     let protocol = if loops_have_own_threads(config.threads) {
-        SecondLoop::on_thread("zk-protocol".to_owned(), Box::new(move || Box::pin(run(parts)))).map_err(StartError::Thread)?
+        SpawnedLoopHandle::on_thread("zk-protocol".to_owned(), Box::new(move || Box::pin(run(parts))))
+            .map_err(StartError::Thread)?
     } else {
-        SecondLoop::of_task(&spawn_local(run(parts)))
+        SpawnedLoopHandle::of_task(&spawn_local(run(parts)))
     };
     let turns = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal).run(from_protocol);
-    Ok(RunningServer { core, turns, protocol, clients, threads: vec![log.handle, data.handle] })
+    Ok(RunningServerParts { core, turns, protocol, clients, threads: vec![log.handle, data.handle] })
 }
 
 /// Answers each request with a report of what the server is busy with.
-async fn answer(clients: Rc<Clients>, mut questions: ActivityRequests) {
+async fn answer(clients: Rc<Clients>, mut questions: ActivityReportRequests) {
     while let Some(question) = questions.recv().await {
         // Skip the report if the caller has stopped waiting.
         if !question.is_closed() {

@@ -10,7 +10,7 @@ mod server_info;
 mod settings;
 mod state;
 
-pub(crate) use list_cursor::{ListSink, Name, PathListCursor};
+pub(crate) use list_cursor::{ListSink, PathListCursor, SessionOrPath};
 pub(crate) use lists::RemainingOutput;
 pub(crate) use report::report;
 pub(crate) use server_info::{folder_bytes, gauges, mode_name, peer_state, proposal_sizes, server_state};

@@ -2,7 +2,7 @@
 
 use crate::support::standalone::{Client, Standalone, ask};
 use std::time::Duration;
-use znodes::{Acl, Id, Op, Permissions};
+use znodes::{Acl, Id, Permissions, WriteOp};
 use zookeeper::client::RequestWithHeader;
 
 fn say(server: &Standalone, method: &str, path: &str, header: &str, body: &str) -> String {
@@ -31,7 +31,7 @@ fn a_snapshot_is_for_those_who_say_who_they_are_and_may_do_everything() {
 
     let acl = vec![Acl { permissions: Permissions::READ, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mut client = Client::new(server.clients);
-    client.send(&RequestWithHeader::write(1, Op::SetAcl { path: "/".to_owned(), acl, version: -1 }));
+    client.send(&RequestWithHeader::write(1, WriteOp::SetAcl { path: "/".to_owned(), acl, version: -1 }));
     client.frame().expect("an answer");
     assert!(say(&server, "GET", "snapshot", SOMEBODY, "").starts_with("HTTP/1.1 403"));
     assert!(say(&server, "POST", "restore", SOMEBODY, "").starts_with("HTTP/1.1 403"));
@@ -45,7 +45,7 @@ fn what_is_no_snapshot_replaces_nothing() {
         let answer = say(&server, "POST", "restore", SOMEBODY, body);
         assert!(answer.starts_with("HTTP/1.1 500") && answer.contains("the head of a snapshot"), "{answer}");
     }
-    client.send(&RequestWithHeader::write(1, Op::Delete { path: "/nothing".to_owned(), version: -1 }));
+    client.send(&RequestWithHeader::write(1, WriteOp::Delete { path: "/nothing".to_owned(), version: -1 }));
     client.frame().expect("the client was not let go");
 }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
-use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp};
+use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper::client::RequestWithHeader;
 
 /// Several pages.
@@ -38,7 +38,10 @@ fn long_lists_are_whole() {
     let mode = CreateMode::Ephemeral { sequential: false };
     let paths: Vec<String> = (0..MANY).map(|number| format!("/a-node-of-this-session-{number:05}")).collect();
     for (xid, path) in (1..).zip(&paths) {
-        client.send(&RequestWithHeader::write(xid, Op::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 }));
+        client.send(&RequestWithHeader::write(
+            xid,
+            WriteOp::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 },
+        ));
     }
     paths.iter().for_each(|_| drop(client.frame().expect("it was created")));
     watch(&mut client, paths.iter().cloned());

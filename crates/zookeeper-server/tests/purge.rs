@@ -4,7 +4,7 @@ use crate::support::standalone::{Client, Standalone};
 use std::fs::read_dir;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
-use znodes::{CreateMode, Op};
+use znodes::{CreateMode, WriteOp};
 use zookeeper::client::RequestWithHeader;
 use zookeeper::opcode;
 
@@ -34,7 +34,7 @@ fn write(server: &Standalone, folder: &TempDir, many: usize) {
         };
         client.send(&RequestWithHeader::write(
             xid,
-            Op::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE },
+            WriteOp::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE },
         ));
         client.frame().expect("an answer");
         count(folder, "snapshot.") > many

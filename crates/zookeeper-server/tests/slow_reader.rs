@@ -3,7 +3,7 @@
 use crate::support::standalone::{Client, Standalone};
 use bytes::Bytes;
 use std::num::NonZeroUsize;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp};
+use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
 use zookeeper::client::RequestWithHeader;
 
 const DATA: usize = 500_000;
@@ -19,7 +19,7 @@ fn read_late(threads: NonZeroUsize) {
     let mut late = Client::new(server.clients);
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mode = CreateMode::Persistent { sequential: false };
-    let create = Op::Create { path: "/big".to_owned(), data: Some(Bytes::from(vec![7; DATA])), acl, mode, op: 1 };
+    let create = WriteOp::Create { path: "/big".to_owned(), data: Some(Bytes::from(vec![7; DATA])), acl, mode, op: 1 };
     late.send(&RequestWithHeader::write(1, create));
     late.frame().expect("it was created");
 

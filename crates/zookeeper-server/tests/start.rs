@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 use tempfile::tempdir;
-use zookeeper::config::{Address, Server};
+use zookeeper::config::{QuorumAndElectionAddress, Server};
 use zookeeper_server::{Config, run_until};
 
 const LENGTH: i32 = 2_000_000_000;
@@ -20,7 +20,7 @@ fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
     config.client_address = Some((Ipv4Addr::LOCALHOST, client_port).into());
     for id in 1..=3 {
         let (quorum_port, election_port) = if id == 1 { (quorum_port, election_port) } else { (free_port(), free_port()) };
-        let addresses = vec![Address { host: "127.0.0.1".to_owned(), quorum_port, election_port }];
+        let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port }];
         config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
     }
     // Snapshots that take long to read, and turn out to be none: a node has two gigabytes of zeros, which take no room on the disk.

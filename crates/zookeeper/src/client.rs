@@ -14,7 +14,7 @@ mod reply;
 
 pub use call::{RequestBody, RequestWithHeader};
 pub use connect::{ConnectRequest, ConnectResponse};
-pub use incoming::{Incoming, Reply, decode};
+pub use incoming::{FrameFromServer, ReplyBody, decode};
 pub use reply::{
     encode_added_watch, encode_answer, encode_children, encode_data, encode_event, encode_header, encode_sasl,
     encode_sasl_failure,

@@ -21,7 +21,7 @@ mod text;
 pub use address::HostPort;
 pub use membership::{list_in, list_of, membership, read_membership, servers};
 pub use reconfig::reconfigure;
-pub use server::{Address, Server};
+pub use server::{QuorumAndElectionAddress, Server};
 
 use consensus::{Configuration, Hierarchy, NodeId};
 use std::collections::BTreeMap;

@@ -10,7 +10,7 @@ use crate::operation::{number_of, read_write, write_write};
 use crate::quorum::number;
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
-use znodes::{ErrorCode, Op, Request};
+use znodes::{ClientWriteRequest, ErrorCode, WriteOp};
 
 /// Session and cxid, as one number: what names a write in the log.
 pub fn id(session: i64, cxid: i32) -> u128 {
@@ -18,18 +18,18 @@ pub fn id(session: i64, cxid: i32) -> u128 {
 }
 
 /// A write, as the whole packet that takes it to the leader.
-pub fn encode(request: &Request) -> Bytes {
+pub fn encode(request: &ClientWriteRequest) -> Bytes {
     let mut out = BytesMut::with_capacity(128);
     append(request, &mut out);
     out.freeze()
 }
 
 /// The same, appended to `out`.
-pub fn append(request: &Request, out: &mut BytesMut) {
+pub fn append(request: &ClientWriteRequest, out: &mut BytesMut) {
     Writer::append(out, |writer| write(request, writer));
 }
 
-fn write(request: &Request, writer: &mut Writer) {
+fn write(request: &ClientWriteRequest, writer: &mut Writer) {
     writer.int(number::REQUEST);
     writer.long(-1);
     writer.framed(|writer| {
@@ -41,9 +41,9 @@ fn write(request: &Request, writer: &mut Writer) {
     writer.ids(&request.ids);
 }
 
-/// Decodes the write in a packet. Invalid operations are refused through the log ([`Op::Refused`]), so that the client gets a reply. An
+/// Decodes the write in a packet. Invalid operations are refused through the log ([`WriteOp::Refused`]), so that the client gets a reply. An
 /// error means that the packet itself is malformed.
-pub fn decode(packet: &Bytes, limit: usize) -> Result<Request, Malformed> {
+pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malformed> {
     let mut reader = Reader::new(packet, packet.len());
     let kind = reader.int()?;
     if kind != number::REQUEST {
@@ -57,9 +57,9 @@ pub fn decode(packet: &Bytes, limit: usize) -> Result<Request, Malformed> {
     let (session, cxid, operation) = (reader.long()?, reader.int()?, reader.int()?);
     let record = reader.rest();
     // Java's servers answer what they do not know themselves, and forward nothing of the kind.
-    let unknown = Op::Refused { op: operation, error: ErrorCode::Unimplemented };
+    let unknown = WriteOp::Refused { op: operation, error: ErrorCode::Unimplemented };
     let op = read_write(operation, &record, limit).unwrap_or(unknown);
-    Ok(Request { session, cxid, ids, op })
+    Ok(ClientWriteRequest { session, cxid, ids, op })
 }
 
 /// The operation that a REQUEST's data asks for.

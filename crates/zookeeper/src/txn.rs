@@ -11,7 +11,7 @@ use crate::Malformed;
 use crate::jute::{Reader, Writer};
 use bytes::{Bytes, BytesMut};
 use consensus::Position;
-use znodes::{Header, Kind, TreeDigest, Txn};
+use znodes::{Header, TreeDigest, Txn, TxnOpCode};
 
 /// Bytes of the header.
 const HEADER: usize = 32;
@@ -50,7 +50,7 @@ pub fn append(txn: &Txn, out: &mut BytesMut) {
 /// The payload of a session's end without its record: its ephemeral nodes are not named. So do servers before 3.6, and all that have
 /// `closeSessionTxn.enabled=false`, which would take the record for the digest.
 pub fn encode_bare_end(txn: &Txn) -> Bytes {
-    assert_eq!(txn.header.kind, Kind::CLOSE_SESSION, "any other transaction needs its record");
+    assert_eq!(txn.header.kind, TxnOpCode::CLOSE_SESSION, "any other transaction needs its record");
     let mut writer = Writer::new();
     write(txn, false, &mut writer);
     writer.finish()
@@ -80,7 +80,7 @@ pub fn position_of(payload: &[u8]) -> Option<Position> {
 /// Whether a payload's transaction changes the list of servers, without reading the rest.
 pub fn is_reconfig(payload: &[u8]) -> bool {
     let kind = payload.get(..HEADER).and_then(|header| header.last_chunk::<4>());
-    kind.is_some_and(|kind| i32::from_be_bytes(*kind) == Kind::RECONFIG.0)
+    kind.is_some_and(|kind| i32::from_be_bytes(*kind) == TxnOpCode::RECONFIG.0)
 }
 
 /// The session and cxid of a payload's transaction, without reading the rest.
@@ -99,5 +99,5 @@ fn header(reader: &mut Reader<'_>) -> Result<Header, Malformed> {
     let Ok(position) = u64::try_from(zxid).map(Position::from_zxid) else {
         return Err(Malformed::number(offset, "a zxid", zxid));
     };
-    Ok(Header { session, cxid, position, time: reader.long()?, kind: Kind(reader.int()?) })
+    Ok(Header { session, cxid, position, time: reader.long()?, kind: TxnOpCode(reader.int()?) })
 }

@@ -3,8 +3,8 @@
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use zab::{Packet, State};
-use znodes::{Change, Kind, Op, QueryOp, WatchEventKind};
-use zookeeper::client::{self, ConnectRequest, ConnectResponse, Incoming, Reply, RequestBody, RequestWithHeader};
+use znodes::{Change, QueryOp, TxnOpCode, WatchEventKind, WriteOp};
+use zookeeper::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper::config::Ensemble;
 use zookeeper::election::{self, InitialMessage};
 use zookeeper::jute::DEFAULT_LIMIT;
@@ -21,7 +21,7 @@ fn packets(said: &'static [u8]) -> Vec<(&'static [u8], ReceivedPacket)> {
         let Some(received) = quorum::decode(&mut buffer, DEFAULT_LIMIT).expect("Java said it") else { break };
         let bytes = &said[begin..place(&buffer)];
         if matches!(received.packet, Packet::Snapshot { .. }) {
-            let scanned = snapshot::Scanner::new(DEFAULT_LIMIT).scan(&buffer).expect("Java said it");
+            let scanned = snapshot::SnapshotEndFinder::new(DEFAULT_LIMIT).scan(&buffer).expect("Java said it");
             assert!(scanned.done, "the snapshot has an end");
             let _ = buffer.split_to(scanned.used);
         }
@@ -101,7 +101,7 @@ fn every_transaction() {
         let txn = txn::decode(&entry.data).expect("Java said it");
         assert_eq!(txn::encode(&txn), entry.data, "{txn:?}");
         // What failed changes nothing, and has no digest.
-        assert_eq!(txn.digest.is_some(), txn.header.kind != Kind::ERROR, "{txn:?}");
+        assert_eq!(txn.digest.is_some(), txn.header.kind != TxnOpCode::ERROR, "{txn:?}");
         if let Change::Multi(parts) = &txn.change {
             assert!(parts.len() >= 3, "{txn:?}");
         }
@@ -119,9 +119,9 @@ fn every_forwarded_write() {
     for (bytes, received) in learner {
         let Packet::Request(packet) = received.packet else { continue };
         let request = request::decode(&packet, DEFAULT_LIMIT).expect("Java said it");
-        assert!(!matches!(request.op, Op::Refused { .. }), "{request:?}");
+        assert!(!matches!(request.op, WriteOp::Refused { .. }), "{request:?}");
         // A session begins without anybody's id, where Java says null and we say nobody.
-        if !matches!(request.op, Op::CreateSession { .. }) {
+        if !matches!(request.op, WriteOp::CreateSession { .. }) {
             assert_eq!(request::encode(&request), bytes, "{request:?}");
         }
         writes += 1;
@@ -170,7 +170,7 @@ fn a_clients_session() {
     let mut operations = BTreeMap::new();
     while let Some(frame) = client::frame(&mut said, client::FRAME_LIMIT).unwrap() {
         let call = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap();
-        let refused = matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(Op::Refused { .. }));
+        let refused = matches!(call.request, RequestBody::Refused(_) | RequestBody::Write(WriteOp::Refused { .. }));
         assert!(!refused, "{call:?}");
         let mut again = BytesMut::new();
         call.encode(&mut again);
@@ -186,15 +186,15 @@ fn a_clients_session() {
     while let Some(frame) = client::frame(&mut heard, client::FRAME_LIMIT).unwrap() {
         let mut again = BytesMut::new();
         match client::decode(&frame, |xid| Some(operations[&xid].op)).unwrap() {
-            Incoming::Event { zxid, event, path } => {
+            FrameFromServer::Event { zxid, event, path } => {
                 client::encode_event(zxid, event, &path, &mut again);
                 events.push(event);
             }
-            Incoming::Reply { xid, zxid, reply: Ok(Reply::Answer(answer)) } => {
+            FrameFromServer::Reply { xid, zxid, reply: Ok(ReplyBody::Answer(answer)) } => {
                 client::encode_answer(xid, zxid, operations[&xid].op, &Ok(answer), &mut again);
             }
-            Incoming::Reply { xid, zxid, reply: Ok(_) } => client::encode_header(xid, zxid, 0, &mut again),
-            Incoming::Reply { xid, zxid, reply: Err(error) } => client::encode_header(xid, zxid, error, &mut again),
+            FrameFromServer::Reply { xid, zxid, reply: Ok(_) } => client::encode_header(xid, zxid, 0, &mut again),
+            FrameFromServer::Reply { xid, zxid, reply: Err(error) } => client::encode_header(xid, zxid, error, &mut again),
         }
         assert_eq!(again[4..], frame);
     }

@@ -48,7 +48,7 @@ proptest! {
     fn from_peers(kind in 0..21i32, said in bytes()) {
         let mut buffer = BytesMut::from(&with_number(kind, &said)[..]);
         while let Ok(Some(_)) = quorum::decode(&mut buffer, LIMIT) {}
-        let mut scanner = snapshot::Scanner::new(LIMIT);
+        let mut scanner = snapshot::SnapshotEndFinder::new(LIMIT);
         for piece in said.chunks(7) {
             if !scanner.scan(piece).is_ok_and(|scanned| !scanned.done) {
                 break;

@@ -5,10 +5,10 @@ use consensus::{Entry, EntryKind, Position};
 use std::collections::BTreeMap;
 use zab::Packet;
 use znodes::{
-    Acl, Change, CreateMode, Header, Id, Kind, MultiOpResult, Op, OpResponse, Permissions, QueryOp, SetWatches, Stat, TreeDigest,
-    Txn, WatchEventKind,
+    Acl, Change, CreateMode, Header, Id, MultiOpResult, OpResponse, Permissions, QueryOp, SetWatches, Stat, TreeDigest, Txn,
+    TxnOpCode, WatchEventKind, WriteOp,
 };
-use zookeeper::client::{self, ConnectRequest, Incoming, Reconfig, Reply, RequestBody, RequestWithHeader};
+use zookeeper::client::{self, ConnectRequest, FrameFromServer, Reconfig, ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper::jute::DEFAULT_LIMIT;
 use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
 use zookeeper::{opcode, request, txn};
@@ -45,8 +45,8 @@ fn stat() -> Stat {
     }
 }
 
-fn create(mode: CreateMode, op: i32, data: Option<&'static str>) -> Op {
-    Op::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open(), mode, op }
+fn create(mode: CreateMode, op: i32, data: Option<&'static str>) -> WriteOp {
+    WriteOp::Create { path: "/a".into(), data: data.map(Bytes::from), acl: open(), mode, op }
 }
 
 /// The frame behind its length.
@@ -82,11 +82,11 @@ fn a_connect_request() {
 fn calls() {
     call("call_create2", RequestWithHeader::write(7, create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"))));
     call("call_create_ttl", RequestWithHeader::write(8, create(CreateMode::Ttl { ttl: 1000, sequential: false }, 21, None)));
-    let multi = Op::Multi(vec![
+    let multi = WriteOp::Multi(vec![
         create(CreateMode::Persistent { sequential: false }, 1, Some("x")),
-        Op::Check { path: "/b".into(), version: 3 },
-        Op::SetData { path: "/c".into(), data: Some("y".into()), version: -1 },
-        Op::Delete { path: "/d".into(), version: 2 },
+        WriteOp::Check { path: "/b".into(), version: 3 },
+        WriteOp::SetData { path: "/c".into(), data: Some("y".into()), version: -1 },
+        WriteOp::Delete { path: "/d".into(), version: 2 },
     ]);
     call("call_multi", RequestWithHeader::write(9, multi));
     let reads = vec![QueryOp::GetData { path: "/a".into() }, QueryOp::GetChildren { path: "/b".into() }];
@@ -109,7 +109,7 @@ fn calls() {
 fn reply(name: &str, op: i32, xid: i32, zxid: i64, expected: OpResponse) {
     let record = java(name);
     let decoded = client::decode(&record, |_| Some(op)).unwrap();
-    assert_eq!(decoded, Incoming::Reply { xid, zxid, reply: Ok(Reply::Answer(expected.clone())) }, "{name}");
+    assert_eq!(decoded, FrameFromServer::Reply { xid, zxid, reply: Ok(ReplyBody::Answer(expected.clone())) }, "{name}");
     let mut out = BytesMut::new();
     client::encode_answer(xid, zxid, op, &Ok(expected), &mut out);
     assert_eq!(out, framed(&record), "{name}");
@@ -137,14 +137,14 @@ fn replies() {
 #[test]
 fn an_event() {
     let record = java("reply_event");
-    let expected = Incoming::Event { zxid: 0x2_0000_0001, event: WatchEventKind::ChildrenChanged, path: "/a".into() };
+    let expected = FrameFromServer::Event { zxid: 0x2_0000_0001, event: WatchEventKind::ChildrenChanged, path: "/a".into() };
     assert_eq!(client::decode(&record, |_| None).unwrap(), expected);
     let mut out = BytesMut::new();
     client::encode_event(0x2_0000_0001, WatchEventKind::ChildrenChanged, "/a", &mut out);
     assert_eq!(out, framed(&record));
 }
 
-fn transaction(kind: Kind, change: Change, digest: Option<u64>) -> Txn {
+fn transaction(kind: TxnOpCode, change: Change, digest: Option<u64>) -> Txn {
     let header = Header { session: 1, cxid: 2, position: Position::new(0, 3), time: 4, kind };
     Txn { header, change, digest: digest.map(|value| TreeDigest { version: 2, value }) }
 }
@@ -172,7 +172,7 @@ fn create2() -> Txn {
             cxid: 7,
             position: Position::new(5, 9),
             time: 1_700_000_000_000,
-            kind: Kind::CREATE2,
+            kind: TxnOpCode::CREATE2,
         },
         change: created(Some("x"), true, 4, None),
         digest: Some(TreeDigest { version: 2, value: 1_371_985_504 }),
@@ -182,32 +182,32 @@ fn create2() -> Txn {
 #[test]
 fn transactions() {
     both_ways("txn_create2", create2());
-    both_ways("txn_ttl", transaction(Kind::CREATE_TTL, created(None, false, 4, Some(5000)), None));
-    both_ways("txn_container", transaction(Kind::CREATE_CONTAINER, created(Some(""), false, 4, None), None));
-    both_ways("txn_delete", transaction(Kind::DELETE, Change::Delete { path: "/a".into() }, None));
+    both_ways("txn_ttl", transaction(TxnOpCode::CREATE_TTL, created(None, false, 4, Some(5000)), None));
+    both_ways("txn_container", transaction(TxnOpCode::CREATE_CONTAINER, created(Some(""), false, 4, None), None));
+    both_ways("txn_delete", transaction(TxnOpCode::DELETE, Change::Delete { path: "/a".into() }, None));
     let set = Change::SetData { path: "/a".into(), data: Some("x".into()), version: 4 };
-    both_ways("txn_set_data", transaction(Kind::SET_DATA, set, None));
+    both_ways("txn_set_data", transaction(TxnOpCode::SET_DATA, set, None));
     let set = Change::SetAcl { path: "/a".into(), acl: open(), version: 4 };
-    both_ways("txn_set_acl", transaction(Kind::SET_ACL, set, None));
+    both_ways("txn_set_acl", transaction(TxnOpCode::SET_ACL, set, None));
     let session = Change::CreateSession { timeout: 30_000 };
-    both_ways("txn_create_session", transaction(Kind::CREATE_SESSION, session, None));
+    both_ways("txn_create_session", transaction(TxnOpCode::CREATE_SESSION, session, None));
     let close = Change::CloseSession { paths: vec!["/a".into(), "/b".into()] };
-    both_ways("txn_close_session", transaction(Kind::CLOSE_SESSION, close, Some(77)));
-    both_ways("txn_error", transaction(Kind::ERROR, Change::Error { code: -101 }, Some(77)));
+    both_ways("txn_close_session", transaction(TxnOpCode::CLOSE_SESSION, close, Some(77)));
+    both_ways("txn_error", transaction(TxnOpCode::ERROR, Change::Error { code: -101 }, Some(77)));
     let parts = vec![
-        (Kind::CREATE, created(Some("x"), false, 1, None)),
-        (Kind::CHECK, Change::Check { path: "/b".into(), version: 3 }),
-        (Kind::ERROR, Change::Error { code: -2 }),
+        (TxnOpCode::CREATE, created(Some("x"), false, 1, None)),
+        (TxnOpCode::CHECK, Change::Check { path: "/b".into(), version: 3 }),
+        (TxnOpCode::ERROR, Change::Error { code: -2 }),
     ];
-    both_ways("txn_multi", transaction(Kind::MULTI, Change::Multi(parts), Some(77)));
+    both_ways("txn_multi", transaction(TxnOpCode::MULTI, Change::Multi(parts), Some(77)));
 }
 
 #[test]
 fn transactions_of_older_versions_are_understood() {
-    understood("txn_create_v0", &transaction(Kind::CREATE, created(Some("x"), false, -1, None), None));
+    understood("txn_create_v0", &transaction(TxnOpCode::CREATE, created(Some("x"), false, -1, None), None));
     let close = Change::CloseSession { paths: Vec::new() };
-    understood("txn_close_session_old", &transaction(Kind::CLOSE_SESSION, close.clone(), None));
-    let end = transaction(Kind::CLOSE_SESSION, close, Some(77));
+    understood("txn_close_session_old", &transaction(TxnOpCode::CLOSE_SESSION, close.clone(), None));
+    let end = transaction(TxnOpCode::CLOSE_SESSION, close, Some(77));
     understood("txn_close_session_old_digest", &end);
     assert_eq!(txn::encode_bare_end(&end), java("txn_close_session_old_digest"), "and written, where all servers want it so");
 }
@@ -248,7 +248,7 @@ fn a_request() {
     let request = request::decode(&bytes, DEFAULT_LIMIT).unwrap();
     let op = create(CreateMode::Ephemeral { sequential: true }, 15, Some("x"));
     let ids = vec![id("ip", "127.0.0.1"), id("digest", "u:h")];
-    assert_eq!(request, znodes::Request { session: 0x0100_0abc, cxid: 7, ids, op });
+    assert_eq!(request, znodes::ClientWriteRequest { session: 0x0100_0abc, cxid: 7, ids, op });
     assert_eq!(request::encode(&request), bytes);
 }
 

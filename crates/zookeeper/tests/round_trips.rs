@@ -5,7 +5,9 @@ use consensus::{Entry, EntryKind, Position, SessionNote};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zab::{Notification, Packet, State, Vote};
-use znodes::{Acl, Change, CreateMode, Header, Id, Kind, Op, Permissions, QueryOp, Request, TreeDigest, Txn};
+use znodes::{
+    Acl, Change, ClientWriteRequest, CreateMode, Header, Id, Permissions, QueryOp, TreeDigest, Txn, TxnOpCode, WriteOp,
+};
 use zookeeper::client::{RequestBody, RequestWithHeader};
 use zookeeper::election::{self, InitialMessage};
 use zookeeper::jute::DEFAULT_LIMIT;
@@ -32,7 +34,7 @@ fn position() -> impl Strategy<Value = Position> {
     (0..=i32::MAX as u64, 0..=u64::from(u32::MAX)).prop_map(|(epoch, index)| Position::new(epoch, index))
 }
 
-fn create_op() -> impl Strategy<Value = Op> {
+fn create_op() -> impl Strategy<Value = WriteOp> {
     let plain = prop_oneof![
         any::<bool>().prop_map(|sequential| CreateMode::Persistent { sequential }),
         any::<bool>().prop_map(|sequential| CreateMode::Ephemeral { sequential }),
@@ -41,7 +43,7 @@ fn create_op() -> impl Strategy<Value = Op> {
     let plain = (plain, prop_oneof![Just(opcode::CREATE), Just(opcode::CREATE2), Just(opcode::CREATE_CONTAINER)]);
     let ttl =
         (any::<i64>(), any::<bool>()).prop_map(|(ttl, sequential)| (CreateMode::Ttl { ttl, sequential }, opcode::CREATE_TTL));
-    (path(), data(), acl(), prop_oneof![plain, ttl]).prop_map(|(path, data, acl, (mode, op))| Op::Create {
+    (path(), data(), acl(), prop_oneof![plain, ttl]).prop_map(|(path, data, acl, (mode, op))| WriteOp::Create {
         path,
         data,
         acl,
@@ -50,20 +52,20 @@ fn create_op() -> impl Strategy<Value = Op> {
     })
 }
 
-fn op() -> impl Strategy<Value = Op> {
+fn op() -> impl Strategy<Value = WriteOp> {
     let of_multi = || {
         prop_oneof![
             create_op(),
-            (path(), any::<i32>()).prop_map(|(path, version)| Op::Delete { path, version }),
-            (path(), data(), any::<i32>()).prop_map(|(path, data, version)| Op::SetData { path, data, version }),
+            (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Delete { path, version }),
+            (path(), data(), any::<i32>()).prop_map(|(path, data, version)| WriteOp::SetData { path, data, version }),
         ]
     };
-    let in_multi = prop_oneof![of_multi(), (path(), any::<i32>()).prop_map(|(path, version)| Op::Check { path, version })];
+    let in_multi = prop_oneof![of_multi(), (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Check { path, version })];
     prop_oneof![
         4 => of_multi(),
-        1 => (path(), acl(), any::<i32>()).prop_map(|(path, acl, version)| Op::SetAcl { path, acl, version }),
-        1 => Just(Op::CloseSession),
-        1 => vec(in_multi, 0..5).prop_map(Op::Multi),
+        1 => (path(), acl(), any::<i32>()).prop_map(|(path, acl, version)| WriteOp::SetAcl { path, acl, version }),
+        1 => Just(WriteOp::CloseSession),
+        1 => vec(in_multi, 0..5).prop_map(WriteOp::Multi),
     ]
 }
 
@@ -81,10 +83,11 @@ fn query() -> impl Strategy<Value = QueryOp> {
     ]
 }
 
-fn change() -> impl Strategy<Value = (Kind, Change)> {
-    let create = |kind: Kind| {
-        let ephemeral = if kind == Kind::CREATE || kind == Kind::CREATE2 { any::<bool>().boxed() } else { Just(false).boxed() };
-        let ttl = if kind == Kind::CREATE_TTL { any::<i64>().prop_map(Some).boxed() } else { Just(None).boxed() };
+fn change() -> impl Strategy<Value = (TxnOpCode, Change)> {
+    let create = |kind: TxnOpCode| {
+        let ephemeral =
+            if kind == TxnOpCode::CREATE || kind == TxnOpCode::CREATE2 { any::<bool>().boxed() } else { Just(false).boxed() };
+        let ttl = if kind == TxnOpCode::CREATE_TTL { any::<i64>().prop_map(Some).boxed() } else { Just(None).boxed() };
         (path(), data(), acl(), ephemeral, any::<i32>(), ttl).prop_map(
             move |(path, data, acl, ephemeral, parent_cversion, ttl)| {
                 (kind, Change::Create { path, data, acl, ephemeral, parent_cversion, ttl })
@@ -92,25 +95,26 @@ fn change() -> impl Strategy<Value = (Kind, Change)> {
         )
     };
     prop_oneof![
-        create(Kind::CREATE),
-        create(Kind::CREATE2),
-        create(Kind::CREATE_TTL),
-        create(Kind::CREATE_CONTAINER),
-        path().prop_map(|path| (Kind::DELETE, Change::Delete { path })),
+        create(TxnOpCode::CREATE),
+        create(TxnOpCode::CREATE2),
+        create(TxnOpCode::CREATE_TTL),
+        create(TxnOpCode::CREATE_CONTAINER),
+        path().prop_map(|path| (TxnOpCode::DELETE, Change::Delete { path })),
         (path(), data(), any::<i32>())
-            .prop_map(|(path, data, version)| (Kind::SET_DATA, Change::SetData { path, data, version })),
-        (path(), acl(), any::<i32>()).prop_map(|(path, acl, version)| (Kind::SET_ACL, Change::SetAcl { path, acl, version })),
-        (path(), any::<i32>()).prop_map(|(path, version)| (Kind::CHECK, Change::Check { path, version })),
-        any::<i32>().prop_map(|code| (Kind::ERROR, Change::Error { code })),
+            .prop_map(|(path, data, version)| (TxnOpCode::SET_DATA, Change::SetData { path, data, version })),
+        (path(), acl(), any::<i32>())
+            .prop_map(|(path, acl, version)| (TxnOpCode::SET_ACL, Change::SetAcl { path, acl, version })),
+        (path(), any::<i32>()).prop_map(|(path, version)| (TxnOpCode::CHECK, Change::Check { path, version })),
+        any::<i32>().prop_map(|code| (TxnOpCode::ERROR, Change::Error { code })),
     ]
 }
 
 fn transaction() -> impl Strategy<Value = Txn> {
     let session = prop_oneof![
-        any::<i32>().prop_map(|timeout| (Kind::CREATE_SESSION, Change::CreateSession { timeout })),
-        vec(path(), 0..4).prop_map(|paths| (Kind::CLOSE_SESSION, Change::CloseSession { paths })),
+        any::<i32>().prop_map(|timeout| (TxnOpCode::CREATE_SESSION, Change::CreateSession { timeout })),
+        vec(path(), 0..4).prop_map(|paths| (TxnOpCode::CLOSE_SESSION, Change::CloseSession { paths })),
     ];
-    let multi = vec(change(), 0..4).prop_map(|parts| (Kind::MULTI, Change::Multi(parts)));
+    let multi = vec(change(), 0..4).prop_map(|parts| (TxnOpCode::MULTI, Change::Multi(parts)));
     let digest = proptest::option::of(any::<u64>().prop_map(|value| TreeDigest { version: TreeDigest::VERSION, value }));
     let header = (any::<i64>(), any::<i32>(), position(), any::<i64>());
     (header, prop_oneof![4 => change(), 1 => session, 1 => multi], digest).prop_map(
@@ -152,7 +156,12 @@ fn packet() -> impl Strategy<Value = Packet> {
         (position(), vec(any::<(i64, i32)>(), 0..5)).prop_map(|(last, touched)| Packet::Ping { last, touched }),
         any::<(i64, i32)>().prop_map(|(session, timeout)| Packet::Revalidate(SessionNote::Revalidate { session, timeout })),
         any::<(i64, bool)>().prop_map(|(session, valid)| Packet::Revalidate(SessionNote::Revalidated { session, valid })),
-        request.prop_map(|(session, cxid, ids, op)| Packet::Request(request::encode(&Request { session, cxid, ids, op }))),
+        request.prop_map(|(session, cxid, ids, op)| Packet::Request(request::encode(&ClientWriteRequest {
+            session,
+            cxid,
+            ids,
+            op
+        }))),
         Just(Packet::SyncRequest),
         Just(Packet::Sync),
         position().prop_map(|position| Packet::Activate { position }),
@@ -181,7 +190,7 @@ proptest! {
 
     #[test]
     fn requests(session: i64, cxid: i32, ids in vec(id(), 0..3), op in op()) {
-        let request = Request { session, cxid, ids, op };
+        let request = ClientWriteRequest { session, cxid, ids, op };
         let packet = request::encode(&request);
         prop_assert_eq!(request::decode(&packet, DEFAULT_LIMIT).unwrap(), request);
     }
@@ -263,8 +272,8 @@ fn refusals_keep_their_reason() {
         .into_iter()
         .flat_map(|op| all.map(|error| (op, error)))
     {
-        let op = Op::Refused { op, error };
-        let request = Request { session: 1, cxid: 2, ids: Vec::new(), op };
+        let op = WriteOp::Refused { op, error };
+        let request = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op };
         assert_eq!(request::decode(&request::encode(&request), DEFAULT_LIMIT).unwrap(), request);
     }
 }
@@ -283,9 +292,9 @@ fn what_lacks_a_name_reaches_a_leader_as_a_whole_record() {
         let RequestBody::Write(refused) = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
             panic!("operation {op} is answered without the log")
         };
-        assert_eq!(refused, Op::Refused { op, error: znodes::ErrorCode::MarshallingError });
-        let refused = Request { session: 1, cxid: 2, ids: Vec::new(), op: refused };
-        let whole = Request { op: Op::Delete { path: String::new(), version: -1 }, ..refused.clone() };
+        assert_eq!(refused, WriteOp::Refused { op, error: znodes::ErrorCode::MarshallingError });
+        let refused = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op: refused };
+        let whole = ClientWriteRequest { op: WriteOp::Delete { path: String::new(), version: -1 }, ..refused.clone() };
         assert!(
             request::encode(&refused).len() >= request::encode(&whole).len(),
             "operation {op}: an error alone takes four bytes"
@@ -302,7 +311,7 @@ fn what_clients_may_not_ask_for_is_refused() {
         frame.extend_from_slice(record);
         match RequestWithHeader::decode(&frame.freeze(), DEFAULT_LIMIT).unwrap().request {
             RequestBody::Refused(error) => error,
-            RequestBody::Write(Op::Refused { error, .. }) => error,
+            RequestBody::Write(WriteOp::Refused { error, .. }) => error,
             other => panic!("{other:?}"),
         }
     };

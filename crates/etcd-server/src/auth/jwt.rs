@@ -71,12 +71,12 @@ pub struct JwtKeys {
     verifier: Verifier,
     ttl: Duration,
     /// Whose the good tokens are, and until when.
-    verified: Mutex<HashMap<String, Claims>>,
+    verified: Mutex<HashMap<String, ParsedClaims>>,
 }
 
 /// The claims written into a token.
 #[derive(Serialize)]
-struct OwnClaims<'a> {
+struct ClaimsToSign<'a> {
     exp: u64,
     revision: u64,
     username: &'a str,
@@ -84,7 +84,7 @@ struct OwnClaims<'a> {
 
 /// The claims read from a token.
 #[derive(Clone, Deserialize)]
-struct Claims {
+struct ParsedClaims {
     exp: Option<f64>,
     iat: Option<f64>,
     nbf: Option<f64>,
@@ -100,7 +100,7 @@ struct Header {
     typ: String,
 }
 
-impl Claims {
+impl ParsedClaims {
     fn hold_at(&self, now: f64) -> bool {
         self.exp.is_none_or(|end| now <= end) && [self.iat, self.nbf].into_iter().flatten().all(|begin| begin <= now)
     }
@@ -146,7 +146,7 @@ impl JwtKeys {
         let signer = self.signer.as_ref().ok_or("auth: token signing attempted with verify-only key")?;
         let exp = (now() + self.ttl.as_secs_f64()) as u64;
         let header = Header { alg: self.method.clone(), typ: "JWT".to_owned() };
-        let mut token = format!("{}.{}", encode(&header), encode(&OwnClaims { exp, revision, username: user }));
+        let mut token = format!("{}.{}", encode(&header), encode(&ClaimsToSign { exp, revision, username: user }));
         let signature = signer.sign(token.as_bytes()).ok_or("quorate: the token could not be signed")?;
         token.push('.');
         URL_SAFE_NO_PAD.encode_string(signature, &mut token);
@@ -172,7 +172,7 @@ impl JwtKeys {
         claims.hold_at(now).then(|| (claims.username.into(), claims.revision as u64))
     }
 
-    fn verify(&self, token: &str) -> Option<Claims> {
+    fn verify(&self, token: &str) -> Option<ParsedClaims> {
         let (message, signature) = token.rsplit_once('.')?;
         let (header, claims) = message.split_once('.')?;
         let header: Header = decode(header)?;

@@ -23,7 +23,7 @@ type PasswordJob = Box<dyn FnOnce() + Send>;
 
 /// The reason why a password was not hashed or verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum PasswordError {
+pub(crate) enum PasswordHashingError {
     /// Too many others wait.
     Busy,
     /// The password is longer than what would count of it.
@@ -50,9 +50,9 @@ impl PasswordWorkers {
     }
 
     /// Makes a hash of a new password.
-    pub(crate) async fn hash(&self, password: String) -> Result<PasswordHash, PasswordError> {
+    pub(crate) async fn hash(&self, password: String) -> Result<PasswordHash, PasswordHashingError> {
         if password.len() > BYTES_MAX {
-            return Err(PasswordError::TooLong);
+            return Err(PasswordHashingError::TooLong);
         }
         let cost = self.cost;
         self.run(move || {
@@ -66,12 +66,12 @@ impl PasswordWorkers {
     }
 
     /// Whether this is the password of which the hash was made.
-    pub(crate) async fn matches(&self, password: String, hash: PasswordHash) -> Result<bool, PasswordError> {
+    pub(crate) async fn matches(&self, password: String, hash: PasswordHash) -> Result<bool, PasswordHashingError> {
         self.run(move || str::from_utf8(&hash.0).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false))).await
     }
 
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, PasswordError> {
-        let place = self.places.clone().try_acquire_owned().map_err(|_| PasswordError::Busy)?;
+    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, PasswordHashingError> {
+        let place = self.places.clone().try_acquire_owned().map_err(|_| PasswordHashingError::Busy)?;
         let (answer, answered) = oneshot::channel();
         let job = move || {
             // Who has gone meanwhile needs no answer.
@@ -82,8 +82,8 @@ impl PasswordWorkers {
         };
         let PasswordQueues { alone, crowd } = self.jobs.get_or_init(PasswordQueues::start);
         let queue = if self.places.available_permits() + 1 == WAITING_MAX { alone } else { crowd };
-        queue.send(Box::new(job)).map_err(|_| PasswordError::Busy)?;
-        answered.await.map_err(|_| PasswordError::Busy)
+        queue.send(Box::new(job)).map_err(|_| PasswordHashingError::Busy)?;
+        answered.await.map_err(|_| PasswordHashingError::Busy)
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(format!("{hash:?}"), "…");
         // No password is that of a user who has none.
         assert_eq!(passwords.matches(String::new(), PasswordHash::default()).await, Ok(false));
-        assert_eq!(passwords.hash("x".repeat(73)).await, Err(PasswordError::TooLong));
+        assert_eq!(passwords.hash("x".repeat(73)).await, Err(PasswordHashingError::TooLong));
     }
 
     #[tokio::test]
@@ -146,7 +146,7 @@ mod tests {
             assert!(tokio::time::timeout(Duration::ZERO, &mut work).await.is_err());
             waiting.push(work);
         }
-        assert_eq!(passwords.run(|| ()).await, Err(PasswordError::Busy));
+        assert_eq!(passwords.run(|| ()).await, Err(PasswordHashingError::Busy));
         drop(held);
         for work in waiting {
             work.await.unwrap();

@@ -31,12 +31,12 @@ pub(crate) struct Authenticator {
 #[derive(Default)]
 struct SimpleTokenTable {
     /// By their letters.
-    known: HashMap<Bytes, Login>,
+    known: HashMap<Bytes, SimpleTokenEntry>,
     /// With so many, those that have run out are looked for.
     crowd: usize,
 }
 
-struct Login {
+struct SimpleTokenEntry {
     user: Bytes,
     ends: Instant,
 }
@@ -108,7 +108,7 @@ impl Authenticator {
             tokens.crowd = tokens.known.len() * 2;
         }
         // Slices would keep alive the entry that they came with.
-        let login = Login { user: Bytes::copy_from_slice(user), ends: now + self.patience };
+        let login = SimpleTokenEntry { user: Bytes::copy_from_slice(user), ends: now + self.patience };
         tokens.known.insert(Bytes::copy_from_slice(token), login);
     }
 

@@ -8,13 +8,13 @@ use super::SnapshotTransfers;
 use crate::priority::give_way;
 use bolt::Writer;
 use bytes::Bytes;
-use etcd::backend::{BucketContents, KEYS, before_keys, behind_keys};
+use etcd::backend::{EncodedBucket, KEYS, before_keys, behind_keys};
 use etcd::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Seek, Write};
 use std::thread;
-use storage::{DataError, DataFile, DataFolder, Fault, PinnedSnapshot, UnnamedFile};
+use storage::{DataError, DataFile, DataFileExportReader, DataFolder, Fault, UnnamedFile};
 use tokio::sync::{mpsc, oneshot};
 
 /// How much is read at a time, to be sent in pieces.
@@ -114,7 +114,7 @@ pub(crate) fn cluster(head: &SnapshotHead) -> Membership {
 }
 
 /// Writes everything, row by row.
-pub(crate) fn write_moment<W: Write + Seek>(mut moment: PinnedSnapshot, mut writer: Writer<W>) -> Result<W, ExportError> {
+pub(crate) fn write_moment<W: Write + Seek>(mut moment: DataFileExportReader, mut writer: Writer<W>) -> Result<W, ExportError> {
     for bucket in before_keys(moment.head()) {
         write_bucket(&mut writer, &bucket)?;
     }
@@ -132,7 +132,7 @@ pub(crate) fn write_moment<W: Write + Seek>(mut moment: PinnedSnapshot, mut writ
     Ok(writer.finish()?)
 }
 
-fn write_bucket<W: Write + Seek>(writer: &mut Writer<W>, bucket: &BucketContents) -> io::Result<()> {
+fn write_bucket<W: Write + Seek>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io::Result<()> {
     writer.bucket(bucket.name.as_bytes())?;
     bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
 }

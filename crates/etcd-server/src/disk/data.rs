@@ -2,9 +2,9 @@
 
 use super::super::error::FatalError;
 use super::super::metrics::Metrics;
-use super::{DataEvent, DiskEvent, failed};
+use super::{DataEvent, DiskThreadsEvent, failed};
 use etcd_member::DataFileId;
-use keyspace::Flush;
+use keyspace::FlushBatch;
 use server::disk_thread::DiskThread;
 use server::journal_queue::{JournalNote, JournalWriter};
 use std::collections::VecDeque;
@@ -23,7 +23,7 @@ const RELEASE_DELAYS: Duration = Duration::from_secs(1);
 /// A command for the data thread. Commands run in order.
 pub(crate) enum DataCommand {
     /// Write what the machine changed.
-    Flush { file: DataFileId, data: DataFile, flush: Flush },
+    Flush { file: DataFileId, data: DataFile, flush: FlushBatch },
     /// Write a line into the journal.
     Note(JournalNote),
 }
@@ -34,7 +34,7 @@ pub(crate) fn start(
     name: &str,
     journal: Journal,
     lock: Arc<Lock>,
-    events: UnboundedSender<DiskEvent>,
+    events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
 ) -> std::io::Result<DiskThread<DataCommand>> {
     DiskThread::start(format!("{name}-data"), failed(events.clone()), move |commands| {
@@ -54,7 +54,7 @@ pub(crate) fn start(
 fn write(
     journal: &mut JournalWriter,
     commands: &Receiver<DataCommand>,
-    events: &UnboundedSender<DiskEvent>,
+    events: &UnboundedSender<DiskThreadsEvent>,
     metrics: &Metrics,
 ) -> Result<(), FatalError> {
     // The file whose space is to be released, and when.
@@ -69,7 +69,7 @@ fn write(
                 // Dropped first: the replica's thread would copy changes that are still shared before it frees them.
                 drop(flush.changes);
                 // A replica that is gone needs no answer.
-                let _ = events.send(DiskEvent::Data(DataEvent::Flushed(file, durable)));
+                let _ = events.send(DiskThreadsEvent::Data(DataEvent::Flushed(file, durable)));
                 if !flush.removed.is_empty() && data.has_space_to_release() {
                     release = Some((data, Instant::now() + RELEASE_AFTER));
                 }

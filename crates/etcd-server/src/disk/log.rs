@@ -2,7 +2,7 @@
 
 use super::super::error::FatalError;
 use super::super::metrics::Metrics;
-use super::{DataEvent, DiskEvent, failed};
+use super::{DataEvent, DiskThreadsEvent, failed};
 use consensus::{Births, Persist, Snapshot, Ticket};
 use server::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(crate) fn start(
     name: &str,
     log: Log,
     lock: Arc<Lock>,
-    events: UnboundedSender<DiskEvent>,
+    events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
 ) -> std::io::Result<DiskThread<LogCommand>> {
     let failed = failed(events.clone());
@@ -40,7 +40,7 @@ pub(crate) fn start(
 
 struct LogWorker {
     log: Log,
-    events: UnboundedSender<DiskEvent>,
+    events: UnboundedSender<DiskThreadsEvent>,
     metrics: Arc<Metrics>,
 }
 
@@ -71,7 +71,7 @@ impl LogWriter for LogWorker {
             LogCommand::Cut { upto, covered } => self.log.cut_below(upto, &covered),
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(self.log.install_data(*sealed)?);
-                let _ = self.events.send(DiskEvent::Data(DataEvent::Installed { snapshot, machine }));
+                let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
                 Ok(())
             }
             LogCommand::Remember { file, births, done } => {
@@ -92,7 +92,7 @@ impl LogWriter for LogWorker {
 impl LogWorker {
     fn tell(&self, ticket: Ticket) {
         // A protocol that is gone needs no answer.
-        let _ = self.events.send(DiskEvent::Persisted(ticket));
+        let _ = self.events.send(DiskThreadsEvent::Persisted(ticket));
     }
 }
 
@@ -109,7 +109,7 @@ mod tests {
     use keyspace::{Command, PutRequest};
     use server::disk_thread::step;
     use std::sync::mpsc::channel;
-    use storage::{DataOptions, Disk, Identity, LogOptions, LogSchedule, OpenedKeyspace, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, Identity, LogOptions, LogSchedule, open_keyspace};
     use tokio::sync::mpsc::unbounded_channel;
 
     const ENTRIES: u64 = 40;
@@ -126,10 +126,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         // One entry a segment.
         let small = LogOptions { segment_bytes: 1 << 10, step_bytes: 1 << 10, ..LogOptions::default() };
-        let opened = open_keyspace(Disk::real(folder.path()), small, DataOptions::default());
-        let Ok(OpenedKeyspace::Blank(blank)) = opened else { panic!("a blank folder") };
+        let opened = open_keyspace(Disk::real(folder.path()), small, DataMemoryLimits::default());
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataOptions::default()).unwrap();
+        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
         let segments = || std::fs::read_dir(folder.path().join("log")).unwrap().count();
 
         let (events, mut told) = unbounded_channel();
@@ -167,7 +167,7 @@ mod tests {
         write_log(&mut writer, &received).unwrap();
         assert!(segments() <= 12, "{} segments are left", segments());
         drop(writer);
-        let tickets = std::iter::from_fn(|| told.try_recv().ok()).filter(|event| matches!(event, DiskEvent::Persisted(_)));
+        let tickets = std::iter::from_fn(|| told.try_recv().ok()).filter(|event| matches!(event, DiskThreadsEvent::Persisted(_)));
         assert_eq!(tickets.count() as u64, ENTRIES + 10);
     }
 }

@@ -4,7 +4,7 @@
 //! Each read has a bound in bytes, and nothing is written or synced here: no reader waits for a slow disk's writes.
 
 use super::super::error::FatalError;
-use super::{DataEvent, DiskEvent, failed};
+use super::{DataEvent, DiskThreadsEvent, failed};
 use consensus::Fetch;
 use etcd_member::DataFileId;
 use keyspace::PageRequest;
@@ -21,7 +21,11 @@ pub(crate) enum ReadCommand {
 }
 
 /// Starts the reading thread.
-pub(crate) fn start(name: &str, log: LogReader, events: UnboundedSender<DiskEvent>) -> std::io::Result<DiskThread<ReadCommand>> {
+pub(crate) fn start(
+    name: &str,
+    log: LogReader,
+    events: UnboundedSender<DiskThreadsEvent>,
+) -> std::io::Result<DiskThread<ReadCommand>> {
     let failed = failed(events.clone());
     DiskThread::start(format!("{name}-reads"), failed, move |commands| {
         for command in commands {
@@ -32,11 +36,11 @@ pub(crate) fn start(name: &str, log: LogReader, events: UnboundedSender<DiskEven
     })
 }
 
-fn carry_out(log: &LogReader, command: ReadCommand) -> Result<DiskEvent, FatalError> {
+fn carry_out(log: &LogReader, command: ReadCommand) -> Result<DiskThreadsEvent, FatalError> {
     Ok(match command {
         ReadCommand::Fetch(Fetch { reader, first, last, budget }) => {
-            DiskEvent::Fetched { reader, entries: log.read(first, last, budget)? }
+            DiskThreadsEvent::Fetched { reader, entries: log.read(first, last, budget)? }
         }
-        ReadCommand::Page { file, reader, want } => DiskEvent::Data(DataEvent::Page(file, reader.read(want)?)),
+        ReadCommand::Page { file, reader, want } => DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(want)?)),
     })
 }

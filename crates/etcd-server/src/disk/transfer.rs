@@ -1,7 +1,7 @@
 //! Transfers snapshots between the data file and other members.
 
 use super::super::engine::Machine;
-use super::super::peer::snapshot::{IncomingSnapshot, OutgoingSnapshot, SnapshotChunk, SnapshotFormat, SnapshotPermit};
+use super::super::peer::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
 use super::go_snapshot;
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
@@ -116,7 +116,7 @@ impl SnapshotTransfers {
                 if let Some((_, earlier)) = earlier {
                     let _ = earlier.discard();
                 }
-                Ok(SnapshotPermit(turn))
+                Ok(IncomingSnapshotPermit(turn))
             });
             let _ = tell.send(result);
         });
@@ -208,19 +208,19 @@ mod tests {
     use consensus::{Position, Promise};
     use keyspace::{Keyspace, MemoryValues};
     use std::path::Path;
-    use storage::{DataOptions, Disk, Identity, LogOptions, OpenedKeyspace, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, Identity, LogOptions, open_keyspace};
 
     /// Of a new member.
     fn snapshotting(folder: &Path) -> SnapshotTransfers {
-        let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataOptions::default());
-        let Ok(OpenedKeyspace::Blank(blank)) = opened else { panic!("a blank folder") };
+        let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataMemoryLimits::default());
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataOptions::default()).unwrap();
+        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
         SnapshotTransfers::new(store.folder, store.machine.values().file().clone())
     }
 
     /// A snapshot of nothing, sent whole.
-    async fn arrive(snapshotting: &SnapshotTransfers) -> Result<SnapshotPermit, String> {
+    async fn arrive(snapshotting: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, String> {
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
         let mut machine = Keyspace::<MemoryValues>::new();
         let mut cursor = machine.begin_snapshot();

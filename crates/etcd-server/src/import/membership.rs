@@ -5,7 +5,7 @@
 use super::ImportError;
 use super::go_log::GoLogSummary;
 use consensus::{Position, RestoreError, SmallSet, StateMachine};
-use etcd::backend::BackendMetadata;
+use etcd::backend::BackendStateWithoutKeys;
 use etcd::v2_store::{Membership, membership};
 use etcd::{Malformed, codec};
 use keyspace::{Command, Keyspace, MemoryValues, SnapshotHead, row};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 /// Puts the members as of `contents.applied` into `contents`. `is_exact`: those that the keys' file has are of that moment, and have to be the same.
 pub(super) fn complete(
-    contents: &mut BackendMetadata,
+    contents: &mut BackendStateWithoutKeys,
     folder: &Path,
     log: &GoLogSummary,
     is_exact: bool,

@@ -3,8 +3,8 @@
 use super::*;
 use bolt::Writer;
 use consensus::NodeId;
-use etcd::backend::BucketContents;
-use etcd::wal::{Record, WalWriter};
+use etcd::backend::EncodedBucket;
+use etcd::wal::{Record, WalSegmentWriter};
 
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);
 const CLUSTER: u64 = 0xc04d_c330_3957_9536;
@@ -31,7 +31,7 @@ const ENTRIES: [(u64, EntryKind, &[u8]); 5] = [
 
 /// Its keys as of the last entry. `meta` has `storageVersion` since 3.6, and `cluster` holds `downgrade` once an operator has
 /// requested one.
-fn buckets() -> Vec<BucketContents> {
+fn buckets() -> Vec<EncodedBucket> {
     let row = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
     let member = br#"{"id":10419811193559455905,"peerURLs":["http://127.0.0.1:12203"],"name":"m1","clientURLs":["http://127.0.0.1:12202"]}"#;
     let buckets = [
@@ -54,7 +54,7 @@ fn buckets() -> Vec<BucketContents> {
             ],
         ),
     ];
-    buckets.into_iter().map(|(name, rows)| BucketContents { name, rows }).collect()
+    buckets.into_iter().map(|(name, rows)| EncodedBucket { name, rows }).collect()
 }
 
 /// Writes it. `restored`: keys were there before the first command, as `snapshot restore` leaves it.
@@ -62,7 +62,7 @@ fn write(folder: &Path, restored: bool) {
     let [wal, snap] = ["member/wal", "member/snap"].map(|name| folder.join(name));
     [&wal, &snap].into_iter().for_each(|folder| fs::create_dir_all(folder).expect("a folder"));
     let segment = File::create(wal.join("0000000000000000-0000000000000000.wal")).expect("a file");
-    let mut segment = WalWriter::new(segment, MEMBER, CLUSTER).expect("a segment");
+    let mut segment = WalSegmentWriter::new(segment, MEMBER, CLUSTER).expect("a segment");
     for (index, (term, kind, data)) in (1..).zip(ENTRIES) {
         let entry = Entry { position: Position::new(term, index), kind, data: data.into() };
         segment.write(&Record::Entry(entry)).expect("an entry");
@@ -73,7 +73,7 @@ fn write(folder: &Path, restored: bool) {
         }
     }
     let mut file = Writer::new(File::create(snap.join("db")).expect("a file")).expect("a file");
-    for BucketContents { name, rows } in buckets() {
+    for EncodedBucket { name, rows } in buckets() {
         file.bucket(name.as_bytes()).expect("a bucket");
         rows.iter().for_each(|(key, value)| file.put(key, value).expect("a row"));
     }
@@ -88,8 +88,8 @@ fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
     let new = Disk::private(&root.path().join(NEW));
-    let opened = open_keyspace(new, LogOptions::default(), DataOptions::default());
-    let Ok(OpenedKeyspace::Member(store)) = opened else { panic!("a member's folder") };
+    let opened = open_keyspace(new, LogOptions::default(), DataMemoryLimits::default());
+    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
     assert_eq!(store.log.base(), Position::ZERO);
     let machine = store.machine;
     let member = keyspace::Member {
@@ -110,8 +110,8 @@ fn who_joins_a_restored_member_gets_what_was_restored() {
     write(root.path(), true);
     make(root.path()).expect("a member");
     let new = Disk::private(&root.path().join(NEW));
-    let opened = open_keyspace(new, LogOptions::default(), DataOptions::default());
-    let Ok(OpenedKeyspace::Member(store)) = opened else { panic!("a member's folder") };
+    let opened = open_keyspace(new, LogOptions::default(), DataMemoryLimits::default());
+    let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));
 }

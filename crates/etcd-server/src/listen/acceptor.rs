@@ -2,7 +2,7 @@
 
 use super::super::config::Config;
 use super::super::error::StartError;
-use super::caller::ConnectionUser;
+use super::caller::ClientCertificateUser;
 use etcd::url::{Address, Url};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -104,7 +104,7 @@ impl PortAcceptor {
         speech: Schemes,
         patience: Duration,
         carry: impl FnOnce(TcpStream) -> S,
-    ) -> Option<(Stream, Option<ConnectionUser>)> {
+    ) -> Option<(Stream, Option<ClientCertificateUser>)> {
         let mut first = [0];
         match timeout(patience, socket.peek(&mut first)).await {
             Ok(Ok(1..)) => {}
@@ -118,7 +118,7 @@ impl PortAcceptor {
         match &self.acceptor {
             _ if !secure && speech.plain => Some((Stream::plain(carry(socket)), None)),
             Some(acceptor) if secure && speech.secure => match acceptor.accept(socket, from.ip(), carry).await {
-                Ok((stream, caller)) => Some((stream, caller.common_name.map(|name| ConnectionUser(name.into())))),
+                Ok((stream, caller)) => Some((stream, caller.common_name.map(|name| ClientCertificateUser(name.into())))),
                 Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
                     self.tell(from, "it left during the handshake: it may not trust the certificate that is shown here");
                     None

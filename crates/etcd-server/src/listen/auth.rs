@@ -2,16 +2,16 @@
 //!
 //! All of it goes through the log, questions too, as in etcd. What never does is a password: it becomes a hash here, or is compared with one.
 
-use super::super::auth::PasswordError;
+use super::super::auth::PasswordHashingError;
 use super::super::handle::Operation;
-use super::caller::CallContext;
-use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up};
+use super::caller::ContextWithCredentials;
+use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
 use bytes::Bytes;
 use etcd::error::KnownError;
 use etcd::pb::authpb;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::auth_server::Auth;
-use keyspace::{Answer, AuthAnswer, AuthRequest, Command, PasswordHash, Privilege, Query, StoredPasswordHash};
+use keyspace::{Answer, AuthAnswer, AuthRequest, Command, PasswordHash, PermissionQuery, Query, StoredPasswordHash};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tracing::warn;
@@ -25,9 +25,9 @@ type AuthReply = Result<(Option<pb::ResponseHeader>, AuthAnswer), Status>;
 
 impl AuthService {
     /// The port for the caller of this request, if this member may answer it.
-    fn admitted<T>(&self, request: &Request<T>) -> Result<CallContext, Status> {
-        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        Ok(CallContext::of(&self.0, request))
+    fn admitted<T>(&self, request: &Request<T>) -> Result<ContextWithCredentials, Status> {
+        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
+        Ok(ContextWithCredentials::of(&self.0, request))
     }
 
     /// Submits an auth request and returns its answer, for a caller that needs the answer's content.
@@ -48,7 +48,7 @@ impl AuthService {
         asked: impl FnOnce(PasswordHash) -> AuthRequest,
     ) -> Result<Option<pb::ResponseHeader>, Status> {
         let port = self.admitted(request)?;
-        port.require(Privilege::Root).await?;
+        port.require(PermissionQuery::Root).await?;
         let hash = port.passwords.hash(password.to_owned()).await.map_err(unhashed)?;
         answered(&port, port.ask(Operation::Write(Command::Auth(asked(hash)))).await?).map(|(header, _)| header)
     }
@@ -61,11 +61,11 @@ fn answered(port: &ClientServiceContext, answer: Answer) -> AuthReply {
     }
 }
 
-fn unhashed(why: PasswordError) -> Status {
+fn unhashed(why: PasswordHashingError) -> Status {
     match why {
-        PasswordError::Busy => known(KnownError::TooManyRequests),
+        PasswordHashingError::Busy => known(KnownError::TooManyRequests),
         // Go's text, and its code for what it has no code for.
-        PasswordError::TooLong => Status::unknown("bcrypt: password length exceeds 72 bytes"),
+        PasswordHashingError::TooLong => Status::unknown("bcrypt: password length exceeds 72 bytes"),
     }
 }
 
@@ -84,7 +84,7 @@ impl Auth for AuthService {
         request: Request<pb::AuthenticateRequest>,
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
         let port = &self.0;
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let user = Bytes::from(name.clone());
         let mut compared = None;

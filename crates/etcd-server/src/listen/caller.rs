@@ -13,7 +13,7 @@ use super::super::unread::AnswerReservation;
 use super::context::{ClientServiceContext, known, mixed_up};
 use bytes::Bytes;
 use etcd::error::KnownError;
-use keyspace::{Answer, Caller, Command, Privilege, Query, TxnAnswer, TxnRequest};
+use keyspace::{Answer, Caller, Command, PermissionQuery, Query, TxnAnswer, TxnRequest};
 use std::ops::Deref;
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
@@ -25,7 +25,7 @@ pub(super) const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 /// The user named by a connection's certificate. The code that accepts connections puts it into the extensions of each request. A
 /// token takes precedence over it. As in etcd, it is not used for requests through the JSON gateway.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ConnectionUser(pub(crate) Bytes);
+pub(crate) struct ClientCertificateUser(pub(crate) Bytes);
 
 /// The unverified credentials that a call carries.
 #[derive(Clone, Default)]
@@ -55,12 +55,12 @@ impl CallerIdentity {
 
 /// The client port together with the caller's credentials.
 #[derive(Clone)]
-pub(super) struct CallContext {
+pub(super) struct ContextWithCredentials {
     port: Arc<ClientServiceContext>,
     credentials: Credentials,
 }
 
-impl Deref for CallContext {
+impl Deref for ContextWithCredentials {
     type Target = ClientServiceContext;
 
     fn deref(&self) -> &ClientServiceContext {
@@ -68,17 +68,17 @@ impl Deref for CallContext {
     }
 }
 
-impl CallContext {
+impl ContextWithCredentials {
     /// The port for the caller of this request.
-    pub(super) fn of<T>(port: &Arc<ClientServiceContext>, request: &Request<T>) -> CallContext {
-        CallContext::from_call(port, request.metadata(), request.extensions())
+    pub(super) fn of<T>(port: &Arc<ClientServiceContext>, request: &Request<T>) -> ContextWithCredentials {
+        ContextWithCredentials::from_call(port, request.metadata(), request.extensions())
     }
 
-    fn from_call(port: &Arc<ClientServiceContext>, metadata: &MetadataMap, extensions: &Extensions) -> CallContext {
+    fn from_call(port: &Arc<ClientServiceContext>, metadata: &MetadataMap, extensions: &Extensions) -> ContextWithCredentials {
         let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
-        let name = extensions.get::<ConnectionUser>().map(|ConnectionUser(name)| name.clone());
-        CallContext { port: port.clone(), credentials: Credentials { token, name } }
+        let name = extensions.get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
+        ContextWithCredentials { port: port.clone(), credentials: Credentials { token, name } }
     }
 
     /// Who calls; `None` while that does not matter.
@@ -119,7 +119,7 @@ impl CallContext {
         match what {
             Operation::Write(command) => {
                 if self.logins.are_needed() && (self.logins.is_alarmed() || command.is_judged_differently()) {
-                    self.require(Privilege::Write(Box::new(command.clone()))).await?;
+                    self.require(PermissionQuery::Write(Box::new(command.clone()))).await?;
                 }
                 let command = self.sign(command).await?;
                 self.port.ask_for_much(Operation::Write(command)).await
@@ -185,10 +185,10 @@ impl CallContext {
     }
 
     /// Whether the caller has a right, as far as this member knows.
-    pub(super) async fn require(&self, right: Privilege) -> Result<(), Status> {
+    pub(super) async fn require(&self, right: PermissionQuery) -> Result<(), Status> {
         match self.identify().await? {
             None => Ok(()),
-            Some(caller) if right == Privilege::LoggedIn => {
+            Some(caller) if right == PermissionQuery::LoggedIn => {
                 if caller.is_nobody() {
                     Err(known(KnownError::UserEmpty))
                 } else {

@@ -14,18 +14,18 @@
 
 use super::super::handle::Operation;
 use super::super::quota;
-use super::super::watch::{StreamMessage, WatchCommand, WatchHandle};
-use super::caller::{CallContext, CallerIdentity};
+use super::super::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
+use super::caller::{CallerIdentity, ContextWithCredentials};
 use super::context::mixed_up;
 use bytes::Bytes;
 use etcd::codec;
 use etcd::error::KnownError;
-use etcd::request_id::RequestIds;
+use etcd::request_id::RequestIdGenerator;
 use etcd_member::WatchStreamRequest;
 use keyspace::{
-    Answer, Change, Command, Compare, CreateWatchRequest, DeleteRangeRequest, KeyValue, LeaseGrantRequest, Op, OpAnswer, Operand,
-    Privilege, Query, RangeAnswer, RangeRequest, Relation, SortOrder, SortTarget, StreamId, TxnAnswer, TxnRequest, WatchEvent,
-    WatchPayload, WatchRefusal, check_txn,
+    Answer, Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
+    LeaseGrantRequest, Op, OpAnswer, PermissionQuery, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget, StreamId,
+    TxnAnswer, TxnRequest, WatchEvent, WatchPayload, WatchRefusal, check_txn,
 };
 use server::task::spawn;
 use std::collections::VecDeque;
@@ -39,12 +39,12 @@ const TTL: i64 = 60;
 /// The campaign for one lock or election name.
 #[derive(Clone)]
 pub(super) struct Campaign {
-    pub(super) port: CallContext,
+    pub(super) port: ContextWithCredentials,
     prefix: Bytes,
 }
 
 impl Campaign {
-    pub(super) fn new(port: CallContext, name: &[u8]) -> Campaign {
+    pub(super) fn new(port: ContextWithCredentials, name: &[u8]) -> Campaign {
         Campaign { port, prefix: [name, b"/"].concat().into() }
     }
 
@@ -66,7 +66,7 @@ impl Campaign {
             let last = range(&self.port, self.first(SortOrder::Descend, mine - 1)).await?;
             let Some(kv) = last.kvs.into_iter().next() else { return Ok(()) };
             let mut events = LocalWatch::of(&self.port, kv.key, Bytes::new(), last.revision).await?;
-            while !matches!(events.next().await?.change, Change::Delete { .. }) {}
+            while !matches!(events.next().await?.change, KeyChange::Delete { .. }) {}
         }
     }
 
@@ -95,12 +95,12 @@ impl Campaign {
 }
 
 /// The candidate's lease: the one that it supplied, or a new one that lasts a minute and is not kept alive.
-pub(super) async fn lease(port: &CallContext, ids: &Mutex<RequestIds>, given: i64) -> Result<i64, Status> {
+pub(super) async fn lease(port: &ContextWithCredentials, ids: &Mutex<RequestIdGenerator>, given: i64) -> Result<i64, Status> {
     if given != 0 {
         return Ok(given);
     }
     port.afford(quota::LEASE_BYTES).await.map_err(|status| unknown(status.message()))?;
-    port.require(Privilege::LoggedIn).await.map_err(|status| unknown(status.message()))?;
+    port.require(PermissionQuery::LoggedIn).await.map_err(|status| unknown(status.message()))?;
     let id = ids.lock().expect("nobody panics while holding it").next_lease();
     match ask(port, Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl: TTL }))).await? {
         Answer::LeaseGrant { id, .. } => Ok(id),
@@ -110,14 +110,14 @@ pub(super) async fn lease(port: &CallContext, ids: &Mutex<RequestIds>, given: i6
 
 /// Does `then` if `key` was created at `created` (0: if it does not exist), else `otherwise`.
 pub(super) async fn if_created(
-    port: &CallContext,
+    port: &ContextWithCredentials,
     key: &Bytes,
     created: i64,
     then: Vec<Op>,
     otherwise: Vec<Op>,
 ) -> Result<TxnAnswer, Status> {
-    let operand = Operand::Create(created);
-    let compare = Compare { key: key.clone(), range_end: Bytes::new(), relation: Relation::Equal, operand };
+    let operand = CompareFieldAndValue::Create(created);
+    let compare = Compare { key: key.clone(), range_end: Bytes::new(), relation: CompareOperator::Equal, operand };
     let request = TxnRequest { compare: vec![compare], success: then, failure: otherwise };
     check_txn(&request, port.config.max_txn_ops).map_err(|error| unknown(error.to_string()))?;
     port.afford(quota::of_txn(&request)).await.map_err(|status| unknown(status.message()))?;
@@ -127,7 +127,7 @@ pub(super) async fn if_created(
     port.write_txn(request).await.map(|(answer, _)| answer).map_err(|status| unknown(status.message()))
 }
 
-pub(super) async fn range(port: &CallContext, request: RangeRequest) -> Result<RangeAnswer, Status> {
+pub(super) async fn range(port: &ContextWithCredentials, request: RangeRequest) -> Result<RangeAnswer, Status> {
     match ask(port, Operation::Read(Query::Range(request))).await? {
         Answer::Range(answer) => Ok(answer),
         other => Err(mixed_up(&other)),
@@ -135,7 +135,7 @@ pub(super) async fn range(port: &CallContext, request: RangeRequest) -> Result<R
 }
 
 /// Deletes a key; returns the revision.
-pub(super) async fn delete(port: &CallContext, key: Bytes) -> Result<i64, Status> {
+pub(super) async fn delete(port: &ContextWithCredentials, key: Bytes) -> Result<i64, Status> {
     let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
     match ask(port, Operation::Write(Command::DeleteRange(request))).await? {
         Answer::DeleteRange(answer) => Ok(answer.revision),
@@ -160,7 +160,7 @@ pub(super) fn unknown(text: impl Into<String>) -> Status {
     Status::unknown(text)
 }
 
-async fn ask(port: &CallContext, what: Operation) -> Result<Answer, Status> {
+async fn ask(port: &ContextWithCredentials, what: Operation) -> Result<Answer, Status> {
     port.ask(what).await.map_err(|status| unknown(status.message()))
 }
 
@@ -174,14 +174,19 @@ pub(super) fn watch_for(caller: Option<CallerIdentity>, request: CreateWatchRequ
 pub(super) struct LocalWatch {
     id: StreamId,
     handle: WatchHandle,
-    hears: mpsc::UnboundedReceiver<StreamMessage>,
+    hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
     /// Told, and not yet asked for.
     events: VecDeque<Arc<WatchEvent>>,
 }
 
 impl LocalWatch {
     /// What happens to a key or a range from `revision` on.
-    pub(super) async fn of(port: &CallContext, key: Bytes, range_end: Bytes, revision: i64) -> Result<LocalWatch, Status> {
+    pub(super) async fn of(
+        port: &ContextWithCredentials,
+        key: Bytes,
+        range_end: Bytes,
+        revision: i64,
+    ) -> Result<LocalWatch, Status> {
         let caller = port.identify().await.map_err(|status| unknown(status.message()))?;
         let handle = &port.watches;
         let (id, hears) = port.open_watch()?;
@@ -196,9 +201,9 @@ impl LocalWatch {
                 return Ok(event);
             }
             let response = match self.hears.recv().await {
-                Some(StreamMessage::News(response) | StreamMessage::Answer(Some(response))) => response,
-                Some(StreamMessage::Answer(None)) => continue,
-                Some(StreamMessage::End(why)) => return Err(unknown(why.text())),
+                Some(MessageToWatchStream::News(response) | MessageToWatchStream::Answer(Some(response))) => response,
+                Some(MessageToWatchStream::Answer(None)) => continue,
+                Some(MessageToWatchStream::End(why)) => return Err(unknown(why.text())),
                 None => return Err(unknown(KnownError::Stopped.text())),
             };
             self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(response.weight())));
@@ -221,13 +226,13 @@ impl Drop for LocalWatch {
 
 /// Deletes a candidate's key if the client leaves while it waits, so that other candidates do not wait for that key.
 pub(super) struct CampaignKeyGuard {
-    port: CallContext,
+    port: ContextWithCredentials,
     key: Option<Bytes>,
     created: i64,
 }
 
 impl CampaignKeyGuard {
-    pub(super) fn taken(port: &CallContext, key: Bytes, created: i64) -> CampaignKeyGuard {
+    pub(super) fn taken(port: &ContextWithCredentials, key: Bytes, created: i64) -> CampaignKeyGuard {
         CampaignKeyGuard { port: port.clone(), key: Some(key), created }
     }
 

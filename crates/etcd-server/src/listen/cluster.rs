@@ -1,11 +1,11 @@
 //! etcdserverpb.Cluster: lists and changes the members.
 
 use super::super::membership::MembershipRefusal;
-use super::caller::CallContext;
-use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, no_answer, refused};
+use super::caller::ContextWithCredentials;
+use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::cluster_server::Cluster;
-use keyspace::{Answer, MembersAnswer, Privilege, Query};
+use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -22,19 +22,19 @@ impl ClusterService {
 
 impl Cluster for ClusterService {
     async fn member_list(&self, request: Request<pb::MemberListRequest>) -> Result<Response<pb::MemberListResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let here = !request.get_ref().linearizable;
         let Answer::Members(answer) = port.read(Query::Members, here).await? else {
             return Err(mixed_up(&Answer::Done));
         };
-        port.require(Privilege::LoggedIn).await?;
+        port.require(PermissionQuery::LoggedIn).await?;
         Ok(Response::new(pb::MemberListResponse { header: self.header(), members: listed(answer) }))
     }
 
     async fn member_add(&self, request: Request<pb::MemberAddRequest>) -> Result<Response<pb::MemberAddResponse>, Status> {
-        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        CallContext::of(&self.0, &request).require(Privilege::Root).await?;
+        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
+        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
         let (id, answer) = self.0.membership.add(&peer_ur_ls, is_learner).await.map_err(unchanged)?;
         let members = listed(answer);
@@ -46,8 +46,8 @@ impl Cluster for ClusterService {
         &self,
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
-        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        CallContext::of(&self.0, &request).require(Privilege::Root).await?;
+        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
+        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
         let answer = self.0.membership.remove(request.into_inner().id).await.map_err(unchanged)?;
         Ok(Response::new(pb::MemberRemoveResponse { header: self.header(), members: listed(answer) }))
     }
@@ -56,8 +56,8 @@ impl Cluster for ClusterService {
         &self,
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
-        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        CallContext::of(&self.0, &request).require(Privilege::Root).await?;
+        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
+        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
         let answer = self.0.membership.update(id, &peer_ur_ls).await.map_err(unchanged)?;
         Ok(Response::new(pb::MemberUpdateResponse { header: self.header(), members: listed(answer) }))
@@ -67,8 +67,8 @@ impl Cluster for ClusterService {
         &self,
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
-        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        CallContext::of(&self.0, &request).require(Privilege::Root).await?;
+        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
+        ContextWithCredentials::of(&self.0, &request).require(PermissionQuery::Root).await?;
         let answer = self.0.membership.promote(request.into_inner().id).await.map_err(unchanged)?;
         Ok(Response::new(pb::MemberPromoteResponse { header: self.header(), members: listed(answer) }))
     }

@@ -2,10 +2,10 @@
 
 use super::acceptor::Schemes;
 use super::descriptors::ConnectionSlot;
-use super::router::{Router, boxed};
-use super::{ConnectionServer, PortService, closed};
+use super::router::{PerConnectionRouter, boxed};
+use super::{ClientPortApis, ConnectionServer, closed};
 use crate::config::Config;
-use http2::{KeepAlive, PREFACE, Settings};
+use http2::{ConnectionSettings, KeepAlive, PREFACE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -39,7 +39,7 @@ const LEAVING: Duration = Duration::from_secs(10);
 pub(super) async fn serve(
     caller: (TcpStream, SocketAddr),
     place: ConnectionSlot,
-    (offer, speech): (PortService, Schemes),
+    (offer, speech): (ClientPortApis, Schemes),
     reception: ConnectionServer,
 ) {
     let ConnectionServer { entrance, config, services, mut closing, connected, .. } = reception;
@@ -57,7 +57,7 @@ pub(super) async fn serve(
     let Some((stream, user, first)) = entered else { return };
     // Only where every client must show a certificate does its name count for a user's (etcd: AuthInfoFromTLS).
     let user = user.filter(|_| config.client_tls.require_client_certificate);
-    let router = Arc::new(Router::new(services, offer, stream.is_secure(), user, place.is_over_limit));
+    let router = Arc::new(PerConnectionRouter::new(services, offer, stream.is_secure(), user, place.is_over_limit));
     let ended = if first == PREFACE {
         serve_http2(stream, &config, &router, &mut closing).await
     } else {
@@ -85,11 +85,11 @@ async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
 async fn serve_http2(
     stream: Stream,
     config: &Config,
-    router: &Arc<Router>,
+    router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
     let pings = KeepAlive { interval: config.grpc_keepalive_interval, timeout: config.grpc_keepalive_timeout };
-    let settings = Settings {
+    let settings = ConnectionSettings {
         stream_window: STREAM_WINDOW,
         connection_window: CONNECTION_WINDOW,
         streams_max: config.max_concurrent_streams,
@@ -106,7 +106,7 @@ async fn serve_http2(
 async fn serve_http1(
     first: Vec<u8>,
     stream: Stream,
-    router: &Arc<Router>,
+    router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
     let (reader, writer) = tokio::io::split(stream);
@@ -138,7 +138,7 @@ async fn serve_http1(
 async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),
-    router: &Router,
+    router: &PerConnectionRouter,
     closing: &mut signal::Receiver<bool>,
 ) -> Result<(), E> {
     let patience = tokio::select! {

@@ -4,21 +4,21 @@ use super::super::auth::{Authenticator, PasswordWorkers};
 use super::super::config::Config;
 use super::super::disk::SnapshotTransfers;
 use super::super::handle::{NoAnswer, Operation, ReplicaHandle};
-use super::super::lessor::Lessor;
-use super::super::membership::Membership;
+use super::super::lessor::LeaseQueryForwarder;
+use super::super::membership::MembershipChangeHandle;
 use super::super::metrics::Metrics;
 use super::super::quota::{self, Quota};
 use super::super::rejected_peers::RejectedPeers;
 use super::super::status::StatusBoard;
 use super::super::unread::{AnswerReservation, UnreadAnswers};
 use super::super::views::PublishedView;
-use super::super::watch::{StreamMessage, WatchHandle};
+use super::super::watch::{MessageToWatchStream, WatchHandle};
 use super::super::workers::Workers;
 use super::leaderless::is_abandoned;
 use super::metered::ClientBudgets;
 use consensus::{NodeId, Role};
 use etcd::error::{ClientError, KnownError};
-use etcd::kv::Header;
+use etcd::kv::ResponseHeaderWithoutRevision;
 use keyspace::{Answer, KeyspaceError, Query, StreamId};
 use replica::Refusal;
 use std::sync::Arc;
@@ -38,10 +38,10 @@ pub(crate) struct ClientServiceContext {
     pub(super) handle: ReplicaHandle,
     pub(super) views: Arc<PublishedView>,
     pub(super) workers: Arc<Workers>,
-    pub(super) membership: Membership,
+    pub(super) membership: MembershipChangeHandle,
     pub(super) watches: WatchHandle,
     pub(super) board: StatusBoard,
-    pub(super) lessor: Lessor,
+    pub(super) lessor: LeaseQueryForwarder,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) meter: ClientBudgets,
@@ -52,14 +52,14 @@ pub(crate) struct ClientServiceContext {
 }
 
 /// The components that the client port passes requests to.
-pub(crate) struct ClientBackend {
+pub(crate) struct ClientServiceDependencies {
     pub(crate) handle: ReplicaHandle,
     pub(crate) views: Arc<PublishedView>,
     pub(crate) workers: Arc<Workers>,
-    pub(crate) membership: Membership,
+    pub(crate) membership: MembershipChangeHandle,
     pub(crate) watches: WatchHandle,
     pub(crate) board: StatusBoard,
-    pub(crate) lessor: Lessor,
+    pub(crate) lessor: LeaseQueryForwarder,
     pub(crate) snapshotting: Arc<SnapshotTransfers>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) quota: Arc<Quota>,
@@ -70,7 +70,7 @@ pub(crate) struct ClientBackend {
 
 /// Which members may answer a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum WhoMayAnswer {
+pub(super) enum VoterRequirement {
     /// A member that votes.
     Voter,
     /// Any member.
@@ -78,8 +78,8 @@ pub(super) enum WhoMayAnswer {
 }
 
 impl ClientServiceContext {
-    pub(crate) fn new(config: Arc<Config>, me: NodeId, cluster: u64, inside: ClientBackend) -> ClientServiceContext {
-        let ClientBackend {
+    pub(crate) fn new(config: Arc<Config>, me: NodeId, cluster: u64, inside: ClientServiceDependencies) -> ClientServiceContext {
+        let ClientServiceDependencies {
             handle,
             views,
             workers,
@@ -127,7 +127,7 @@ impl ClientServiceContext {
     }
 
     /// Whether this member may answer a request with this metadata (etcd's unary interceptor).
-    pub(super) fn admit(&self, metadata: &MetadataMap, by: WhoMayAnswer) -> Result<(), Status> {
+    pub(super) fn admit(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
         if self.admitted(metadata, by, "unary")? && self.board.status().leader.is_none() {
             return Err(known(KnownError::NoLeader));
         }
@@ -141,7 +141,7 @@ impl ClientServiceContext {
     /// by then the streams that it had are open elsewhere; ours notice at once, just when all of those arrive. A client cancels a
     /// watch permanently on a "no leader" error, so new streams wait for a leader as long as open ones do.
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
-        let needs_leader = self.admitted(metadata, WhoMayAnswer::Voter, "stream")?;
+        let needs_leader = self.admitted(metadata, VoterRequirement::Voter, "stream")?;
         if needs_leader && is_abandoned(self) {
             return Err(known(KnownError::NoLeader));
         }
@@ -149,15 +149,15 @@ impl ClientServiceContext {
     }
 
     /// Whether this member may begin a stream of answers that ends by itself: a snapshot, or a range in pieces.
-    pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: WhoMayAnswer) -> Result<(), Status> {
+    pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
         let needs_leader = self.admitted(metadata, by, "stream")?;
         if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
     }
 
     /// Whether a request that may be answered here needs a leader.
-    fn admitted(&self, metadata: &MetadataMap, by: WhoMayAnswer, kind: &'static str) -> Result<bool, Status> {
+    fn admitted(&self, metadata: &MetadataMap, by: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
         let status = self.board.status();
-        if by == WhoMayAnswer::Voter && matches!(status.role, Role::Learner { .. }) {
+        if by == VoterRequirement::Voter && matches!(status.role, Role::Learner { .. }) {
             return Err(known(KnownError::NotSupportedForLearner));
         }
         let said = |key| metadata.get(key).and_then(|value| value.to_str().ok());
@@ -166,15 +166,15 @@ impl ClientServiceContext {
     }
 
     /// Opens a stream of watches.
-    pub(super) fn open_watch(&self) -> Result<(StreamId, UnboundedReceiver<StreamMessage>), Status> {
+    pub(super) fn open_watch(&self) -> Result<(StreamId, UnboundedReceiver<MessageToWatchStream>), Status> {
         /// About what it takes while the replica has not heard of it.
         const BYTES: usize = 4 << 10;
         Ok(self.watches.open(self.handle.place(BYTES).map_err(|why| no_answer(why, true))?))
     }
 
     /// The header of an answer that is given now.
-    pub(super) fn header(&self) -> Header {
-        Header { cluster_id: self.cluster, member_id: self.me.0, raft_term: self.board.status().epoch }
+    pub(super) fn header(&self) -> ResponseHeaderWithoutRevision {
+        ResponseHeaderWithoutRevision { cluster_id: self.cluster, member_id: self.me.0, raft_term: self.board.status().epoch }
     }
 
     /// Asks the replica.

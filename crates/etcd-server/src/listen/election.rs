@@ -1,16 +1,16 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::caller::CallContext;
+use super::caller::ContextWithCredentials;
 use super::campaign::{Campaign, CampaignKeyGuard, LocalWatch, found, if_created, lease, one, range, unknown};
-use super::context::{ClientServiceContext, WhoMayAnswer};
+use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
 use bytes::Bytes;
 use etcd::pb::mvccpb;
 use etcd::pb::v3electionpb as pb;
 use etcd::pb::v3electionpb::election_server::Election;
-use etcd::request_id::RequestIds;
+use etcd::request_id::RequestIdGenerator;
 use futures_util::stream;
-use keyspace::{Change, DeleteRangeRequest, KeyValue, Op, PutRequest};
+use keyspace::{DeleteRangeRequest, KeyChange, KeyValue, Op, PutRequest};
 use std::sync::{Arc, Mutex};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -19,11 +19,11 @@ use tonic::{Request, Response, Status};
 #[derive(Clone)]
 pub(super) struct ElectionService {
     port: Arc<ClientServiceContext>,
-    ids: Arc<Mutex<RequestIds>>,
+    ids: Arc<Mutex<RequestIdGenerator>>,
 }
 
 impl ElectionService {
-    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIds>>) -> ElectionService {
+    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> ElectionService {
         ElectionService { port, ids }
     }
 
@@ -33,21 +33,21 @@ impl ElectionService {
 }
 
 /// Gives the leader's key another value, if it is still his; returns the revision.
-async fn say(port: &CallContext, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
+async fn say(port: &ContextWithCredentials, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
     let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
     let txn = if_created(port, key, created, vec![put], Vec::new()).await?;
     if txn.succeeded { Ok(txn.revision) } else { Err(unknown("election: not leader")) }
 }
 
-async fn resigned(port: &CallContext, key: Bytes, created: i64) -> Result<i64, Status> {
+async fn resigned(port: &ContextWithCredentials, key: Bytes, created: i64) -> Result<i64, Status> {
     let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
     Ok(if_created(port, &key, created, vec![delete], Vec::new()).await?.revision)
 }
 
 impl Election for ElectionService {
     async fn campaign(&self, request: Request<pb::CampaignRequest>) -> Result<Response<pb::CampaignResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::CampaignRequest { name, lease: given, value } = request.into_inner();
         let campaign = Campaign::new(port.clone(), &name);
         let lease = lease(port, &self.ids, given).await?;
@@ -70,8 +70,8 @@ impl Election for ElectionService {
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::ProclaimRequest { leader, value } = request.into_inner();
         let pb::LeaderKey { key, rev, lease: given, .. } = leader.ok_or_else(no_leader_key)?;
         let lease = lease(port, &self.ids, given).await?;
@@ -80,8 +80,8 @@ impl Election for ElectionService {
     }
 
     async fn leader(&self, request: Request<pb::LeaderRequest>) -> Result<Response<pb::LeaderResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let campaign = Campaign::new(port.clone(), &request.into_inner().name);
         let answer = range(port, campaign.oldest()).await?;
         match answer.kvs.into_iter().next() {
@@ -95,7 +95,7 @@ impl Election for ElectionService {
 
     async fn observe(&self, request: Request<pb::LeaderRequest>) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
-        let port = CallContext::of(&self.port, &request);
+        let port = ContextWithCredentials::of(&self.port, &request);
         let campaign = Campaign::new(port, &request.into_inner().name);
         let observing = ObserveStream { campaign, leader: None };
         let service = self.clone();
@@ -111,8 +111,8 @@ impl Election for ElectionService {
     }
 
     async fn resign(&self, request: Request<pb::ResignRequest>) -> Result<Response<pb::ResignResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::LeaderKey { key, rev, .. } = request.into_inner().leader.ok_or_else(no_leader_key)?;
         let revision = resigned(port, key, rev).await?;
         Ok(Response::new(pb::ResignResponse { header: self.header(revision) }))
@@ -134,7 +134,7 @@ impl ObserveStream {
     async fn next(&mut self) -> Result<(i64, KeyValue), Status> {
         if let Some(events) = &mut self.leader {
             let event = events.next().await?;
-            if let Change::Put(kv) = &event.change {
+            if let KeyChange::Put(kv) = &event.change {
                 return Ok((event.revision.main, kv.clone()));
             }
             self.leader = None;
@@ -148,7 +148,7 @@ impl ObserveStream {
                 let mut events = self.campaign.events(oldest.revision).await?;
                 loop {
                     let event = events.next().await?;
-                    if let Change::Put(kv) = &event.change {
+                    if let KeyChange::Put(kv) = &event.change {
                         break (event.revision.main, kv.clone());
                     }
                 }

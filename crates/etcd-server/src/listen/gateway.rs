@@ -19,13 +19,13 @@ pub(super) use long_json::UnreadKeysSlot;
 use super::grpc::Services;
 use super::messages::MessageCounter;
 use crate::workers::make;
-use answers::{GrpcMessages, failure, lines};
+use answers::{GrpcResponseReader, failure, lines};
 use bytes::Bytes;
 use etcd::transcode::{self, JsonForm, MessageType};
 use http_body_util::{BodyExt, Full};
 use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TE};
 use hyper::{Method, Request, Response, StatusCode};
-use methods::RpcMethod;
+use methods::RpcDescriptor;
 use prometheus_client::metrics::counter::Counter;
 use requests::JsonRequestReader;
 use tonic::Status;
@@ -65,7 +65,7 @@ pub(super) async fn answer(request: Request<Body>, services: &Services, named: b
     call(request, method, services).await.unwrap_or_else(|status| failure(&status))
 }
 
-async fn call(request: Request<Body>, method: &RpcMethod, services: &Services) -> Result<Response<Body>, Status> {
+async fn call(request: Request<Body>, method: &RpcDescriptor, services: &Services) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
     let nobody = || MessageCounter::new(Counter::default());
     // What is counted is the call that becomes of it.
@@ -82,7 +82,7 @@ async fn call(request: Request<Body>, method: &RpcMethod, services: &Services) -
     inner.extensions_mut().insert(unread.clone());
     let place = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
     let answer = services.call_inside(inner).await;
-    let mut answers = GrpcMessages::new(answer, place)?;
+    let mut answers = GrpcResponseReader::new(answer, place)?;
     let output = method.output;
     if method.answers_many {
         // An error that comes first is the answer's own.

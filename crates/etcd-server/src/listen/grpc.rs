@@ -19,7 +19,7 @@ use etcd::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_serve
 use etcd::pb::health::health_server;
 use etcd::pb::v3electionpb::election_server;
 use etcd::pb::v3lockpb::lock_server;
-use etcd::request_id::RequestIds;
+use etcd::request_id::RequestIdGenerator;
 use hyper::{Request, Response};
 use server::clock::wall;
 use std::sync::{Arc, Mutex};
@@ -55,7 +55,7 @@ pub(super) struct Services {
 
 impl Services {
     pub(super) fn new(port: Arc<ClientServiceContext>) -> Services {
-        let ids = Arc::new(Mutex::new(RequestIds::new(port.me, wall().0)));
+        let ids = Arc::new(Mutex::new(RequestIdGenerator::new(port.me, wall().0)));
         let streams = usize::try_from(port.config.max_concurrent_streams).unwrap_or(usize::MAX);
         Services {
             gateway_calls: Arc::new(Semaphore::new(streams.min(Semaphore::MAX_PERMITS))),

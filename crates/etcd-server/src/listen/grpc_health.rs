@@ -1,9 +1,9 @@
 //! grpc.health.v1.Health: whether a server serves. As in etcd, only the server as a whole has an answer, and it is always yes; but a learner
 //! does not answer, nor a member without a leader if the client asks for one.
 
-use super::context::{ClientServiceContext, WhoMayAnswer};
+use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
-use etcd::grpc::server::Answer;
+use etcd::grpc::server::HandlerResult;
 use etcd::pb::health::health_check_response::ServingStatus;
 use etcd::pb::health::health_server::Health;
 use etcd::pb::health::{HealthCheckRequest, HealthCheckResponse};
@@ -16,8 +16,8 @@ use tonic::{Request, Response, Status};
 pub(super) struct HealthService(pub(super) Arc<ClientServiceContext>);
 
 impl Health for HealthService {
-    async fn check(&self, request: Request<HealthCheckRequest>) -> Answer<HealthCheckResponse> {
-        self.0.admit(request.metadata(), WhoMayAnswer::Voter)?;
+    async fn check(&self, request: Request<HealthCheckRequest>) -> HandlerResult<HealthCheckResponse> {
+        self.0.admit(request.metadata(), VoterRequirement::Voter)?;
         match status(&request) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
             known => Ok(Response::new(answer(known))),
@@ -25,7 +25,7 @@ impl Health for HealthService {
     }
 
     /// One answer, and another if it ever changed.
-    async fn watch(&self, request: Request<HealthCheckRequest>) -> Answer<BoxStream<HealthCheckResponse>> {
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> HandlerResult<BoxStream<HealthCheckResponse>> {
         let needs_leader = self.0.admit_stream(request.metadata())?;
         let first = Ok(answer(status(&request)));
         let answers = stream::once(async { first }).chain(stream::pending());

@@ -182,7 +182,7 @@ struct StatusJson {
     /// What stands between this member and the others.
     links: Vec<LinkJson>,
     /// Who says to be a member and is not taken for one, and why.
-    strangers: Vec<StrangerJson>,
+    strangers: Vec<RejectedPeerJson>,
     /// The latest, oldest first.
     decisions: Vec<DecisionJson>,
 }
@@ -197,7 +197,7 @@ struct LinkJson {
 }
 
 #[derive(Serialize)]
-struct StrangerJson {
+struct RejectedPeerJson {
     id: String,
     text: String,
 }
@@ -231,7 +231,7 @@ fn status(port: &ClientServiceContext) -> String {
         revision: port.board.revision(),
         pending: status.pending,
         links: port.membership.transport.seen().iter().map(link).collect(),
-        strangers: port.strangers.all().into_iter().map(|(id, text)| StrangerJson { id: id.to_string(), text }).collect(),
+        strangers: port.strangers.all().into_iter().map(|(id, text)| RejectedPeerJson { id: id.to_string(), text }).collect(),
         decisions: decisions.collect(),
     };
     json::to_string(&status)
@@ -241,7 +241,7 @@ fn link(peer: &PeerStatus) -> LinkJson {
     LinkJson { id: peer.id.to_string(), state: page::link_state(peer.link), heard: peer.heard }
 }
 
-fn said(answer: health::Answer) -> Response<Body> {
+fn said(answer: health::HealthHttpResponse) -> Response<Body> {
     text(StatusCode::from_u16(answer.status).expect("a status"), TEXT, answer.body)
 }
 

@@ -2,8 +2,8 @@
 
 use super::super::handle::Operation;
 use super::super::quota;
-use super::caller::CallContext;
-use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, refused};
+use super::caller::ContextWithCredentials;
+use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, refused};
 use super::gateway::UnreadKeysSlot;
 use super::long_range::{self, UnreadKeys};
 use super::metered::{AnswerPermit, is_large, is_large_txn};
@@ -15,7 +15,7 @@ use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::kv_server::Kv;
 use keyspace::{
-    Answer, Command, CompactRequest, DeleteRangeRequest, Op, Privilege, PutRequest, Query, RangeRequest, TxnRequest,
+    Answer, Command, CompactRequest, DeleteRangeRequest, Op, PermissionQuery, PutRequest, Query, RangeRequest, TxnRequest,
     check_delete_range, check_put, check_range, check_txn,
 };
 use prost::Message;
@@ -53,9 +53,9 @@ pub(super) async fn range(
     request: Request<pb::RangeRequest>,
     in_pieces: bool,
 ) -> Result<KvReply<pb::RangeResponse>, Status> {
-    let port = &CallContext::of(port, &request);
+    let port = &ContextWithCredentials::of(port, &request);
     let here = request.get_ref().serializable;
-    port.admit(request.metadata(), if here { WhoMayAnswer::Anyone } else { WhoMayAnswer::Voter })?;
+    port.admit(request.metadata(), if here { VoterRequirement::Anyone } else { VoterRequirement::Voter })?;
     let request = RangeRequest::from(request.into_inner());
     check_range(&request).map_err(refused)?;
     port.metrics.range();
@@ -94,8 +94,8 @@ pub(super) async fn txn(
     request: Request<pb::TxnRequest>,
     in_pieces: bool,
 ) -> Result<KvReply<pb::TxnResponse>, Status> {
-    let port = &CallContext::of(port, &request);
-    port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+    let port = &ContextWithCredentials::of(port, &request);
+    port.admit(request.metadata(), VoterRequirement::Voter)?;
     let size = request.get_ref().encoded_len();
     let request = TxnRequest::from(request.into_inner());
     port.afford(quota::of_txn(&request)).await?;
@@ -157,15 +157,15 @@ impl Kv for KvService {
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<BoxStream<pb::RangeStreamResponse>>, Status> {
-        let port = CallContext::of(&self.0, &request);
-        let by = if request.get_ref().serializable { WhoMayAnswer::Anyone } else { WhoMayAnswer::Voter };
+        let port = ContextWithCredentials::of(&self.0, &request);
+        let by = if request.get_ref().serializable { VoterRequirement::Anyone } else { VoterRequirement::Voter };
         port.admit_answers(request.metadata(), by)?;
         range_stream::begin(port, request.into_inner().into()).await.map(Response::new)
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let size = request.get_ref().encoded_len();
         let request = PutRequest::from(request.into_inner());
         port.afford(quota::of_put(&request)).await?;
@@ -178,8 +178,8 @@ impl Kv for KvService {
     }
 
     async fn delete_range(&self, request: Request<pb::DeleteRangeRequest>) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let size = request.get_ref().encoded_len();
         let request = DeleteRangeRequest::from(request.into_inner());
         check_delete_range(&request).map_err(refused)?;
@@ -205,9 +205,9 @@ impl Kv for KvService {
     }
 
     async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::Root).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::Root).await?;
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
         let answer = port.ask(Operation::Write(Command::Compact(request))).await;

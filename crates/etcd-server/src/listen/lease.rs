@@ -3,17 +3,17 @@
 use super::super::handle::Operation;
 use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
 use super::super::quota::LEASE_BYTES;
-use super::caller::CallContext;
-use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up};
+use super::caller::ContextWithCredentials;
+use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
 use super::grpc::mend_status;
 use super::leaderless::led;
 use etcd::error::KnownError;
 use etcd::grpc::Streaming;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::lease_server::Lease;
-use etcd::request_id::RequestIds;
+use etcd::request_id::RequestIdGenerator;
 use futures_util::StreamExt;
-use keyspace::{Answer, Command, LeaseGrantRequest, Privilege, Query};
+use keyspace::{Answer, Command, LeaseGrantRequest, PermissionQuery, Query};
 use std::sync::{Arc, Mutex};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -26,20 +26,20 @@ const RENEWED_AT_A_TIME: usize = 256;
 #[derive(Clone)]
 pub(super) struct LeaseService {
     port: Arc<ClientServiceContext>,
-    ids: Arc<Mutex<RequestIds>>,
+    ids: Arc<Mutex<RequestIdGenerator>>,
 }
 
 impl LeaseService {
     /// `ids` gives leases their ids when clients do not.
-    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIds>>) -> LeaseService {
+    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> LeaseService {
         LeaseService { port, ids }
     }
 
-    async fn keep_alive(port: &CallContext, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
+    async fn keep_alive(port: &ContextWithCredentials, id: i64) -> Result<pb::LeaseKeepAliveResponse, Status> {
         // The revision is taken before the lease is renewed: a client must not see a renewal at a revision at which the lease had
         // ended already.
         let header = Some(port.header().at(port.board.revision()));
-        port.require(Privilege::RenewLease(id)).await?;
+        port.require(PermissionQuery::RenewLease(id)).await?;
         let ttl = match port.lessor.ask(LeaseQuery::Renew { id }).await.map_err(unknown)? {
             LeaderReply::Renewed(ttl) => ttl,
             _ => 0,
@@ -50,10 +50,10 @@ impl LeaseService {
 
 impl Lease for LeaseService {
     async fn lease_grant(&self, request: Request<pb::LeaseGrantRequest>) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         port.afford(LEASE_BYTES).await?;
-        port.require(Privilege::LoggedIn).await?;
+        port.require(PermissionQuery::LoggedIn).await?;
         let &pb::LeaseGrantRequest { ttl, id } = request.get_ref();
         let id = if id == 0 { self.ids.lock().expect("nobody panics while holding it").next_lease() } else { id };
         match port.ask(Operation::Write(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))).await? {
@@ -66,9 +66,9 @@ impl Lease for LeaseService {
     }
 
     async fn lease_revoke(&self, request: Request<pb::LeaseRevokeRequest>) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::LoggedIn).await?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::LoggedIn).await?;
         let id = request.get_ref().id;
         match port.ask(Operation::Write(Command::LeaseRevoke { id })).await? {
             Answer::LeaseRevoke { revision } => {
@@ -83,7 +83,7 @@ impl Lease for LeaseService {
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
-        let port = CallContext::of(&self.port, &request);
+        let port = ContextWithCredentials::of(&self.port, &request);
         let renewals =
             request.into_inner().map(move |request| {
                 let port = port.clone();
@@ -99,10 +99,10 @@ impl Lease for LeaseService {
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let &pb::LeaseTimeToLiveRequest { id, keys } = request.get_ref();
-        let right = if keys { Privilege::ReadLease(id) } else { Privilege::LoggedIn };
+        let right = if keys { PermissionQuery::ReadLease(id) } else { PermissionQuery::LoggedIn };
         port.require(right.clone()).await?;
         let word = port.lessor.ask(LeaseQuery::Look { id, keys }).await.map_err(unknown)?;
         // The leader does not know who asks, and keys may have come meanwhile.
@@ -121,9 +121,9 @@ impl Lease for LeaseService {
     }
 
     async fn lease_leases(&self, request: Request<pb::LeaseLeasesRequest>) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::ReadLeases).await?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::ReadLeases).await?;
         match port.read(Query::Leases, true).await? {
             Answer::Leases { revision, ids } => {
                 let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();

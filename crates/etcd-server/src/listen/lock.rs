@@ -1,12 +1,12 @@
 //! v3lockpb.Lock: see [`super::campaign`].
 
-use super::caller::CallContext;
+use super::caller::ContextWithCredentials;
 use super::campaign::{Campaign, CampaignKeyGuard, delete, found, if_created, lease, one, range, unknown};
-use super::context::{ClientServiceContext, WhoMayAnswer};
+use super::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
 use etcd::pb::v3lockpb as pb;
 use etcd::pb::v3lockpb::lock_server::Lock;
-use etcd::request_id::RequestIds;
+use etcd::request_id::RequestIdGenerator;
 use keyspace::{Op, PutRequest};
 use std::sync::{Arc, Mutex};
 use tonic::{Request, Response, Status};
@@ -15,19 +15,19 @@ use tonic::{Request, Response, Status};
 #[derive(Clone)]
 pub(super) struct LockService {
     port: Arc<ClientServiceContext>,
-    ids: Arc<Mutex<RequestIds>>,
+    ids: Arc<Mutex<RequestIdGenerator>>,
 }
 
 impl LockService {
-    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIds>>) -> LockService {
+    pub(super) fn new(port: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> LockService {
         LockService { port, ids }
     }
 }
 
 impl Lock for LockService {
     async fn lock(&self, request: Request<pb::LockRequest>) -> Result<Response<pb::LockResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::LockRequest { name, lease: given } = request.into_inner();
         let campaign = Campaign::new(port.clone(), &name);
         let lease = lease(port, &self.ids, given).await?;
@@ -55,8 +55,8 @@ impl Lock for LockService {
     }
 
     async fn unlock(&self, request: Request<pb::UnlockRequest>) -> Result<Response<pb::UnlockResponse>, Status> {
-        let port = &CallContext::of(&self.port, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.port, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let key = request.into_inner().key;
         if key.is_empty() {
             return Err(unknown(etcd::error::KnownError::EmptyKey.text()));

@@ -3,7 +3,7 @@
 //! The first 8 MiB of keys are read at once. The rest is read a piece at a time, on background threads, as the client takes it.
 //! `long_grpc` and `gateway/long_json` say how the pieces are encoded, and what stands between them.
 
-use super::caller::CallContext;
+use super::caller::ContextWithCredentials;
 use super::context::ClientServiceContext;
 use super::metered::too_many;
 use super::reads::checked;
@@ -57,7 +57,10 @@ pub(super) struct ResponseInPieces {
 }
 
 /// Begins to answer a query from the state here.
-pub(super) async fn begin(port: &CallContext, query: Query) -> Result<(Answer, AnswerReservation, Option<UnreadKeys>), Status> {
+pub(super) async fn begin(
+    port: &ContextWithCredentials,
+    query: Query,
+) -> Result<(Answer, AnswerReservation, Option<UnreadKeys>), Status> {
     let bytes = <Keyspace>::query_bytes(&query);
     let query = port.signed_query(query).await?;
     let is_signed = matches!(query, Query::By { .. });

@@ -2,8 +2,8 @@
 
 use super::super::disk::{BoltSnapshotStream, ExportError};
 use super::super::handle::Operation;
-use super::caller::CallContext;
-use super::context::{ClientServiceContext, WhoMayAnswer, known, mixed_up, no_answer};
+use super::caller::ContextWithCredentials;
+use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
 use consensus::{NodeId, Role};
 use etcd::error::KnownError;
 use etcd::pb::etcdserverpb as pb;
@@ -11,7 +11,7 @@ use etcd::pb::etcdserverpb::maintenance_server::Maintenance;
 use etcd::version::SERVER;
 use etcd_member::ChecksumScope;
 use futures_util::stream::{self, Stream};
-use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Privilege, Query};
+use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -29,9 +29,9 @@ pub(super) struct MaintenanceService(pub(super) Arc<ClientServiceContext>);
 
 impl Maintenance for MaintenanceService {
     async fn status(&self, request: Request<pb::StatusRequest>) -> Result<Response<pb::StatusResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Anyone)?;
-        port.require(Privilege::LoggedIn).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Anyone)?;
+        port.require(PermissionQuery::LoggedIn).await?;
         let Answer::Status(machine) = port.read(Query::Status, true).await? else { return Err(mixed_up(&Answer::Done)) };
         let status = port.board.status();
         let mut errors = Vec::new();
@@ -55,10 +55,10 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Result<Response<pb::AlarmResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
         let request = alarm_request(request.get_ref())?;
-        port.require(if request.action == AlarmAction::Get { Privilege::LoggedIn } else { Privilege::Root }).await?;
+        port.require(if request.action == AlarmAction::Get { PermissionQuery::LoggedIn } else { PermissionQuery::Root }).await?;
         let Answer::Alarm(alarms) = port.ask(Operation::Write(Command::Alarm(request))).await? else {
             return Err(mixed_up(&Answer::Done));
         };
@@ -69,9 +69,9 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn hash_kv(&self, request: Request<pb::HashKvRequest>) -> Result<Response<pb::HashKvResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::Root).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::Root).await?;
         let revision = request.get_ref().revision;
         let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumScope::History(revision))).await? else {
             return Err(mixed_up(&Answer::Done));
@@ -87,18 +87,18 @@ impl Maintenance for MaintenanceService {
     /// Space that becomes free is used again by itself. But who follows etcd's guide compacts, defragments and disarms the alarm: by then what the
     /// compaction took has to be free, or the alarm would be raised again.
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::Root).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::Root).await?;
         port.handle.swept().await;
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 
     /// Of the whole file that a Go member would have (see `etcd::buckets`).
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::Root).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::Root).await?;
         let Answer::HashKv(answer) = port.ask(Operation::Checksum(ChecksumScope::Everything)).await? else {
             return Err(mixed_up(&Answer::Done));
         };
@@ -106,9 +106,9 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn snapshot(&self, request: Request<pb::SnapshotRequest>) -> Result<Response<BoxStream<pb::SnapshotResponse>>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit_answers(request.metadata(), WhoMayAnswer::Anyone)?;
-        port.require(Privilege::Root).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit_answers(request.metadata(), VoterRequirement::Anyone)?;
+        port.require(PermissionQuery::Root).await?;
         // Whatever a client was told before is in it, unless there is no quorum to ask: then it is what this member has, as etcd's always is.
         if port.board.status().leader.is_some()
             && let Err(why) = port.confirm(0).await
@@ -122,9 +122,9 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn move_leader(&self, request: Request<pb::MoveLeaderRequest>) -> Result<Response<pb::MoveLeaderResponse>, Status> {
-        let port = &CallContext::of(&self.0, &request);
-        port.admit(request.metadata(), WhoMayAnswer::Voter)?;
-        port.require(Privilege::Root).await?;
+        let port = &ContextWithCredentials::of(&self.0, &request);
+        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.require(PermissionQuery::Root).await?;
         let target = NodeId(request.get_ref().target_id);
         if port.board.status().role != Role::Leader {
             return Err(known(KnownError::NotLeader));

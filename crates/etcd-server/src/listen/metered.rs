@@ -220,16 +220,16 @@ pub(super) async fn weigh(answer: Response<Body>) -> Response<Body> {
     };
     // What waits goes first: it may be the replica.
     tokio::task::yield_now().await;
-    Response::from_parts(head, Body::new(BudgetedBody { first, body, share }))
+    Response::from_parts(head, Body::new(BudgetedResponseBody { first, body, share }))
 }
 
-struct BudgetedBody {
+struct BudgetedResponseBody {
     first: Option<Result<Frame<Bytes>, Status>>,
     body: Body,
     share: Arc<BudgetShare>,
 }
 
-impl HttpBody for BudgetedBody {
+impl HttpBody for BudgetedResponseBody {
     type Data = Bytes;
     type Error = Status;
 

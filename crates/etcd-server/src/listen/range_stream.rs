@@ -3,7 +3,7 @@
 //! Each piece is a range with a limit, and is read when the client has taken the one before. Merged, the pieces are the answer of `KV.Range`:
 //! the last one has the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
-use super::caller::CallContext;
+use super::caller::ContextWithCredentials;
 use super::context::{mixed_up, refused};
 use crate::unread::AnswerReservation;
 use etcd::kv;
@@ -21,7 +21,10 @@ const FIRST_KEYS: i64 = 8;
 const KEYS_MAX: i64 = 512;
 
 /// Begins a stream. What is wrong with the request is the call's own error.
-pub(super) async fn begin(port: CallContext, request: RangeRequest) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
+pub(super) async fn begin(
+    port: ContextWithCredentials,
+    request: RangeRequest,
+) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
     port.metrics.range();
     let left = if request.limit > 0 { request.limit } else { i64::MAX };
@@ -45,7 +48,7 @@ fn check(request: &RangeRequest) -> Result<(), Status> {
 
 /// The unsent rest of a streamed range.
 struct RangeStream {
-    port: CallContext,
+    port: ContextWithCredentials,
     /// From the next key on.
     request: RangeRequest,
     /// So many keys more are wanted …
@@ -53,13 +56,13 @@ struct RangeStream {
     /// … and so many in the next piece.
     keys: i64,
     /// What the first piece said of the whole range.
-    whole: Option<RangeSummary>,
+    whole: Option<RangeRevisionAndCount>,
     /// The last piece counts until the next is asked for.
     held: AnswerReservation,
 }
 
 #[derive(Clone, Copy)]
-struct RangeSummary {
+struct RangeRevisionAndCount {
     revision: i64,
     count: i64,
 }
@@ -78,7 +81,7 @@ impl RangeStream {
         self.held = held;
         let bytes = answer.bytes();
         let Answer::Range(RangeAnswer { revision, kvs, more, count }) = answer else { return Err(mixed_up(&answer)) };
-        let whole = *self.whole.get_or_insert(RangeSummary { revision, count });
+        let whole = *self.whole.get_or_insert(RangeRevisionAndCount { revision, count });
         self.left -= kvs.len() as i64;
         let Some(last) = kvs.last().filter(|_| more && self.left > 0) else {
             let answer = RangeAnswer { revision: whole.revision, kvs, more, count: whole.count };

@@ -1,11 +1,11 @@
 //! Routes the requests of a client's connection to their handlers.
 
-use super::caller::ConnectionUser;
+use super::caller::ClientCertificateUser;
 use super::gateway::websocket::{self, WebSocketCall};
 use super::grpc::Services;
-use super::{PortService, access, gateway, http, unary};
+use super::{ClientPortApis, access, gateway, http, unary};
 use http_body_util::BodyExt;
-use http2::{Call, Head, RequestBody, Responder};
+use http2::{CallFuture, Head, RequestBody, Responder};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue, ORIGIN};
 use hyper::{Method, Request, Response, StatusCode};
@@ -20,13 +20,13 @@ const NO_ROOM: &str = "quorate: this member has as many clients as it can serve;
 const PROBE: &str = "/grpc.health.v1.Health/Check";
 
 /// The state that all requests of one connection share.
-pub(super) struct Router {
+pub(super) struct PerConnectionRouter {
     /// Once the member takes part.
     services: Arc<OnceLock<Services>>,
-    offer: PortService,
+    offer: ClientPortApis,
     secure: bool,
     /// Whom the connection's certificate names.
-    pub(super) user: Option<ConnectionUser>,
+    pub(super) user: Option<ClientCertificateUser>,
     /// There is no room for this client.
     pub(super) is_over_limit: bool,
     /// A client over the limit has asked something.
@@ -35,15 +35,15 @@ pub(super) struct Router {
     upgrade: Mutex<Option<WebSocketCall>>,
 }
 
-impl Router {
+impl PerConnectionRouter {
     pub(super) fn new(
         services: Arc<OnceLock<Services>>,
-        offer: PortService,
+        offer: ClientPortApis,
         secure: bool,
-        user: Option<ConnectionUser>,
+        user: Option<ClientCertificateUser>,
         is_over_limit: bool,
-    ) -> Router {
-        Router { services, offer, secure, user, is_over_limit, asked: Notify::new(), upgrade: Mutex::new(None) }
+    ) -> PerConnectionRouter {
+        PerConnectionRouter { services, offer, secure, user, is_over_limit, asked: Notify::new(), upgrade: Mutex::new(None) }
     }
 
     pub(super) fn has_user(&self) -> bool {
@@ -52,12 +52,12 @@ impl Router {
 
     /// The services, if this client may call them by gRPC.
     pub(super) fn grpc(&self) -> Option<&Services> {
-        let is_offered = matches!(self.offer, PortService::Everything | PortService::GrpcOnly);
+        let is_offered = matches!(self.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly);
         self.services.get().filter(|_| is_offered && !self.is_over_limit)
     }
 
     /// A request over HTTP/2.
-    pub(super) fn call(self: &Arc<Self>, head: Head, mut body: RequestBody, responder: Responder) -> Call {
+    pub(super) fn call(self: &Arc<Self>, head: Head, mut body: RequestBody, responder: Responder) -> CallFuture {
         let router = self.clone();
         Box::pin(async move {
             match unary::recognize(&router, &head, &body).await {
@@ -67,7 +67,7 @@ impl Router {
         })
     }
 
-    fn call_as_http(self: &Arc<Self>, head: Head, body: RequestBody, responder: Responder) -> Call {
+    fn call_as_http(self: &Arc<Self>, head: Head, body: RequestBody, responder: Responder) -> CallFuture {
         let body = Body::new(body.map_err(|gone| Status::cancelled(gone.to_string())));
         let request = head.into_request().map(|request| request.map(|()| body));
         let wants_body = request.as_ref().is_some_and(|request| request.method() != Method::HEAD);
@@ -93,10 +93,10 @@ impl Router {
             match self.offer {
                 _ if self.is_over_limit && grpc && request.uri().path() != PROBE => Status::unavailable(NO_ROOM).into_http(),
                 _ if self.is_over_limit && gateway::is_gateways(request.uri().path()) => gateway::no_room(NO_ROOM),
-                PortService::Everything | PortService::GrpcOnly if grpc => services.call(request).await,
-                PortService::Everything | PortService::HttpOnly => self.plain_http(request, services).await,
-                PortService::MetricsOnly => http::answer(&request.map(drop), &services.port, false).await,
-                PortService::GrpcOnly => http::not_found(),
+                ClientPortApis::Everything | ClientPortApis::GrpcOnly if grpc => services.call(request).await,
+                ClientPortApis::Everything | ClientPortApis::HttpOnly => self.plain_http(request, services).await,
+                ClientPortApis::MetricsOnly => http::answer(&request.map(drop), &services.port, false).await,
+                ClientPortApis::GrpcOnly => http::not_found(),
             }
         })
     }

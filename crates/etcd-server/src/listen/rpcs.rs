@@ -6,7 +6,7 @@
 //!
 //! A call has been handled when its answer's last byte was taken, or nobody takes it any more: a watch may be open for weeks.
 
-use super::super::metrics::{Metrics, RpcCounters, RpcName};
+use super::super::metrics::{Metrics, RpcCounters, RpcMethodLabels};
 use super::messages::MessageCounter;
 use bytes::Bytes;
 use hyper::Response;
@@ -26,8 +26,8 @@ const UNARY: &str = "unary";
 const SERVER_STREAM: &str = "server_stream";
 const BIDI_STREAM: &str = "bidi_stream";
 
-const fn rpc(path: &'static str, grpc_service: &'static str, grpc_method: &'static str) -> (&'static str, RpcName) {
-    (path, RpcName { grpc_method, grpc_service, grpc_type: UNARY })
+const fn rpc(path: &'static str, grpc_service: &'static str, grpc_method: &'static str) -> (&'static str, RpcMethodLabels) {
+    (path, RpcMethodLabels { grpc_method, grpc_service, grpc_type: UNARY })
 }
 
 const fn stream(
@@ -35,12 +35,12 @@ const fn stream(
     grpc_service: &'static str,
     grpc_method: &'static str,
     grpc_type: &'static str,
-) -> (&'static str, RpcName) {
-    (path, RpcName { grpc_method, grpc_service, grpc_type })
+) -> (&'static str, RpcMethodLabels) {
+    (path, RpcMethodLabels { grpc_method, grpc_service, grpc_type })
 }
 
 /// Those of the services that are built.
-const RPCS: [(&str, RpcName); 48] = [
+const RPCS: [(&str, RpcMethodLabels); 48] = [
     rpc("/etcdserverpb.KV/Range", "etcdserverpb.KV", "Range"),
     rpc("/etcdserverpb.KV/Put", "etcdserverpb.KV", "Put"),
     rpc("/etcdserverpb.KV/DeleteRange", "etcdserverpb.KV", "DeleteRange"),
@@ -99,7 +99,7 @@ pub(super) struct RpcTable {
 /// An RPC and its counters.
 pub(super) struct MethodMetrics {
     metrics: Arc<Metrics>,
-    pub(super) name: RpcName,
+    pub(super) name: RpcMethodLabels,
     started: Counter,
     /// How often it ended well.
     done: Counter,

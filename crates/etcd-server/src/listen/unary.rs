@@ -8,15 +8,15 @@ use super::grpc::{LEASE, Services};
 use super::kv::{self, KvReply};
 use super::long_grpc::{LongGrpcResponse, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
-use super::router::{Router, is_grpc};
+use super::router::{PerConnectionRouter, is_grpc};
 use super::rpcs::MethodMetrics;
 use crate::budget::BudgetShare;
 use crate::workers::make;
 use bytes::{Bytes, BytesMut};
-use etcd::grpc::server::{CallHandler, UnaryCall, typed};
+use etcd::grpc::server::{CallHandler, UnaryHandler, typed};
 use etcd::grpc::{PREFIX_BYTES, outgoing};
 use http_body_util::BodyExt;
-use http2::{Head, HeaderBlock, RequestBody, Responder};
+use http2::{EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::future::poll_fn;
@@ -25,13 +25,14 @@ use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
 
 /// What stands before and behind every good answer.
-static HEAD: LazyLock<HeaderBlock> = LazyLock::new(|| HeaderBlock::head(StatusCode::OK, &only(CONTENT_TYPE, "application/grpc")));
-static TRAILERS: LazyLock<HeaderBlock> =
-    LazyLock::new(|| HeaderBlock::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
+static HEAD: LazyLock<EncodedResponseHeaders> =
+    LazyLock::new(|| EncodedResponseHeaders::head(StatusCode::OK, &only(CONTENT_TYPE, "application/grpc")));
+static TRAILERS: LazyLock<EncodedResponseHeaders> =
+    LazyLock::new(|| EncodedResponseHeaders::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
 
 /// A unary call on the fast path.
 pub(super) struct FastPathCall<'a> {
-    router: &'a Router,
+    router: &'a PerConnectionRouter,
     services: &'a Services,
     rpc: &'a Arc<MethodMetrics>,
     /// Of the request's message, with its prefix.
@@ -46,7 +47,7 @@ enum Reply {
 }
 
 /// Whether a call takes the short way. Nothing of it is read here.
-pub(super) async fn recognize<'a>(router: &'a Router, head: &Head, body: &RequestBody) -> Option<FastPathCall<'a>> {
+pub(super) async fn recognize<'a>(router: &'a PerConnectionRouter, head: &Head, body: &RequestBody) -> Option<FastPathCall<'a>> {
     let services = router.grpc()?;
     let rpc = services.rpcs.find(head.path()).filter(|rpc| rpc.is_unary())?;
     let field = |wanted: &str| head.fields().iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value);
@@ -75,11 +76,11 @@ impl FastPathCall<'_> {
                 };
                 let mut refusal = call.follow(status.into_http());
                 refusal.headers_mut().remove(CONTENT_TYPE);
-                return responder.end_with(&HeaderBlock::trailers(refusal.headers()));
+                return responder.end_with(&EncodedResponseHeaders::trailers(refusal.headers()));
             }
             Err(status) => {
                 let refusal = call.follow(status.into_http());
-                return responder.end_with(&HeaderBlock::head(refusal.status(), refusal.headers()));
+                return responder.end_with(&EncodedResponseHeaders::head(refusal.status(), refusal.headers()));
             }
         };
         let bytes = message.len();
@@ -149,7 +150,7 @@ impl FastPathCall<'_> {
         Ok(message.slice(PREFIX_BYTES..self.bytes))
     }
 
-    fn method(&self) -> Result<UnaryCall, Status> {
+    fn method(&self) -> Result<UnaryHandler, Status> {
         match self.services.method(self.rpc.name.grpc_service, self.rpc.name.grpc_method)? {
             CallHandler::Unary(call) => Ok(call),
             CallHandler::Streams(_) => unreachable!("{} is listed as unary", self.rpc.name.grpc_method),

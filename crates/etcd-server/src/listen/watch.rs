@@ -4,8 +4,8 @@
 //! looks at what the client wants first, and at what the client is to be told. So a client that does not read is not listened to
 //! either, and nothing of it moves.
 
-use super::super::watch::{StreamMessage, WatchCommand, WatchHandle};
-use super::caller::CallContext;
+use super::super::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
+use super::caller::ContextWithCredentials;
 use super::campaign::watch_for;
 use super::context::{ClientServiceContext, known};
 use super::grpc::mend_status;
@@ -40,7 +40,7 @@ impl Watch for WatchService {
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
     ) -> Result<Response<BoxStream<pb::WatchResponse>>, Status> {
-        let port = CallContext::of(&self.0, &request);
+        let port = ContextWithCredentials::of(&self.0, &request);
         let needs_leader = port.admit_stream(request.metadata())?;
         // Catch up if needed: the client may have logged in at a member that is ahead of this one. If the token is still unknown,
         // each watch request gets an error.
@@ -67,7 +67,7 @@ struct WatchStream {
     id: StreamId,
     /// What the client asks for, until it has nothing more to ask.
     wants: Option<Streaming<pb::WatchRequest>>,
-    hears: mpsc::UnboundedReceiver<StreamMessage>,
+    hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
     unanswered: usize,
     /// The rest of a response that is split.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
@@ -77,7 +77,7 @@ struct WatchStream {
     /// Whether it was said how it ended.
     ended: bool,
     handle: WatchHandle,
-    port: CallContext,
+    port: ContextWithCredentials,
 }
 
 impl WatchStream {
@@ -155,14 +155,14 @@ impl Stream for WatchStream {
             }
             match this.hears.poll_recv(cx) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Some(StreamMessage::News(response))) => return Poll::Ready(Some(Ok(this.message(response)))),
-                Poll::Ready(Some(StreamMessage::Answer(answer))) => {
+                Poll::Ready(Some(MessageToWatchStream::News(response))) => return Poll::Ready(Some(Ok(this.message(response)))),
+                Poll::Ready(Some(MessageToWatchStream::Answer(answer))) => {
                     this.unanswered -= 1;
                     if let Some(response) = answer {
                         return Poll::Ready(Some(Ok(this.message(response))));
                     }
                 }
-                Poll::Ready(Some(StreamMessage::End(why))) => return this.end(known(why)),
+                Poll::Ready(Some(MessageToWatchStream::End(why))) => return this.end(known(why)),
                 Poll::Ready(None) => return this.end(known(KnownError::Stopped)),
             }
         }
@@ -174,7 +174,7 @@ impl Drop for WatchStream {
         self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Close));
         self.hears.close();
         while let Ok(said) = self.hears.try_recv() {
-            if let StreamMessage::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) = said {
+            if let MessageToWatchStream::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) = said {
                 self.port.metrics.watches.sent(events.len());
             }
         }

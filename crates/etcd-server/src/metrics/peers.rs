@@ -14,14 +14,14 @@ use std::time::Duration;
 pub(super) struct PeerMetrics {
     active: Family<PeerPairLabels, IntegerGauge>,
     disconnected: Family<PeerPairLabels, Counter>,
-    sent: Family<PeerLabel<RecipientLabel>, Counter>,
-    received: Family<PeerLabel<SenderLabel>, Counter>,
-    send_failures: Family<PeerLabel<RecipientLabel>, Counter>,
-    receive_failures: Family<PeerLabel<SenderLabel>, Counter>,
+    sent: Family<PeerLabel<ToLabelMarker>, Counter>,
+    received: Family<PeerLabel<FromLabelMarker>, Counter>,
+    send_failures: Family<PeerLabel<ToLabelMarker>, Counter>,
+    receive_failures: Family<PeerLabel<FromLabelMarker>, Counter>,
     heartbeat_send_failures: Counter,
-    snapshots_sent: Family<PeerLabel<RecipientLabel>, IntegerGauge>,
-    snapshot_failures: Family<PeerLabel<RecipientLabel>, IntegerGauge>,
-    round_trips: Histograms<PeerLabel<RecipientLabel>>,
+    snapshots_sent: Family<PeerLabel<ToLabelMarker>, IntegerGauge>,
+    snapshot_failures: Family<PeerLabel<ToLabelMarker>, IntegerGauge>,
+    round_trips: Histograms<PeerLabel<ToLabelMarker>>,
 }
 
 impl PeerMetrics {
@@ -112,16 +112,16 @@ trait DirectionMarker {
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct RecipientLabel;
+struct ToLabelMarker;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct SenderLabel;
+struct FromLabelMarker;
 
-impl DirectionMarker for RecipientLabel {
+impl DirectionMarker for ToLabelMarker {
     const LABEL: &'static str = "To";
 }
 
-impl DirectionMarker for SenderLabel {
+impl DirectionMarker for FromLabelMarker {
     const LABEL: &'static str = "From";
 }
 

@@ -33,11 +33,11 @@ const FAILURES: [&str; 16] = [
 
 /// RPC metrics.
 pub(super) struct RpcMetrics {
-    started: Family<RpcName, Counter>,
-    handled: Family<RpcLabels, Counter>,
-    received: Family<RpcName, Counter>,
-    sent: Family<RpcName, Counter>,
-    seconds: Histograms<RpcName>,
+    started: Family<RpcMethodLabels, Counter>,
+    handled: Family<RpcStatusLabels, Counter>,
+    received: Family<RpcMethodLabels, Counter>,
+    sent: Family<RpcMethodLabels, Counter>,
+    seconds: Histograms<RpcMethodLabels>,
     received_bytes: Counter,
     sent_bytes: Counter,
 }
@@ -69,7 +69,7 @@ pub(crate) struct RpcCounters {
 impl Metrics {
     /// The counters of an RPC. They are shown from now on, with zeros: a dashboard subtracts those that ended from those that began, and a rate
     /// needs a value before the first failure.
-    pub(crate) fn rpc(&self, name: RpcName) -> RpcCounters {
+    pub(crate) fn rpc(&self, name: RpcMethodLabels) -> RpcCounters {
         let RpcMetrics { started, handled, received, sent, .. } = &self.rpcs;
         for code in FAILURES {
             drop(handled.get_or_create(&name.with(code)));
@@ -83,12 +83,12 @@ impl Metrics {
     }
 
     /// An RPC ended with a code that is not OK.
-    pub(crate) fn rpc_failed(&self, name: RpcName, grpc_code: &'static str) {
+    pub(crate) fn rpc_failed(&self, name: RpcMethodLabels, grpc_code: &'static str) {
         self.rpcs.handled.get_or_create(&name.with(grpc_code)).inc();
     }
 
     /// How long an RPC took, if that is wanted.
-    pub(crate) fn rpc_took(&self, name: RpcName, took: Duration) {
+    pub(crate) fn rpc_took(&self, name: RpcMethodLabels, took: Duration) {
         self.rpcs.seconds.get_or_create(&name).observe(took.as_secs_f64());
     }
 
@@ -103,27 +103,27 @@ impl Metrics {
 
 /// An RPC, as go-grpc-prometheus labels it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-pub(crate) struct RpcName {
+pub(crate) struct RpcMethodLabels {
     pub(crate) grpc_method: &'static str,
     pub(crate) grpc_service: &'static str,
     /// unary, server_stream or bidi_stream.
     pub(crate) grpc_type: &'static str,
 }
 
-impl RpcName {
+impl RpcMethodLabels {
     /// Whether a client may send several requests.
     pub(crate) fn is_stream(self) -> bool {
         self.grpc_type == "bidi_stream"
     }
 
-    fn with(self, grpc_code: &'static str) -> RpcLabels {
-        let RpcName { grpc_method, grpc_service, grpc_type } = self;
-        RpcLabels { grpc_code, grpc_method, grpc_service, grpc_type }
+    fn with(self, grpc_code: &'static str) -> RpcStatusLabels {
+        let RpcMethodLabels { grpc_method, grpc_service, grpc_type } = self;
+        RpcStatusLabels { grpc_code, grpc_method, grpc_service, grpc_type }
     }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-struct RpcLabels {
+struct RpcStatusLabels {
     grpc_code: &'static str,
     grpc_method: &'static str,
     grpc_service: &'static str,

@@ -9,7 +9,7 @@
 
 use super::super::rejected_peers::RejectionKind;
 use super::identity::{LISTENS, incarnation};
-use super::known_members::PeerRejection;
+use super::known_members::BirthCheckFailure;
 use super::{Peer, Transport};
 use consensus::AddressProbe;
 use etcd::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 
 /// Refuses a caller of this cluster that is not the member that it says to be. Who names none, or none that is known, is for others to judge;
 /// a Go member is taken as it comes.
-pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), PeerRejection> {
+pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), BirthCheckFailure> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     if said(CLUSTER_ID) != Some(format!("{:x}", transport.shared.identity.cluster).as_str()) {
         return Ok(());
@@ -46,7 +46,7 @@ fn refuse(
     caller: u64,
     listens: Option<&str>,
     from: SocketAddr,
-) -> PeerRejection {
+) -> BirthCheckFailure {
     let name = transport.shared.known_members.name(peer.id);
     let found = match home {
         AddressProbe::Process(process) => format!("process {process:x} answers there"),
@@ -67,5 +67,5 @@ fn refuse(
     } else if transport.shared.strangers.note(peer.id, RejectionKind::Copy, &why) {
         warn!(peer = %peer.id, "{why}");
     }
-    PeerRejection::Copy(why)
+    BirthCheckFailure::Copy(why)
 }

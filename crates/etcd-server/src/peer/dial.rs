@@ -6,7 +6,7 @@ use super::super::rejected_peers::RejectionKind;
 use super::framing::Decoder;
 use super::http::with_causes;
 use super::identity::incarnation;
-use super::known_members::{COPY, PeerRejection};
+use super::known_members::{BirthCheckFailure, COPY};
 use super::link::{OpenStream, StreamEnd};
 use super::{Peer, TransportState};
 use bytes::Bytes;
@@ -54,7 +54,7 @@ enum DialError {
     #[error("{status}: {text}")]
     Refused { status: StatusCode, text: String },
     #[error(transparent)]
-    Rejected(#[from] PeerRejection),
+    Rejected(#[from] BirthCheckFailure),
     #[error("the peer answers for version {0:?}, whose streams differ")]
     Version(String),
 }
@@ -106,7 +106,7 @@ pub(crate) async fn keep_reading(shared: Arc<TransportState>, peer: Arc<Peer>, k
             }
             Err(error) => {
                 strange = if matches!(error, DialError::Rejected(_)) { strange + 1 } else { 0 };
-                if let DialError::Rejected(PeerRejection::Copy(why)) = &error
+                if let DialError::Rejected(BirthCheckFailure::Copy(why)) = &error
                     && shared.strangers.note(shared.identity.me, RejectionKind::Copy, why)
                 {
                     warn!("the cluster takes nothing from this process: {why}");
@@ -193,7 +193,7 @@ async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>
         status => {
             let text = Limited::new(answer.into_body(), 4096).collect().await.map(|body| body.to_bytes()).unwrap_or_default();
             let text = String::from_utf8_lossy(&text).trim_end().to_owned();
-            Err(if status == COPY { PeerRejection::Copy(text).into() } else { DialError::Refused { status, text } })
+            Err(if status == COPY { BirthCheckFailure::Copy(text).into() } else { DialError::Refused { status, text } })
         }
     }
 }

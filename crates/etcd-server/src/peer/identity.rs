@@ -18,7 +18,7 @@ const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
 /// The peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct PeerUrls {
+pub(super) struct PeerUrlsAtIndex {
     pub(super) urls: Vec<Url>,
     /// Up to which entry of the log that is known.
     pub(super) as_of: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Identity {
     pub(crate) me: NodeId,
     pub(crate) cluster: u64,
     pub(crate) incarnation: u64,
-    peer_urls: Arc<RwLock<PeerUrls>>,
+    peer_urls: Arc<RwLock<PeerUrlsAtIndex>>,
     listens: String,
 }
 
@@ -43,7 +43,7 @@ impl Identity {
         (peer_urls, as_of): (&[Url], u64),
         listens: &[Url],
     ) -> Identity {
-        let peer_urls = Arc::new(RwLock::new(PeerUrls { urls: peer_urls.to_vec(), as_of }));
+        let peer_urls = Arc::new(RwLock::new(PeerUrlsAtIndex { urls: peer_urls.to_vec(), as_of }));
         Identity { me, cluster, incarnation, peer_urls, listens: joined(listens) }
     }
 
@@ -62,7 +62,7 @@ impl Identity {
         self.peer_urls().as_of
     }
 
-    fn peer_urls(&self) -> RwLockReadGuard<'_, PeerUrls> {
+    fn peer_urls(&self) -> RwLockReadGuard<'_, PeerUrlsAtIndex> {
         self.peer_urls.read().expect("nobody panics while holding it")
     }
 
@@ -73,7 +73,7 @@ impl Identity {
         headers.insert(MIN_CLUSTER_VERSION, HeaderValue::from_static(MIN_CLUSTER));
         self.put_cluster(headers);
         headers.insert(INCARNATION, text(&format_args!("{:x}", self.incarnation)));
-        let PeerUrls { urls, as_of } = &*self.peer_urls();
+        let PeerUrlsAtIndex { urls, as_of } = &*self.peer_urls();
         headers.insert(PEER_URLS, text(&joined(urls)));
         headers.insert(URLS_AS_OF, text(as_of));
         headers.insert(LISTENS, text(&self.listens));
@@ -107,10 +107,10 @@ pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
 }
 
 /// Where the sender of these headers says that it is found. Go members do not say as of when.
-pub(super) fn urls_said(headers: &HeaderMap) -> Option<PeerUrls> {
+pub(super) fn urls_said(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let urls: Vec<Url> = said(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
-    Some(PeerUrls { urls, as_of: said(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0) })
+    Some(PeerUrlsAtIndex { urls, as_of: said(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0) })
 }
 
 fn joined(urls: &[Url]) -> String {

@@ -1,6 +1,6 @@
 //! The only queue through which peers' messages reach the protocol.
 
-use super::snapshot::SnapshotPermit;
+use super::snapshot::IncomingSnapshotPermit;
 use consensus::{LinkLoss, NodeId};
 use raft::Message;
 use server::leader_probe::ProbeResult;
@@ -35,7 +35,7 @@ pub(crate) enum PeerEvent {
     SnapshotArrived {
         from: NodeId,
         message: Message,
-        turn: SnapshotPermit,
+        turn: IncomingSnapshotPermit,
     },
     /// A peer is so far away that the election timeout may be too short.
     Far {

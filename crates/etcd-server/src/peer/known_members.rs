@@ -20,7 +20,7 @@ const BIRTHS: HeaderName = HeaderName::from_static("x-quorate-births");
 
 /// The births that this member knows, in memory and on its disk.
 #[derive(Debug)]
-pub(crate) struct KnownMembers {
+pub(crate) struct BirthRegistry {
     /// What each member is called, this one among them.
     names: RwLock<SmallMap<NodeId, String>>,
     known: Mutex<Births>,
@@ -37,7 +37,7 @@ pub(crate) const COPY: StatusCode = StatusCode::CONFLICT;
 
 /// The reason why no data may be exchanged with a peer, with a message for the operator.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum PeerRejection {
+pub(crate) enum BirthCheckFailure {
     /// It belongs to another founding.
     #[error("{0}")]
     OtherHistory(String),
@@ -49,26 +49,26 @@ pub(crate) enum PeerRejection {
     Unclear(String),
 }
 
-impl PeerRejection {
+impl BirthCheckFailure {
     /// Never 403 or 410, which Go members take for their removal.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            PeerRejection::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
-            PeerRejection::Copy(_) => COPY,
-            PeerRejection::Unclear(_) => StatusCode::BAD_REQUEST,
+            BirthCheckFailure::OtherHistory(_) => StatusCode::PRECONDITION_FAILED,
+            BirthCheckFailure::Copy(_) => COPY,
+            BirthCheckFailure::Unclear(_) => StatusCode::BAD_REQUEST,
         }
     }
 }
 
-impl KnownMembers {
+impl BirthRegistry {
     /// Of members that are called by these names.
     pub(crate) fn new(
         names: SmallMap<NodeId, String>,
         file: BirthsFile,
         known: Births,
         strangers: RejectedPeers,
-    ) -> KnownMembers {
-        KnownMembers {
+    ) -> BirthRegistry {
+        BirthRegistry {
             names: RwLock::new(names),
             known: Mutex::new(known),
             file: tokio::sync::Mutex::new(Arc::new(file)),
@@ -131,11 +131,12 @@ impl KnownMembers {
     }
 
     /// Meets `peer`, which says this of itself. Returns once what it added is durable.
-    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), PeerRejection> {
+    pub(crate) async fn meet(&self, peer: NodeId, headers: &HeaderMap) -> Result<(), BirthCheckFailure> {
         let Some(said) = headers.get(BIRTHS) else { return Ok(()) };
         let theirs = said.to_str().ok().and_then(Births::parse);
-        let theirs = theirs
-            .ok_or_else(|| PeerRejection::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits")))?;
+        let theirs = theirs.ok_or_else(|| {
+            BirthCheckFailure::Unclear(format!("{BIRTHS}: {said:?} is no list of id=birth in hexadecimal digits"))
+        })?;
         // Ignore the births of nodes that are not members.
         let theirs = theirs.among(|member| self.knows(member));
         if !self.joined(&theirs, peer)?.1 {
@@ -149,7 +150,7 @@ impl KnownMembers {
             let (done, kept) = oneshot::channel();
             let _ = writer.send(LogCommand::Remember { file: file.clone(), births: both.clone(), done });
             // A disk that fails stops the member.
-            kept.await.map_err(|_| PeerRejection::Unclear("this member is stopping".to_owned()))?;
+            kept.await.map_err(|_| BirthCheckFailure::Unclear("this member is stopping".to_owned()))?;
             *self.known() = both;
             self.grown.send_replace(());
         }
@@ -157,7 +158,7 @@ impl KnownMembers {
     }
 
     /// What both know, and whether that is more than is known here.
-    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), PeerRejection> {
+    fn joined(&self, theirs: &Births, peer: NodeId) -> Result<(Births, bool), BirthCheckFailure> {
         let known = self.known();
         match known.meet(theirs) {
             Ok(both) => {
@@ -174,7 +175,7 @@ impl KnownMembers {
         }
     }
 
-    fn part(&self, peer: NodeId, difference: BirthMismatch) -> PeerRejection {
+    fn part(&self, peer: NodeId, difference: BirthMismatch) -> BirthCheckFailure {
         let BirthMismatch { member, here, there } = difference;
         let name = self.name(peer);
         let whose = if member == peer { "its disk".to_owned() } else { format!("the disk of {}", self.name(member)) };
@@ -187,7 +188,7 @@ impl KnownMembers {
         if self.strangers.note(peer, RejectionKind::OtherHistory, &why) {
             warn!(peer = %peer, "{why}");
         }
-        PeerRejection::OtherHistory(why)
+        BirthCheckFailure::OtherHistory(why)
     }
 
     /// Tells whenever more is known than before.

@@ -3,7 +3,7 @@
 //! A POST each, the bodies protobuf. What the leader refuses says why in a line of text, as Go's http.Error writes it; 404 is the
 //! one refusal that is an answer: there is no such lease.
 
-use super::super::lessor::{LeaderReply, LeaseQuery, LeaseUnavailable, Lessor};
+use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryForwarder, LocalLeaseQueryError};
 use super::TransportState;
 use super::http::{HttpError, full, request, whole_up_to};
 use bytes::Bytes;
@@ -92,7 +92,7 @@ const TIMED_OUT: (StatusCode, &str) =
     (StatusCode::REQUEST_TIMEOUT, "waiting for node to catch up its applied index has timed out\n");
 
 /// Answers `/leases`.
-pub(super) async fn renewed(body: Bytes, lessor: &Lessor) -> LeaseReply {
+pub(super) async fn renewed(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
     match in_time(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
         LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
@@ -103,7 +103,7 @@ pub(super) async fn renewed(body: Bytes, lessor: &Lessor) -> LeaseReply {
 }
 
 /// Answers `/leases/internal`.
-pub(super) async fn looked(body: Bytes, lessor: &Lessor) -> LeaseReply {
+pub(super) async fn looked(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let asked = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
     let pb::LeaseTimeToLiveRequest { id, keys } = asked.lease_time_to_live_request.ok_or(UNREADABLE)?;
     let LeaderReply::Lease(lease) = in_time(lessor, LeaseQuery::Look { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
@@ -117,13 +117,13 @@ pub(super) async fn looked(body: Bytes, lessor: &Lessor) -> LeaseReply {
 }
 
 async fn in_time(
-    lessor: &Lessor,
+    lessor: &LeaseQueryForwarder,
     question: LeaseQuery,
     not_primary: StatusCode,
 ) -> Result<LeaderReply, (StatusCode, &'static str)> {
     match timeout(PATIENCE, lessor.ask_here(question)).await {
         Ok(Ok(word)) => Ok(word),
-        Ok(Err(LeaseUnavailable::NotLeader)) => Err((not_primary, NOT_PRIMARY)),
-        Ok(Err(LeaseUnavailable::NoAnswer(_))) | Err(_) => Err(TIMED_OUT),
+        Ok(Err(LocalLeaseQueryError::NotLeader)) => Err((not_primary, NOT_PRIMARY)),
+        Ok(Err(LocalLeaseQueryError::NoAnswer(_))) | Err(_) => Err(TIMED_OUT),
     }
 }

@@ -17,12 +17,12 @@
 use super::super::address::resolve;
 use super::inbox::{Inbox, PeerEvent};
 use super::outbox::weight;
-use super::snapshot::SnapshotPermit;
+use super::snapshot::IncomingSnapshotPermit;
 use super::urls::UrlPicker;
 use consensus::{LinkLoss, NodeId};
 use etcd::peer::Envelope;
 use etcd::url::Url;
-use etcd_member::{LinkRecord, LinkState};
+use etcd_member::{LinkState, PeerLinkTracker};
 use server::panic_watch::PanicWatch;
 use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -47,7 +47,7 @@ pub(crate) struct Link {
 #[derive(Debug, Default)]
 struct State {
     /// As it was reported.
-    link: LinkRecord,
+    link: PeerLinkTracker,
     /// Streams of this generation.
     standing: usize,
     /// A stream was ended by the other side since the link last stood whole, and nobody knows yet whether it was its death.
@@ -114,7 +114,7 @@ impl Link {
     }
 
     /// Says that the peer's snapshot is here whole.
-    pub(crate) fn snapshot_arrived(&self, envelope: Envelope, turn: SnapshotPermit) {
+    pub(crate) fn snapshot_arrived(&self, envelope: Envelope, turn: IncomingSnapshotPermit) {
         self.inbox.put(PeerEvent::SnapshotArrived { from: envelope.from, message: envelope.message, turn });
     }
 
@@ -285,7 +285,7 @@ async fn nobody_listens(urls: &[Url], dial_timeout: Duration) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::identity::PeerUrls;
+    use super::super::identity::PeerUrlsAtIndex;
     use super::*;
     use tokio::net::TcpListener;
     use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
@@ -295,7 +295,7 @@ mod tests {
     async fn link_to(port: u16) -> (Arc<Link>, UnboundedReceiver<PeerEvent>) {
         let (events, received) = unbounded_channel();
         let urls = vec![Url::parse(&format!("http://127.0.0.1:{port}")).unwrap()];
-        let urls = Arc::new(UrlPicker::new(PeerUrls { urls, as_of: 0 }));
+        let urls = Arc::new(UrlPicker::new(PeerUrlsAtIndex { urls, as_of: 0 }));
         (Link::new(PEER, urls, Duration::from_secs(1), Inbox::new(events), PanicWatch::default()), received)
     }
 

@@ -7,10 +7,10 @@ use super::super::address::Listener;
 use super::super::budget::ByteBudget;
 use super::super::codec;
 use super::super::disk::SnapshotTransfers;
-use super::super::lessor::Lessor;
+use super::super::lessor::LeaseQueryForwarder;
 use super::super::listen::acceptor::{PortAcceptor, Schemes};
 use super::super::listen::descriptors::ConnectionSlots;
-use super::super::membership::{Membership, MembershipRefusal};
+use super::super::membership::{MembershipChangeHandle, MembershipRefusal};
 use super::super::status::StatusBoard;
 use super::caller;
 use super::identity::incarnation;
@@ -21,7 +21,7 @@ use bytes::Bytes;
 use consensus::NodeId;
 use etcd::bootstrap::FIRST_TERM;
 use etcd::error::KnownError;
-use etcd::json::{self, Member, Probe, Versions};
+use etcd::json::{self, Member, PeerProbeResponse, Versions};
 use etcd::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
     SNAPSHOT, StreamType, TAKEN, VERSION,
@@ -62,31 +62,31 @@ pub(crate) const HAS_DATA: HeaderName = HeaderName::from_static("x-quorate-has-d
 type PeerResponse = Response<Either<Full<Bytes>, StreamBody>>;
 
 /// The state that requests to the peer port need.
-pub(crate) struct PeerPort {
+pub(crate) struct PeerPortState {
     transport: Arc<Transport>,
-    membership: Membership,
+    membership: MembershipChangeHandle,
     snapshots: Arc<SnapshotTransfers>,
     board: StatusBoard,
-    lessor: Lessor,
+    lessor: LeaseQueryForwarder,
     unread: ByteBudget,
 }
 
-impl PeerPort {
+impl PeerPortState {
     pub(crate) fn new(
         transport: Arc<Transport>,
-        membership: Membership,
+        membership: MembershipChangeHandle,
         snapshots: Arc<SnapshotTransfers>,
         board: StatusBoard,
-        lessor: Lessor,
-    ) -> PeerPort {
-        PeerPort { transport, membership, snapshots, board, lessor, unread: body::budget() }
+        lessor: LeaseQueryForwarder,
+    ) -> PeerPortState {
+        PeerPortState { transport, membership, snapshots, board, lessor, unread: body::budget() }
     }
 }
 
 /// Keeps peers waiting until the member has found out who it is.
 #[derive(Default)]
 pub(crate) struct StartGate {
-    port: OnceLock<PeerPort>,
+    port: OnceLock<PeerPortState>,
     unborn: AtomicBool,
 }
 
@@ -97,7 +97,7 @@ impl StartGate {
     }
 
     /// From now on peers are served.
-    pub(crate) fn open(&self, port: PeerPort) {
+    pub(crate) fn open(&self, port: PeerPortState) {
         // A second opening would be of the same port.
         let _ = self.port.set(port);
     }
@@ -156,7 +156,7 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
 async fn answer_member(
     request: Request<Incoming>,
     from: SocketAddr,
-    port: &PeerPort,
+    port: &PeerPortState,
     timed_out: WriteTimedOutFlag,
 ) -> PeerResponse {
     let shared = &port.transport.shared;
@@ -173,13 +173,13 @@ async fn answer_member(
     answer
 }
 
-async fn answer(request: Request<Incoming>, port: &PeerPort, timed_out: WriteTimedOutFlag) -> PeerResponse {
+async fn answer(request: Request<Incoming>, port: &PeerPortState, timed_out: WriteTimedOutFlag) -> PeerResponse {
     let identity = &port.transport.shared.identity;
     let (path, method) = (request.uri().path(), request.method());
     match (path, method) {
         (RAFT, &Method::POST) => identified(port, false, post(request, port).await),
         (SNAPSHOT, &Method::POST) => identified(port, false, snapshot_post(request, port).await),
-        (PROBING, _) => in_json(json::to_string(&Probe { ok: true, now: json::rfc3339(wall().0) }) + "\n"),
+        (PROBING, _) => in_json(json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n"),
         (LEASES | LEASES_INTERNAL, &Method::POST) => about_lease(request, port).await,
         (MEMBERS, &Method::GET) => identified(port, false, members(port).await),
         (VERSION, &Method::GET) => in_json(version(port).await),
@@ -205,13 +205,13 @@ async fn answer(request: Request<Incoming>, port: &PeerPort, timed_out: WriteTim
     }
 }
 
-fn identified(port: &PeerPort, stream: bool, mut answer: PeerResponse) -> PeerResponse {
+fn identified(port: &PeerPortState, stream: bool, mut answer: PeerResponse) -> PeerResponse {
     port.transport.shared.identity.put_on_answer(answer.headers_mut(), stream);
     answer
 }
 
 /// A message in a request of its own.
-async fn post(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
+async fn post(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     if let Err(refusal) = port.transport.shared.identity.check(request.headers()) {
         return refuse(refusal);
     }
@@ -222,7 +222,7 @@ async fn post(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     }
 }
 
-async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Refusal> {
+async fn posted(body: &[u8], incarnation: u64, port: &PeerPortState) -> Result<(), Refusal> {
     // Whose connection it is matters only to a type that does not name its sender, and that one is answered by streams.
     let envelope = match message::decode(NodeId(0), body).map_err(|_| Refusal::Undecodable)? {
         ReceivedMessage::LinkHeartbeat | ReceivedMessage::Ignored { .. } => return Ok(()),
@@ -242,7 +242,7 @@ async fn posted(body: &[u8], incarnation: u64, port: &PeerPort) -> Result<(), Re
 }
 
 /// A stream that the peer opens, to read from it.
-async fn stream(request: &Request<Incoming>, port: &PeerPort, timed_out: WriteTimedOutFlag) -> Result<StreamBody, Refusal> {
+async fn stream(request: &Request<Incoming>, port: &PeerPortState, timed_out: WriteTimedOutFlag) -> Result<StreamBody, Refusal> {
     let shared = &port.transport.shared;
     shared.identity.check(request.headers())?;
     let (stream, from) = StreamType::parse(request.uri().path())?;
@@ -257,7 +257,7 @@ async fn stream(request: &Request<Incoming>, port: &PeerPort, timed_out: WriteTi
     Ok(StreamBody::new(shared.clone(), peer, stream, incarnation(request.headers()), timed_out))
 }
 
-async fn snapshot_post(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
+async fn snapshot_post(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     if let Err(refusal) = port.transport.shared.identity.check(request.headers()) {
         return refuse(refusal);
     }
@@ -271,7 +271,7 @@ async fn snapshot_post(request: Request<Incoming>, port: &PeerPort) -> PeerRespo
 }
 
 /// A question about a lease, from a member that does not lead.
-async fn about_lease(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
+async fn about_lease(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     let internal = request.uri().path() == LEASES_INTERNAL;
     let Some(body) = body::whole(request.into_body(), &port.unread).await else {
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
@@ -290,7 +290,7 @@ async fn about_lease(request: Request<Incoming>, port: &PeerPort) -> PeerRespons
 /// The member list. Before the first leader is elected, it is the configured list; after that, the list that the cluster agrees on.
 /// The locally applied list is not enough: a member that has just restarted may not have applied all of its log yet. A peer that
 /// lost its disk could conclude from that list that it has never run.
-async fn members(port: &PeerPort) -> PeerResponse {
+async fn members(port: &PeerPortState) -> PeerResponse {
     let members = if port.board.status().epoch > FIRST_TERM {
         tokio::time::timeout(AGREEING, port.membership.handle.agreed_members()).await.ok().flatten()
     } else {
@@ -312,7 +312,7 @@ async fn members(port: &PeerPort) -> PeerResponse {
 }
 
 /// A member that does not lead was asked to promote a learner. Go reads the reasons from these statuses and texts.
-async fn promote(id: &str, port: &PeerPort) -> PeerResponse {
+async fn promote(id: &str, port: &PeerPortState) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
     };
@@ -338,7 +338,7 @@ async fn promote(id: &str, port: &PeerPort) -> PeerResponse {
 }
 
 /// The checksum of the history here, by which members compare themselves.
-async fn hash_kv(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
+async fn hash_kv(request: Request<Incoming>, port: &PeerPortState) -> PeerResponse {
     let identity = &port.transport.shared.identity;
     // A request without a cluster id is allowed: it may come from an operator with curl.
     let said = request.headers().get(CLUSTER_ID).map(|id| id.to_str().unwrap_or(""));
@@ -358,7 +358,7 @@ async fn hash_kv(request: Request<Incoming>, port: &PeerPort) -> PeerResponse {
     }
 }
 
-async fn version(port: &PeerPort) -> String {
+async fn version(port: &PeerPortState) -> String {
     let cluster = port.membership.handle.cluster_version().await.unwrap_or_else(|| UNDECIDED.to_owned());
     json::to_string(&Versions { server: SERVER.to_owned(), cluster })
 }

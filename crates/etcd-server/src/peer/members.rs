@@ -4,8 +4,8 @@
 //! - A member that lags behind the log is called by members that it does not know yet, or knows at other URLs. Each caller says its URLs
 //!   (`X-PeerURLs`, as in etcd), and up to which entry it knows them ([`Transport::find`]).
 
-use super::super::assemble::StoredCluster;
-use super::identity::{PeerUrls, urls_said};
+use super::super::assemble::StoredMemberList;
+use super::identity::{PeerUrlsAtIndex, urls_said};
 use super::{Peer, Transport, start_peer};
 use consensus::{NodeId, SmallMap, SmallSet};
 use etcd::url::Url;
@@ -49,7 +49,7 @@ impl Transport {
     }
 
     /// The members are these, as of the entry `as_of`.
-    pub(crate) fn keep(&self, cluster: &StoredCluster, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
+    pub(crate) fn keep(&self, cluster: &StoredMemberList, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
         let me = self.shared.identity.me;
         self.shared.known_members.call(cluster.names());
         self.shared.identity.move_to(&cluster.urls_of(me), as_of);
@@ -66,7 +66,7 @@ impl Transport {
             });
         }
         for (id, urls) in cluster.others(me).filter(|(id, _)| !removed.contains(id)) {
-            self.put(peers, id, PeerUrls { urls, as_of });
+            self.put(peers, id, PeerUrlsAtIndex { urls, as_of });
         }
     }
 
@@ -97,7 +97,7 @@ impl Transport {
         self.known().removed.contains(&id)
     }
 
-    fn put(&self, peers: &mut SmallMap<NodeId, Arc<Peer>>, id: NodeId, at: PeerUrls) {
+    fn put(&self, peers: &mut SmallMap<NodeId, Arc<Peer>>, id: NodeId, at: PeerUrlsAtIndex) {
         match peers.get(&id) {
             // Its process stays connected, wherever it is, until it is started there.
             Some(peer) => peer.urls.move_to(at),

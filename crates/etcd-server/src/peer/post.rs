@@ -28,20 +28,20 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The queue of messages that are sent by POST while a peer has no stream.
 #[derive(Debug)]
-pub(crate) struct PostedMessages {
+pub(crate) struct HttpPostQueue {
     queue: mpsc::Sender<Message>,
     waiting: Arc<AtomicUsize>,
 }
 
-impl PostedMessages {
-    pub(crate) fn start(shared: &Arc<TransportState>, peer: NodeId, urls: &Arc<UrlPicker>) -> PostedMessages {
+impl HttpPostQueue {
+    pub(crate) fn start(shared: &Arc<TransportState>, peer: NodeId, urls: &Arc<UrlPicker>) -> HttpPostQueue {
         let (queue, messages) = mpsc::channel(QUEUE);
         let messages = Arc::new(Mutex::new(messages));
         let waiting = Arc::new(AtomicUsize::new(0));
         for _ in 0..WORKERS {
             spawn(shared.panic_watch.task(work(shared.clone(), peer, urls.clone(), messages.clone(), waiting.clone())));
         }
-        PostedMessages { queue, waiting }
+        HttpPostQueue { queue, waiting }
     }
 
     /// Takes a message; false if too many wait.

@@ -51,14 +51,14 @@ pub(crate) struct IncomingSnapshot {
     /// Where its pieces go. Dropped before [`SnapshotChunk::End`]: it is thrown away.
     pub(crate) pieces: mpsc::Sender<SnapshotChunk>,
     /// What became of it, after [`SnapshotChunk::End`].
-    pub(crate) sealed: oneshot::Receiver<Result<SnapshotPermit, String>>,
+    pub(crate) sealed: oneshot::Receiver<Result<IncomingSnapshotPermit, String>>,
     /// True once a newer leader waits to send another one.
     pub(crate) outdated: watch::Receiver<bool>,
 }
 
 /// The permit to receive a snapshot. No other snapshot is accepted until the protocol has finished with this one.
 #[derive(Debug)]
-pub(crate) struct SnapshotPermit(
+pub(crate) struct IncomingSnapshotPermit(
     #[expect(dead_code, reason = "held, and given back when dropped")] pub(crate) OwnedSemaphorePermit,
 );
 
@@ -248,7 +248,7 @@ pub(crate) async fn receive(
 }
 
 /// Receives the result of storing an incoming snapshot.
-type SnapshotReceipt = oneshot::Receiver<Result<SnapshotPermit, String>>;
+type StoreResultReceiver = oneshot::Receiver<Result<IncomingSnapshotPermit, String>>;
 
 /// Reads a request body in pieces of the requested size.
 struct BodyReader {
@@ -268,7 +268,7 @@ impl BodyReader {
     }
 
     /// Hands over the rest of a snapshot of ours.
-    async fn ours(&mut self, incoming: IncomingSnapshot) -> Result<SnapshotReceipt, SnapshotRefusal> {
+    async fn ours(&mut self, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRefusal> {
         let IncomingSnapshot { pieces, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut left = self.take(8).await?.get_u64();
@@ -290,7 +290,7 @@ impl BodyReader {
     }
 
     /// Hands over the rest of a Go member's, which ends with the request.
-    async fn gos(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<SnapshotReceipt, SnapshotRefusal> {
+    async fn gos(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRefusal> {
         let IncomingSnapshot { pieces, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut next = Some(first);

@@ -1,6 +1,6 @@
 //! The URLs of a peer, and the choice of which one to use.
 
-use super::identity::PeerUrls;
+use super::identity::PeerUrlsAtIndex;
 use etcd::url::Url;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{RwLock, RwLockReadGuard};
@@ -15,12 +15,12 @@ pub(crate) struct UrlPicker {
 
 #[derive(Debug)]
 struct CurrentAndPreviousUrls {
-    now: PeerUrls,
+    now: PeerUrlsAtIndex,
     before: Vec<Url>,
 }
 
 impl UrlPicker {
-    pub(super) fn new(now: PeerUrls) -> UrlPicker {
+    pub(super) fn new(now: PeerUrlsAtIndex) -> UrlPicker {
         UrlPicker { at: RwLock::new(CurrentAndPreviousUrls { now, before: Vec::new() }), picked: AtomicUsize::new(0) }
     }
 
@@ -40,7 +40,7 @@ impl UrlPicker {
     }
 
     /// The peer is to be found there, unless more is known already.
-    pub(super) fn move_to(&self, there: PeerUrls) {
+    pub(super) fn move_to(&self, there: PeerUrlsAtIndex) {
         let mut at = self.at.write().expect("nobody panics while holding it");
         if there.as_of < at.now.as_of {
             return;
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn who_knows_less_moves_nobody() {
-        let at = |port: u16, as_of| PeerUrls { urls: vec![Url::parse(&format!("http://a:{port}")).unwrap()], as_of };
+        let at = |port: u16, as_of| PeerUrlsAtIndex { urls: vec![Url::parse(&format!("http://a:{port}")).unwrap()], as_of };
         let urls = UrlPicker::new(at(1, 10));
         urls.move_to(at(2, 9));
         assert_eq!(urls.all(), at(1, 10).urls);

@@ -7,8 +7,8 @@
 
 use bolt::{BoltError, BoltFile, Bucket, ReadAt, Value};
 use bytes::Bytes;
-use etcd::backend::{BackendMetadata, KEYS, UnknownRow, key_row};
-use keyspace::{Change, KeyValue, Revision, SnapshotHead, row};
+use etcd::backend::{BackendStateWithoutKeys, KEYS, UnknownRow, key_row};
+use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead, row};
 use ring::digest::{Context, SHA256};
 use std::fs::File;
 use std::io::{self, Read};
@@ -65,7 +65,7 @@ pub(crate) struct GoFile<S = File> {
     path: PathBuf,
     file: BoltFile<S>,
     keys: Bucket,
-    pub(crate) contents: BackendMetadata,
+    pub(crate) contents: BackendStateWithoutKeys,
     /// Whether the rows without a key count, by which restores raised the revision: all members of the cluster have them, and compare
     /// checksums.
     pub(crate) keeps_raises: bool,
@@ -84,7 +84,7 @@ impl<S: ReadAt> GoFile<S> {
     pub(crate) fn read(path: &Path, file: S) -> Result<GoFile<S>, GoFileError> {
         let bolt = |source| GoFileError::Bolt { path: path.to_owned(), source };
         let file = BoltFile::open(file).map_err(bolt)?;
-        let mut contents = BackendMetadata::default();
+        let mut contents = BackendStateWithoutKeys::default();
         let mut keys = None;
         let mut buckets = file.rows(&file.root());
         while let Some(named) = buckets.next().map_err(bolt)? {
@@ -174,12 +174,12 @@ impl<S: ReadAt> GoFile<S> {
 }
 
 /// What raised the revision, as a write of the empty key: no client can ask for that, and it is a row without a value as in Go's file.
-fn raise(at: Revision, before: &mut Option<KeyValue>) -> Change {
+fn raise(at: Revision, before: &mut Option<KeyValue>) -> KeyChange {
     let first = KeyValue { create_revision: at.main, ..KeyValue::default() };
     let last = before.take().unwrap_or(first);
     let kv = KeyValue { mod_revision: at.main, version: last.version + 1, ..last };
     *before = Some(kv.clone());
-    Change::Put(kv)
+    KeyChange::Put(kv)
 }
 
 /// The SHA-256 of what comes before the file's own, which has to be the same. `unchecked`: the file may lack it.
@@ -232,7 +232,7 @@ mod tests {
             let (key, value) = (format!("k{}", main - 2).into(), "v".into());
             let kv = KeyValue { key, value, create_revision: main, mod_revision: main, version: 1, lease: 0 };
             let mut row = Vec::new();
-            let length = keyspace::etcd_row(Revision::new(main, 0), &Change::Put(kv), &mut row);
+            let length = keyspace::etcd_row(Revision::new(main, 0), &KeyChange::Put(kv), &mut row);
             let value = row.split_off(length);
             keys.push((row, value));
         }

@@ -19,7 +19,7 @@ const SCRATCH: &str = ".restoring";
 
 /// The temporary folder. Its remaining contents are deleted when this is dropped.
 #[derive(Debug)]
-pub(super) struct TemporaryFolder {
+pub(super) struct RestoreStagingFolder {
     data_dir: PathBuf,
     /// Whether the folder itself was there before.
     found: bool,
@@ -30,9 +30,9 @@ pub(super) struct TemporaryFolder {
     _locked: Option<FileLock>,
 }
 
-impl TemporaryFolder {
+impl RestoreStagingFolder {
     /// Refuses a folder in which something is, other than what an interrupted restore left there.
-    pub(super) fn within(data_dir: &Path) -> Result<TemporaryFolder, RestoreFault> {
+    pub(super) fn within(data_dir: &Path) -> Result<RestoreStagingFolder, RestoreFault> {
         let found = !create(data_dir)?;
         let locked = match FileLock::exclusive(File::open(data_dir).map_err(disk("look into", data_dir))?) {
             Err(TryLockError::WouldBlock) => return Err(RestoreFault::Busy(data_dir.to_owned())),
@@ -50,7 +50,7 @@ impl TemporaryFolder {
             Err(error) => return Err(disk("look into", data_dir)(error)),
         }
         let scratch =
-            TemporaryFolder { data_dir: data_dir.to_owned(), found, placed: Vec::new(), finished: false, _locked: locked };
+            RestoreStagingFolder { data_dir: data_dir.to_owned(), found, placed: Vec::new(), finished: false, _locked: locked };
         let folder = scratch.path("");
         match fs::remove_dir_all(&folder) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(disk("remove", &folder)(error)),
@@ -97,7 +97,7 @@ impl TemporaryFolder {
     }
 }
 
-impl Drop for TemporaryFolder {
+impl Drop for RestoreStagingFolder {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(self.path(""));
         if self.finished {
@@ -141,13 +141,13 @@ mod tests {
     fn who_comes_second_leaves_alone_what_the_first_makes() {
         let root = tempfile::tempdir().unwrap();
         let data_dir = root.path().join("above/m1");
-        let first = TemporaryFolder::within(&data_dir).unwrap();
+        let first = RestoreStagingFolder::within(&data_dir).unwrap();
         let new = first.new_folder();
         fs::create_dir_all(new.join("log")).unwrap();
         fs::write(new.join(MARKER), "").unwrap();
-        assert!(matches!(TemporaryFolder::within(&data_dir), Err(RestoreFault::Busy(_))));
+        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreFault::Busy(_))));
         first.finish().unwrap();
-        assert!(matches!(TemporaryFolder::within(&data_dir), Err(RestoreFault::Exists(_))));
+        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreFault::Exists(_))));
         let left: Vec<_> = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert!(left.len() == 2 && left.contains(&MARKER.into()), "{left:?}");
     }
@@ -156,9 +156,9 @@ mod tests {
     fn who_fails_takes_away_only_what_it_made() {
         let root = tempfile::tempdir().unwrap();
         let data_dir = root.path().join("m1");
-        drop(TemporaryFolder::within(&data_dir).unwrap());
+        drop(RestoreStagingFolder::within(&data_dir).unwrap());
         assert!(!data_dir.exists());
-        let failing = TemporaryFolder::within(&data_dir).unwrap();
+        let failing = RestoreStagingFolder::within(&data_dir).unwrap();
         fs::write(data_dir.join("notes"), "").unwrap();
         drop(failing);
         assert!(data_dir.join("notes").exists());

@@ -1,7 +1,7 @@
 //! Clients' open watch streams. Their requests go to the housekeeping, and their responses come from it.
 
 use super::super::metrics::Metrics;
-use super::{StreamMessage, WatchCommand};
+use super::{MessageToWatchStream, WatchCommand};
 use etcd::error::KnownError;
 use etcd_member::{Housekeeping, WatchStreamRequest};
 use keyspace::{StreamId, WatchPayload, WatchResponse};
@@ -16,7 +16,7 @@ const BATCH: usize = 1024;
 /// All open streams.
 pub(crate) struct Streams {
     /// The channel for messages to each stream.
-    outlets: HashMap<StreamId, mpsc::UnboundedSender<StreamMessage>>,
+    outlets: HashMap<StreamId, mpsc::UnboundedSender<MessageToWatchStream>>,
     asks: mpsc::UnboundedReceiver<WatchCommand>,
     /// What was asked and not looked at yet.
     taken: Vec<WatchCommand>,
@@ -39,7 +39,7 @@ impl Streams {
         for ask in self.taken.drain(..) {
             match ask {
                 WatchCommand::Open { said, .. } if self.stopped => {
-                    let _ = said.send(StreamMessage::End(KnownError::Stopped));
+                    let _ = said.send(MessageToWatchStream::End(KnownError::Stopped));
                 }
                 WatchCommand::Open { stream, said, .. } => {
                     self.outlets.insert(stream, said);
@@ -62,10 +62,10 @@ impl Streams {
     }
 
     /// Tells a stream something.
-    pub(crate) fn tell(&self, stream: StreamId, said: StreamMessage) {
+    pub(crate) fn tell(&self, stream: StreamId, said: MessageToWatchStream) {
         let Some(outlet) = self.outlets.get(&stream) else { return };
         let events = match &said {
-            StreamMessage::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) => events.len(),
+            MessageToWatchStream::News(WatchResponse { what: WatchPayload::Events { events, .. }, .. }) => events.len(),
             _ => 0,
         };
         // A stream that is gone is about to say so.
@@ -78,7 +78,7 @@ impl Streams {
     pub(crate) fn settle(&mut self) {
         if self.stopped {
             for (_, outlet) in self.outlets.drain() {
-                let _ = outlet.send(StreamMessage::End(KnownError::Stopped));
+                let _ = outlet.send(MessageToWatchStream::End(KnownError::Stopped));
             }
         }
     }

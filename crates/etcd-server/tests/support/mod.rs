@@ -9,7 +9,7 @@ use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd::pb::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse};
 use etcd::url::Url;
-use etcd_server::{Config, Member};
+use etcd_server::{Config, MemberHandle};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client as HttpClient;
@@ -58,7 +58,7 @@ pub(crate) fn local(port: u16) -> Url {
 pub(crate) struct Cluster {
     _folder: Folder,
     pub(crate) configs: Vec<Config>,
-    pub(crate) members: Vec<Option<Member>>,
+    pub(crate) members: Vec<Option<MemberHandle>>,
 }
 
 impl Cluster {
@@ -66,7 +66,7 @@ impl Cluster {
     pub(crate) async fn start(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
         let mut cluster = Cluster::planned(count, adjust);
         // Together: founding a cluster takes a quorum.
-        let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Member::start(config.clone()))).collect();
+        let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(MemberHandle::start(config.clone()))).collect();
         for (index, member) in starting.into_iter().enumerate() {
             cluster.members[index] = Some(member.await.expect("no panic").expect("a member starts"));
         }
@@ -101,7 +101,7 @@ impl Cluster {
 
     /// Starts a member.
     pub(crate) async fn run(&mut self, index: usize) {
-        let member = Member::start(self.configs[index].clone()).await.expect("a member starts");
+        let member = MemberHandle::start(self.configs[index].clone()).await.expect("a member starts");
         self.members[index] = Some(member);
     }
 

@@ -1,6 +1,6 @@
 //! Users and roles in a Go member's file.
 
-use super::{BucketContents, big};
+use super::{EncodedBucket, big};
 use crate::pb::authpb;
 use bytes::Bytes;
 use keyspace::{AuthStore, PasswordHash, Role, User};
@@ -10,7 +10,7 @@ const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
 
 /// The buckets `auth`, `authRoles` and `authUsers`.
-pub(crate) fn buckets(store: &AuthStore) -> [BucketContents; 3] {
+pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
     let enabled = store.switch.map(|on| (ENABLED.to_vec(), vec![u8::from(on)]));
     let revision = (REVISION.to_vec(), big(store.revision));
     let role = |(name, role): (&Bytes, &Role)| {
@@ -23,9 +23,9 @@ pub(crate) fn buckets(store: &AuthStore) -> [BucketContents; 3] {
         (name.to_vec(), authpb::User { name, password, roles, options }.encode_to_vec())
     };
     [
-        BucketContents::new("auth", enabled.into_iter().chain([revision])),
-        BucketContents::new("authRoles", store.roles.iter().map(role)),
-        BucketContents::new("authUsers", store.users.iter().map(user)),
+        EncodedBucket::new("auth", enabled.into_iter().chain([revision])),
+        EncodedBucket::new("authRoles", store.roles.iter().map(role)),
+        EncodedBucket::new("authUsers", store.users.iter().map(user)),
     ]
 }
 

@@ -8,7 +8,7 @@ use crate::pb::etcdserverpb::AlarmMember;
 use crate::pb::mvccpb::KeyValue;
 use bytes::Bytes;
 use consensus::{Position, SmallMap, SmallSet};
-use keyspace::{Alarm, AlarmKind, AuthStore, Change, LeaseTerms, Revision, SnapshotHead};
+use keyspace::{Alarm, AlarmKind, AuthStore, KeyChange, LeaseTerms, Revision, SnapshotHead};
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub struct UnknownRow {
 
 /// The contents of a file apart from the keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct BackendMetadata {
+pub struct BackendStateWithoutKeys {
     /// The last entry whose effect is in the file. Its term is 0 before etcd 3.5, which did not write it.
     pub applied: Position,
     /// The last compaction, which may not have removed everything yet; below 1: none.
@@ -46,7 +46,7 @@ pub struct BackendMetadata {
     alarms: SmallSet<Alarm>,
 }
 
-impl BackendMetadata {
+impl BackendStateWithoutKeys {
     /// Takes in a row of any bucket but that of the keys.
     pub fn take(&mut self, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), UnknownRow> {
         let taken = match bucket {
@@ -150,11 +150,11 @@ struct Lease {
 
 /// A row of the keys: when something changed, and what. `None` is what a restore leaves that only raises the revision (etcdutl:
 /// unsafeBumpBucketsRevision): a row without a value, which counts in checksums.
-pub fn key_row(key: &[u8], value: Bytes) -> Result<(Revision, Option<Change>), UnknownRow> {
+pub fn key_row(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), UnknownRow> {
     change(key, value).map_err(|why| UnknownRow { bucket: KEYS.to_owned(), key: key.to_vec(), why })
 }
 
-fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<Change>), String> {
+fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), String> {
     let (at, deleted) = match key {
         [at @ .., b't'] if key.len() == 18 => (revision(at)?, true),
         _ => (revision(key)?, false),
@@ -166,12 +166,12 @@ fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<Change>), String
         return if raised { Ok((at, None)) } else { Err("it has no key".to_owned()) };
     }
     if deleted {
-        return Ok((at, Some(Change::Delete { key })));
+        return Ok((at, Some(KeyChange::Delete { key })));
     }
     if mod_revision != at.main {
         return Err(format!("it says that it was written at revision {mod_revision}"));
     }
-    Ok((at, Some(Change::Put(keyspace::KeyValue { key, create_revision, mod_revision, version, value, lease }))))
+    Ok((at, Some(KeyChange::Put(keyspace::KeyValue { key, create_revision, mod_revision, version, value, lease }))))
 }
 
 /// main │ _ │ sub
@@ -198,17 +198,17 @@ fn text(bytes: &[u8]) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{BucketContents, before_keys, behind_keys};
+    use super::super::{EncodedBucket, before_keys, behind_keys};
     use super::*;
     use keyspace::{PasswordHash, Permission, PermissionKind, Role, User};
 
-    fn contents() -> BackendMetadata {
+    fn contents() -> BackendStateWithoutKeys {
         let member = |id| keyspace::Member { id, name: format!("m{id}"), is_learner: id == 3, ..keyspace::Member::default() };
         let password = PasswordHash(Bytes::from_static(b"$2a$10$..."));
         let alice = User { password, roles: ["reader".into(), "root".into()].into(), no_password: Some(false) };
         let key = Permission { kind: PermissionKind::ReadWrite, key: "a".into(), range_end: Bytes::new() };
         let range = Permission { kind: PermissionKind::Read, key: "b".into(), range_end: "\0".into() };
-        BackendMetadata {
+        BackendStateWithoutKeys {
             applied: Position::new(4, 99),
             compacted: 17,
             leases: [(7, 600), (-1, 5)].map(|(id, ttl)| (id, LeaseTerms { ttl, remaining_ttl: ttl / 100 })).into(),
@@ -222,7 +222,7 @@ mod tests {
                 users: [("alice".into(), alice), ("root".into(), User::default())].into(),
                 roles: [("reader".into(), Role::new([key, range].into())), ("root".into(), Role::default())].into(),
             },
-            ..BackendMetadata::default()
+            ..BackendStateWithoutKeys::default()
         }
     }
 
@@ -232,8 +232,8 @@ mod tests {
         let head = written.head(20);
         assert_eq!((head.revision, written.head(3).revision), (20, 17));
         let leases: Vec<_> = written.leases.clone().into_iter().collect();
-        let mut read = BackendMetadata::default();
-        for BucketContents { name, rows } in before_keys(&head).into_iter().chain(behind_keys(&head, &leases)) {
+        let mut read = BackendStateWithoutKeys::default();
+        for EncodedBucket { name, rows } in before_keys(&head).into_iter().chain(behind_keys(&head, &leases)) {
             assert!(rows.is_sorted());
             rows.iter().for_each(|(key, value)| read.take(name, key, value).unwrap());
         }
@@ -242,8 +242,9 @@ mod tests {
 
     #[test]
     fn what_is_not_known_is_named() {
-        let complaint =
-            |bucket, key: &[u8], value: &[u8]| BackendMetadata::default().take(bucket, key, value).unwrap_err().to_string();
+        let complaint = |bucket, key: &[u8], value: &[u8]| {
+            BackendStateWithoutKeys::default().take(bucket, key, value).unwrap_err().to_string()
+        };
         assert_eq!(
             complaint("quotas", b"a", b""),
             "row a of bucket quotas is not understood: there is no such bucket in etcd 3.4 to 3.7"
@@ -262,7 +263,7 @@ mod tests {
         let at = Revision::new(300, 1);
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
         let put = keyspace::KeyValue { key: key.clone(), value, create_revision: 2, mod_revision: 300, version: 2, lease: -1 };
-        for change in [Change::Put(put), Change::Delete { key }] {
+        for change in [KeyChange::Put(put), KeyChange::Delete { key }] {
             let mut row = Vec::new();
             let length = keyspace::etcd_row(at, &change, &mut row);
             let value = Bytes::from(row.split_off(length));

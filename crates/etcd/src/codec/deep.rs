@@ -39,7 +39,7 @@ struct UndecodedTxn {
 
 /// A RequestOp that is a transaction, whose content is still bytes.
 #[derive(Clone, PartialEq, Message)]
-struct NestedTxn {
+struct UndecodedTxnOp {
     #[prost(bytes = "bytes", optional, tag = "4")]
     txn: Option<Bytes>,
 }
@@ -66,7 +66,7 @@ fn level(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
 }
 
 fn op(bytes: Bytes, levels: usize) -> Result<Option<Op>, DecodeError> {
-    let within = NestedTxn::decode(bytes.clone())?;
+    let within = UndecodedTxnOp::decode(bytes.clone())?;
     // Of several fields the last would count, and generated code knows which that is.
     if within.encoded_len() != bytes.len() {
         return pb::RequestOp::decode(bytes).map(|op| Some(op.into()));

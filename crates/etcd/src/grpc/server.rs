@@ -15,29 +15,30 @@ use tonic::server::{Grpc, StreamingService};
 use tonic::{Request, Response, Status};
 
 /// A service's result for a call.
-pub type Answer<T> = Result<Response<T>, Status>;
+pub type HandlerResult<T> = Result<Response<T>, Status>;
 
 /// A method of a service, for one call.
 pub enum CallHandler {
     /// One request, one answer. It can be called without tonic.
-    Unary(UnaryCall),
+    Unary(UnaryHandler),
     /// Any other.
     Streams(StreamingHandler),
 }
 
 /// The handler of a unary call.
-pub type UnaryCall = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
+pub type UnaryHandler = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
 
 /// The handler of a streaming call.
-pub struct StreamingHandler(Call);
+pub struct StreamingHandler(BoxedStreamingHandler);
 
-type Call = Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
+type BoxedStreamingHandler =
+    Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
 
 impl CallHandler {
     /// One request, one answer.
     pub fn unary<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
-        F: Future<Output = Answer<O>> + Send + 'static,
+        F: Future<Output = HandlerResult<O>> + Send + 'static,
     {
         CallHandler::Unary(Box::new(|request| match typed(request) {
             Ok(request) => Box::pin(method(request).map(|answer| answer.map(|answer| answer.map(outgoing)))),
@@ -48,7 +49,7 @@ impl CallHandler {
     /// One request, many answers.
     pub fn many_answers<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
     where
-        F: Future<Output = Answer<BoxStream<O>>> + Send,
+        F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
         CallHandler::of(Box::new(|requests| {
             Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(ErasedResponses::many)) })
@@ -58,20 +59,20 @@ impl CallHandler {
     /// Requests and answers come as streams.
     pub fn streams<I: Message, O: Message, F>(method: impl FnOnce(Request<Streaming<I>>) -> F + Send + 'static) -> CallHandler
     where
-        F: Future<Output = Answer<BoxStream<O>>> + Send,
+        F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
         CallHandler::of(Box::new(|requests| {
             Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(ErasedResponses::many)) })
         }))
     }
 
-    fn of(call: Call) -> CallHandler {
+    fn of(call: BoxedStreamingHandler) -> CallHandler {
         CallHandler::Streams(StreamingHandler(call))
     }
 
     /// Answers a call. A request longer than `bytes_max` is refused; one that is compressed with gzip is read, too.
     pub fn answer(self, request: http::Request<Body>, bytes_max: usize) -> ResponseFuture {
-        let call: Call = match self {
+        let call: BoxedStreamingHandler = match self {
             CallHandler::Streams(StreamingHandler(call)) => call,
             CallHandler::Unary(call) => Box::new(|requests| {
                 Box::pin(async { Ok(call(first(requests).await?).await?.map(|message| ErasedResponses::One(Some(message)))) })
@@ -89,7 +90,7 @@ impl CallHandler {
 pub type ResponseFuture = Pin<Box<dyn Future<Output = http::Response<Body>> + Send>>;
 
 /// What a method that is not built answers.
-pub fn not_built<T: Send>() -> impl Future<Output = Answer<T>> + Send {
+pub fn not_built<T: Send>() -> impl Future<Output = HandlerResult<T>> + Send {
     ready(Err(Status::unimplemented(NOT_BUILT)))
 }
 
@@ -130,7 +131,7 @@ impl Stream for ErasedResponses {
 }
 
 /// tonic's services may be called many times; ours are made for one call, and gone after it.
-struct SingleCallService(Option<Call>);
+struct SingleCallService(Option<BoxedStreamingHandler>);
 
 impl StreamingService<Bytes> for SingleCallService {
     type Response = OutgoingMessage;

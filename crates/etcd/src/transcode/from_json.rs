@@ -1,7 +1,7 @@
 //! From JSON to protobuf, by protobuf's rules for JSON: a field goes by its name or by that in camel case, numbers may be strings, and null is
 //! nothing. Unknown fields and unknown names of an enum are passed over, as in etcd: a client may be newer than this member.
 
-use super::schema::{Field, Kind, MessageType, variants};
+use super::schema::{Field, FieldType, MessageType, variants};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -59,16 +59,16 @@ struct FieldVisitor {
 
 impl FieldVisitor {
     /// What is expected, unless that is a list.
-    fn kind(self) -> Option<Kind> {
+    fn kind(self) -> Option<FieldType> {
         (self.is_item || !self.field.is_repeated).then_some(self.field.kind)
     }
 
     fn integer<E: Error>(self, number: i128, given: Unexpected<'_>) -> Result<Option<Vec<u8>>, E> {
         let fits = match self.kind() {
-            Some(Kind::Int64) => i64::try_from(number).is_ok(),
-            Some(Kind::Uint64) => u64::try_from(number).is_ok(),
-            Some(Kind::Uint32) => u32::try_from(number).is_ok(),
-            Some(Kind::Enum(_)) => i32::try_from(number).is_ok(),
+            Some(FieldType::Int64) => i64::try_from(number).is_ok(),
+            Some(FieldType::Uint64) => u64::try_from(number).is_ok(),
+            Some(FieldType::Uint32) => u32::try_from(number).is_ok(),
+            Some(FieldType::Enum(_)) => i32::try_from(number).is_ok(),
             _ => return Err(E::invalid_type(given, &self)),
         };
         if fits { Ok(self.encode(WireType::Varint, number as u64, &[])) } else { Err(E::invalid_value(given, &self)) }
@@ -101,14 +101,14 @@ impl<'de> Visitor<'de> for FieldVisitor {
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let wanted = match self.kind() {
             None => "a list",
-            Some(Kind::Bool) => "true or false",
-            Some(Kind::Int64) => "a signed integer of 64 bits",
-            Some(Kind::Uint32) => "an unsigned integer of 32 bits",
-            Some(Kind::Uint64) => "an unsigned integer of 64 bits",
-            Some(Kind::Text) => "a string",
-            Some(Kind::Bytes) => "a string in base64",
-            Some(Kind::Enum(_)) => "a name or its number",
-            Some(Kind::Message(_)) => "an object",
+            Some(FieldType::Bool) => "true or false",
+            Some(FieldType::Int64) => "a signed integer of 64 bits",
+            Some(FieldType::Uint32) => "an unsigned integer of 32 bits",
+            Some(FieldType::Uint64) => "an unsigned integer of 64 bits",
+            Some(FieldType::Text) => "a string",
+            Some(FieldType::Bytes) => "a string in base64",
+            Some(FieldType::Enum(_)) => "a name or its number",
+            Some(FieldType::Message(_)) => "an object",
         };
         write!(f, "{wanted} for {}", self.field.name)
     }
@@ -119,7 +119,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<Self::Value, E> {
         match self.kind() {
-            Some(Kind::Bool) => Ok(self.encode(WireType::Varint, value.into(), &[])),
+            Some(FieldType::Bool) => Ok(self.encode(WireType::Varint, value.into(), &[])),
             _ => Err(E::invalid_type(Unexpected::Bool(value), &self)),
         }
     }
@@ -135,11 +135,11 @@ impl<'de> Visitor<'de> for FieldVisitor {
     fn visit_f64<E: Error>(self, value: f64) -> Result<Self::Value, E> {
         // JavaScript has the largest integer of a kind rounded up.
         let number = match (self.kind(), value as i128) {
-            (Some(Kind::Int64), number) if number == 1 << 63 => number - 1,
-            (Some(Kind::Uint64), number) if number == 1 << 64 => number - 1,
+            (Some(FieldType::Int64), number) if number == 1 << 63 => number - 1,
+            (Some(FieldType::Uint64), number) if number == 1 << 64 => number - 1,
             (_, number) => number,
         };
-        let is_integer = value.fract() == 0.0 && !matches!(self.kind(), Some(Kind::Enum(_)));
+        let is_integer = value.fract() == 0.0 && !matches!(self.kind(), Some(FieldType::Enum(_)));
         if is_integer {
             self.integer(number, Unexpected::Float(value))
         } else {
@@ -151,12 +151,12 @@ impl<'de> Visitor<'de> for FieldVisitor {
         // The text itself may be a password, or very long.
         let given = Unexpected::Other("string");
         match self.kind() {
-            Some(Kind::Text) => Ok(self.bytes(text.as_bytes())),
-            Some(Kind::Bytes) => match if text.contains(['-', '_']) { URL_SAFE } else { STANDARD }.decode(text) {
+            Some(FieldType::Text) => Ok(self.bytes(text.as_bytes())),
+            Some(FieldType::Bytes) => match if text.contains(['-', '_']) { URL_SAFE } else { STANDARD }.decode(text) {
                 Ok(bytes) => Ok(self.bytes(&bytes)),
                 Err(error) => Err(E::custom(format_args!("invalid base64 in {}: {error}", self.field.name))),
             },
-            Some(Kind::Enum(place)) => match variants(place).iter().find(|(name, _)| *name == text) {
+            Some(FieldType::Enum(place)) => match variants(place).iter().find(|(name, _)| *name == text) {
                 Some(&(_, number)) => self.integer(number.into(), given),
                 None => Ok(None),
             },
@@ -177,7 +177,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
         match self.kind() {
-            Some(Kind::Message(place)) => Ok(self.bytes(&ObjectVisitor(MessageType::at(place)).visit_map(map)?)),
+            Some(FieldType::Message(place)) => Ok(self.bytes(&ObjectVisitor(MessageType::at(place)).visit_map(map)?)),
             _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
         }
     }

@@ -31,14 +31,14 @@ pub(super) struct Field {
     pub(super) name: &'static str,
     pub(super) json_name: &'static str,
     pub(super) number: u32,
-    pub(super) kind: Kind,
+    pub(super) kind: FieldType,
     pub(super) is_repeated: bool,
     /// The group of which at most one field is set.
     pub(super) oneof: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(super) enum FieldType {
     Bool,
     Int64,
     Uint32,
@@ -59,10 +59,10 @@ struct Schema {
 }
 
 /// Descriptions by their full names.
-type TypesByName = Vec<(String, &'static [u8])>;
+type EncodedDescriptorsByName = Vec<(String, &'static [u8])>;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let (mut messages, mut enums) = (TypesByName::new(), TypesByName::new());
+    let (mut messages, mut enums) = (EncodedDescriptorsByName::new(), EncodedDescriptorsByName::new());
     for file in parts(DESCRIPTORS, 1) {
         gather(text(file, 2), file, [4, 5], &mut messages, &mut enums);
     }
@@ -111,7 +111,13 @@ pub(super) fn variants(place: usize) -> &'static EnumVariants {
 }
 
 /// Finds the messages and enums of a file or a message. `at`: the numbers of the fields that hold them there.
-fn gather(scope: &str, within: &'static [u8], at: [u32; 2], messages: &mut TypesByName, enums: &mut TypesByName) {
+fn gather(
+    scope: &str,
+    within: &'static [u8],
+    at: [u32; 2],
+    messages: &mut EncodedDescriptorsByName,
+    enums: &mut EncodedDescriptorsByName,
+) {
     for message in parts(within, at[0]) {
         let name = format!("{scope}.{}", text(message, 1));
         gather(&name, message, [3, 4], messages, enums);
@@ -120,21 +126,23 @@ fn gather(scope: &str, within: &'static [u8], at: [u32; 2], messages: &mut Types
     enums.extend(parts(within, at[1]).map(|found| (format!("{scope}.{}", text(found, 1)), found)));
 }
 
-fn fields(message: &'static [u8], messages: &TypesByName, enums: &TypesByName) -> Vec<Field> {
+fn fields(message: &'static [u8], messages: &EncodedDescriptorsByName, enums: &EncodedDescriptorsByName) -> Vec<Field> {
     const REPEATED: u64 = 3;
     let mut fields: Vec<Field> = Vec::new();
     for field in parts(message, 2) {
         let wanted = text(field, 6).trim_start_matches('.');
-        let place = |among: &TypesByName| among.iter().position(|(name, _)| name == wanted).expect("a type of the .proto files");
+        let place = |among: &EncodedDescriptorsByName| {
+            among.iter().position(|(name, _)| name == wanted).expect("a type of the .proto files")
+        };
         let kind = match number(field, 5) {
-            Some(3) => Kind::Int64,
-            Some(4) => Kind::Uint64,
-            Some(8) => Kind::Bool,
-            Some(9) => Kind::Text,
-            Some(11) => Kind::Message(place(messages)),
-            Some(12) => Kind::Bytes,
-            Some(13) => Kind::Uint32,
-            Some(14) => Kind::Enum(place(enums)),
+            Some(3) => FieldType::Int64,
+            Some(4) => FieldType::Uint64,
+            Some(8) => FieldType::Bool,
+            Some(9) => FieldType::Text,
+            Some(11) => FieldType::Message(place(messages)),
+            Some(12) => FieldType::Bytes,
+            Some(13) => FieldType::Uint32,
+            Some(14) => FieldType::Enum(place(enums)),
             other => unreachable!("no message of etcd has a field of type {other:?}"),
         };
         let field = Field {

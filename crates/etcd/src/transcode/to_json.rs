@@ -1,7 +1,7 @@
 //! From protobuf to JSON. Fields have the names of the .proto files and the order of their numbers; bytes are base64. What was not encoded,
 //! because it has its default value, is left out.
 
-use super::schema::{Field, Kind, MessageType, variants};
+use super::schema::{Field, FieldType, MessageType, variants};
 use super::wire::{self, Value};
 use crate::json;
 use base64::Engine;
@@ -64,7 +64,7 @@ impl Writer {
     /// One item of a list, or many numbers that were packed together.
     fn items(&mut self, field: &Field, value: Value<'_>) -> Option<()> {
         match (field.kind, value) {
-            (Kind::Text | Kind::Bytes | Kind::Message(_), _) | (_, Value::Number(_)) => {
+            (FieldType::Text | FieldType::Bytes | FieldType::Message(_), _) | (_, Value::Number(_)) => {
                 self.separate();
                 self.value(field.kind, value)
             }
@@ -77,25 +77,26 @@ impl Writer {
         }
     }
 
-    fn value(&mut self, kind: Kind, value: Value<'_>) -> Option<()> {
+    fn value(&mut self, kind: FieldType, value: Value<'_>) -> Option<()> {
         let quote = if self.form == JsonForm::Gateway { "\"" } else { "" };
         match (kind, value) {
-            (Kind::Bool, Value::Number(number)) => write!(self.text, "{}", number != 0).ok()?,
-            (Kind::Uint32, Value::Number(number)) => write!(self.text, "{}", number as u32).ok()?,
-            (Kind::Int64, Value::Number(number)) => write!(self.text, "{quote}{}{quote}", number as i64).ok()?,
-            (Kind::Uint64, Value::Number(number)) => write!(self.text, "{quote}{number}{quote}").ok()?,
-            (Kind::Enum(place), Value::Number(number)) => match variants(place).iter().find(|(_, known)| *known == number as i32)
-            {
-                Some((name, _)) if self.form == JsonForm::Gateway => self.text.extend(["\"", name, "\""]),
-                _ => write!(self.text, "{}", number as i32).ok()?,
-            },
-            (Kind::Text, Value::Bytes(bytes)) => self.text += &json::to_string(&str::from_utf8(bytes).ok()?),
-            (Kind::Bytes, Value::Bytes(bytes)) => {
+            (FieldType::Bool, Value::Number(number)) => write!(self.text, "{}", number != 0).ok()?,
+            (FieldType::Uint32, Value::Number(number)) => write!(self.text, "{}", number as u32).ok()?,
+            (FieldType::Int64, Value::Number(number)) => write!(self.text, "{quote}{}{quote}", number as i64).ok()?,
+            (FieldType::Uint64, Value::Number(number)) => write!(self.text, "{quote}{number}{quote}").ok()?,
+            (FieldType::Enum(place), Value::Number(number)) => {
+                match variants(place).iter().find(|(_, known)| *known == number as i32) {
+                    Some((name, _)) if self.form == JsonForm::Gateway => self.text.extend(["\"", name, "\""]),
+                    _ => write!(self.text, "{}", number as i32).ok()?,
+                }
+            }
+            (FieldType::Text, Value::Bytes(bytes)) => self.text += &json::to_string(&str::from_utf8(bytes).ok()?),
+            (FieldType::Bytes, Value::Bytes(bytes)) => {
                 self.text.push('"');
                 STANDARD.encode_string(bytes, &mut self.text);
                 self.text.push('"');
             }
-            (Kind::Message(place), Value::Bytes(bytes)) => self.object(MessageType::at(place), bytes)?,
+            (FieldType::Message(place), Value::Bytes(bytes)) => self.object(MessageType::at(place), bytes)?,
             _ => return None,
         }
         Some(())

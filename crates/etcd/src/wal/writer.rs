@@ -15,16 +15,16 @@ pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 
 /// Writes one segment.
 #[derive(Debug)]
-pub struct WalWriter<W> {
+pub struct WalSegmentWriter<W> {
     out: W,
     /// Of all data so far.
     checksum: u32,
 }
 
-impl<W: Write> WalWriter<W> {
+impl<W: Write> WalSegmentWriter<W> {
     /// Begins the first segment of a member's log.
-    pub fn new(out: W, member: NodeId, cluster: u64) -> io::Result<WalWriter<W>> {
-        let mut writer = WalWriter { out, checksum: 0 };
+    pub fn new(out: W, member: NodeId, cluster: u64) -> io::Result<WalSegmentWriter<W>> {
+        let mut writer = WalSegmentWriter { out, checksum: 0 };
         writer.record(kind::CHECKSUM, &[])?;
         writer.write(&Record::Owner { member, cluster })?;
         writer.write(&Record::Snapshot(Position::ZERO))?;
@@ -76,10 +76,10 @@ impl<W: Write> WalWriter<W> {
 }
 
 #[cfg(test)]
-impl WalWriter<Vec<u8>> {
+impl WalSegmentWriter<Vec<u8>> {
     /// Begins the segment that follows one with this checksum.
-    pub(super) fn after(checksum: u32) -> WalWriter<Vec<u8>> {
-        let mut writer = WalWriter { out: Vec::new(), checksum };
+    pub(super) fn after(checksum: u32) -> WalSegmentWriter<Vec<u8>> {
+        let mut writer = WalSegmentWriter { out: Vec::new(), checksum };
         writer.record(kind::CHECKSUM, &[]).expect("memory");
         writer
     }

@@ -12,13 +12,13 @@
 //! Not all members judge all of that. Those before 3.5.28 and 3.5.30 do not look at nested transactions, at leases and at what was there before
 //! within transactions. Before 3.7, only the one whose client asks looks at what a writing transaction reads. And while an alarm is raised that came
 //! since its start, a Go member judges nothing (server/etcdserver/apply.go, Alarm). The server that receives such a command from a client checks
-//! [`Privilege::Write`] first, so that it does not come to the log where members would differ.
+//! [`PermissionQuery::Write`] first, so that it does not come to the log where members would differ.
 
 use super::reversed_range::PermissionTree;
 use super::spans::{SpanEnd, cover};
-use super::{AuthError, AuthRequest, AuthStore, Caller, Privilege, ROOT, User};
+use super::{AuthError, AuthRequest, AuthStore, Caller, PermissionQuery, ROOT, User};
 use crate::leases::Leases;
-use crate::{Command, DeleteRangeRequest, Keyspace, KeyspaceError, Op, PutRequest, Query, TxnRequest, Values};
+use crate::{Command, DeleteRangeRequest, Keyspace, KeyspaceError, Op, PutRequest, Query, TxnRequest, ValueStore};
 use bytes::Bytes;
 
 /// The kind of access to a key or a range.
@@ -36,7 +36,7 @@ struct Authorizer<'a> {
     caller: &'a Caller,
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// Checks that the caller may run the command.
     pub(crate) fn judge(&self, caller: Option<&Caller>, command: &Command) -> Result<(), KeyspaceError> {
         if !self.auth.store.is_enabled() {
@@ -87,7 +87,7 @@ impl AuthStore {
         // As in etcd (doSerialize): who is asked for anything but keys does not mind when the token was made. Nor does `root` who asks for a lease's.
         let keys = match query {
             Query::Range(_) | Query::Txn(_) => true,
-            Query::May(Privilege::ReadLease(_)) => judge.root().is_err(),
+            Query::May(PermissionQuery::ReadLease(_)) => judge.root().is_err(),
             _ => false,
         };
         if keys && caller.revision != 0 && caller.revision != self.revision { Err(AuthError::OldRevision.into()) } else { Ok(()) }
@@ -206,21 +206,24 @@ impl Authorizer<'_> {
         }
     }
 
-    fn right(&self, right: &Privilege) -> Result<(), AuthError> {
+    fn right(&self, right: &PermissionQuery) -> Result<(), AuthError> {
         match right {
-            Privilege::LoggedIn | Privilege::ReadLease(_) | Privilege::RenewLease(_) | Privilege::ReadLeases
+            PermissionQuery::LoggedIn
+            | PermissionQuery::ReadLease(_)
+            | PermissionQuery::RenewLease(_)
+            | PermissionQuery::ReadLeases
                 if self.caller.revision == 0 =>
             {
                 Err(AuthError::UserEmpty)
             }
             // Whether he is in the store or not: he has a token.
-            Privilege::LoggedIn => Ok(()),
-            Privilege::Root => self.root(),
-            Privilege::ReadLease(id) => self.lease(Access::Read, *id),
-            Privilege::RenewLease(id) => self.lease(Access::Write, *id),
-            Privilege::ReadLeases if self.root().is_ok() || self.may_everything(Access::Read) => Ok(()),
-            Privilege::ReadLeases => self.leases.ids().try_for_each(|id| self.lease(Access::Read, id)),
-            Privilege::Write(command) => self.command(command),
+            PermissionQuery::LoggedIn => Ok(()),
+            PermissionQuery::Root => self.root(),
+            PermissionQuery::ReadLease(id) => self.lease(Access::Read, *id),
+            PermissionQuery::RenewLease(id) => self.lease(Access::Write, *id),
+            PermissionQuery::ReadLeases if self.root().is_ok() || self.may_everything(Access::Read) => Ok(()),
+            PermissionQuery::ReadLeases => self.leases.ids().try_for_each(|id| self.lease(Access::Read, id)),
+            PermissionQuery::Write(command) => self.command(command),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Login events for the server's token store.
 
-use super::Auth;
-use crate::{Keyspace, Values};
+use super::AuthStoreAndEvents;
+use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -40,14 +40,14 @@ impl LoginEventQueue {
     }
 }
 
-impl Auth {
+impl AuthStoreAndEvents {
     /// Goes on with the account of the machine that this one replaces.
-    pub(crate) fn succeed(&mut self, before: &Auth) {
+    pub(crate) fn succeed(&mut self, before: &AuthStoreAndEvents) {
         self.account.is_kept = before.account.is_kept;
     }
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// What happened to log-ins since this was last called. From the first call on an account is kept, so it is to be called again and again.
     pub fn take_login_news(&mut self) -> Vec<LoginEvent> {
         self.auth.account.is_kept = true;

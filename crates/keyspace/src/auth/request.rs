@@ -111,7 +111,7 @@ pub struct Caller {
 
 /// A privilege that is checked separately from the permission check of a whole request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Privilege {
+pub enum PermissionQuery {
     /// Anything that every logged-in user may do.
     LoggedIn,
     /// Whatever only `root` may.

@@ -1,25 +1,25 @@
 //! Encodes a change as in etcd's database file. etcd's hashes cover these bytes.
 
 use crate::varint::put_varint;
-use crate::{Change, KeyValue, Revision};
+use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
 
 /// Appends a change as a row of etcd's bucket `key`: its key, whose length is returned, and its value.
-pub fn etcd_row(at: Revision, change: &Change, out: &mut Vec<u8>) -> usize {
+pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     let begun = out.len();
     out.extend(at.main.to_be_bytes());
     out.push(b'_');
     out.extend(at.sub.to_be_bytes());
-    if matches!(change, Change::Delete { .. }) {
+    if matches!(change, KeyChange::Delete { .. }) {
         out.push(b't');
     }
     let length = out.len() - begun;
     match change {
         // No client can write the empty key. It stands for a row without a value, by which a restore of etcd's raises the revision (etcdutl:
         // unsafeBumpBucketsRevision), and which its members keep.
-        Change::Put(kv) if kv.key.is_empty() => {}
-        Change::Put(kv) => encode_key_value(kv, out),
-        Change::Delete { key } => encode_key_value(&KeyValue { key: key.clone(), ..KeyValue::default() }, out),
+        KeyChange::Put(kv) if kv.key.is_empty() => {}
+        KeyChange::Put(kv) => encode_key_value(kv, out),
+        KeyChange::Delete { key } => encode_key_value(&KeyValue { key: key.clone(), ..KeyValue::default() }, out),
     }
     length
 }
@@ -65,17 +65,17 @@ mod tests {
             lease: -1,
         };
         let mut row = Vec::new();
-        assert_eq!(etcd_row(Revision::new(300, 1), &Change::Put(kv), &mut row), 17);
+        assert_eq!(etcd_row(Revision::new(300, 1), &KeyChange::Put(kv), &mut row), 17);
         let mut expected = Vec::from(*b"\0\0\0\0\0\0\x01\x2c_\0\0\0\0\0\0\0\x01");
         expected.extend(b"\x0a\x01k\x10\x02\x18\xac\x02\x20\x02\x2a\x01v\x30\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01");
         assert_eq!(row, expected);
 
         row.clear();
-        assert_eq!(etcd_row(Revision::new(2, 0), &Change::Delete { key: Bytes::from_static(b"k") }, &mut row), 18);
+        assert_eq!(etcd_row(Revision::new(2, 0), &KeyChange::Delete { key: Bytes::from_static(b"k") }, &mut row), 18);
         assert_eq!(row, b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0t\x0a\x01k");
 
         row.clear();
         let raised = KeyValue { create_revision: 2, mod_revision: 2, version: 1, ..KeyValue::default() };
-        assert_eq!(etcd_row(Revision::new(2, 0), &Change::Put(raised), &mut row), row.len(), "there is no value");
+        assert_eq!(etcd_row(Revision::new(2, 0), &KeyChange::Put(raised), &mut row), row.len(), "there is no value");
     }
 }

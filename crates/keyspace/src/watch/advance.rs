@@ -1,24 +1,24 @@
 //! Delivers new changes to synced watchers.
 
-use super::Watches;
+use super::WatchDispatcher;
 use super::page::PageRequest;
 use super::watcher::SyncState;
-use crate::{Keyspace, Values};
+use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 use consensus::Instant;
 
 /// What is new at once, in bytes, above which watchers catch up page by page: after a snapshot was installed, for instance.
 const NEWS_BYTES_MAX: usize = 16 << 20;
 
-impl Watches {
+impl WatchDispatcher {
     /// Looks at what the machine has applied since the last time, tells those whom it concerns, and says how far idle watchers have
     /// come when that is due. To be called after every turn of the machine, before it sweeps up after a compaction.
-    pub fn advance<V: Values>(&mut self, now: Instant, machine: &Keyspace<V>) {
+    pub fn advance<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
         self.look(machine);
         self.notify_progress(now);
     }
 
-    fn look<V: Values>(&mut self, machine: &Keyspace<V>) {
+    fn look<V: ValueStore>(&mut self, machine: &Keyspace<V>) {
         let newest = machine.revision;
         if newest <= self.head {
             return;

@@ -6,11 +6,11 @@
 //!                            from       through       whole revisions only
 //! ```
 //!
-//! A page that lies in memory is had at once ([`Values::page`]). One that does not is read beside the machine, by a thread that holds a reader of its
+//! A page that lies in memory is had at once ([`ValueStore::page`]). One that does not is read beside the machine, by a thread that holds a reader of its
 //! own, and handed in when it is there. History does not change, so a page cannot be out of date; but a compaction may have taken parts of it away
 //! before it was read. So the caller checks the compaction revision *after* the page has arrived: a page that begins at or after it is complete.
 
-use crate::{Change, Revision, Values};
+use crate::{KeyChange, Revision, ValueStore};
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
@@ -21,7 +21,7 @@ pub struct PageRequest {
     pub from: i64,
     /// The last one: the newest when this was asked.
     pub upto: i64,
-    /// About how many bytes of changes the page may hold ([`Change::bytes`]). A first revision that is larger comes all the same.
+    /// About how many bytes of changes the page may hold ([`KeyChange::bytes`]). A first revision that is larger comes all the same.
     pub budget: usize,
 }
 
@@ -33,7 +33,7 @@ pub struct Page {
     /// The last one, never below `from`. What lies between and is not in `changes` was compacted away.
     pub through: i64,
     /// What happened, in order.
-    pub changes: Vec<(Revision, Change)>,
+    pub changes: Vec<(Revision, KeyChange)>,
 }
 
 impl Page {
@@ -42,7 +42,7 @@ impl Page {
     ///
     /// Where `changes` end, history is taken to end: a caller that has only a part of the requested range must first lower `want.upto` to the end of
     /// that part.
-    pub fn gather<E>(want: PageRequest, changes: impl Iterator<Item = Result<(Revision, Change), E>>) -> Result<Page, E> {
+    pub fn gather<E>(want: PageRequest, changes: impl Iterator<Item = Result<(Revision, KeyChange), E>>) -> Result<Page, E> {
         assert!(want.from <= want.upto, "a page holds at least one revision: {want:?}");
         let mut page = Page { from: want.from, through: want.upto, changes: Vec::new() };
         let mut bytes = 0_usize;
@@ -69,7 +69,7 @@ impl Page {
     }
 
     /// The page that is wanted, from a store that has all of it at hand.
-    pub(crate) fn scan<V: Values + ?Sized>(values: &V, want: PageRequest) -> Page {
+    pub(crate) fn scan<V: ValueStore + ?Sized>(values: &V, want: PageRequest) -> Page {
         let changes = values.scan(Revision::new(want.from, 0)).map(Ok::<_, Infallible>);
         match Page::gather(want, changes) {
             Ok(page) => page,
@@ -89,14 +89,14 @@ mod tests {
         let mut values = MemoryValues::default();
         for &(main, count) in revisions {
             for sub in 0..count {
-                values.put(Revision::new(main, sub), Change::Delete { key: Bytes::from_static(b"k") });
+                values.put(Revision::new(main, sub), KeyChange::Delete { key: Bytes::from_static(b"k") });
             }
         }
         values
     }
 
     fn page(values: &MemoryValues, from: i64, upto: i64, changes: usize) -> (i64, Vec<i64>) {
-        let one = Change::Delete { key: Bytes::from_static(b"k") }.bytes() as usize;
+        let one = KeyChange::Delete { key: Bytes::from_static(b"k") }.bytes() as usize;
         let page = Page::scan(values, PageRequest { from, upto, budget: changes * one });
         assert_eq!(page.from, from);
         (page.through, page.changes.iter().map(|(at, _)| at.main).collect())

@@ -6,14 +6,14 @@
 //!                      no event: notified       event: not this time
 //! ```
 
-use super::Watches;
+use super::WatchDispatcher;
 use super::response::{NOBODY, WatchPayload, WatchResponse};
 use super::stream::StreamId;
 use super::watcher::SyncState;
 use alloc::vec::Vec;
 use consensus::Instant;
 
-impl Watches {
+impl WatchDispatcher {
     /// A client asks how far all watchers of its stream have come. Answered only if all are synced and there is room; else it may
     /// ask again, as with etcd (watchableStore's progressAll). A stream without watchers is not answered either.
     pub fn request_progress(&mut self, id: StreamId) {

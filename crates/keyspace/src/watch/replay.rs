@@ -4,12 +4,12 @@
 //! page serves the watchers of all streams whose cursors lie in it. So a stream with ten thousand watchers that are behind gets no
 //! more of the disk than one with one, and ten thousand that are behind together cost one reading.
 
-use super::Watches;
+use super::WatchDispatcher;
 use super::page::{Page, PageRequest};
 use super::response::{WatchPayload, WatchResponse};
 use super::stream::StreamId;
 use super::watcher::SyncState;
-use crate::{Keyspace, Values};
+use crate::{Keyspace, ValueStore};
 use alloc::vec::Vec;
 
 /// So many pages that are at hand are gone through in one turn of the machine.
@@ -18,10 +18,10 @@ const PAGES_PER_TURN: usize = 4;
 /// to and fro.
 const REPLAYING_PER_STREAM: usize = 256;
 
-impl Watches {
+impl WatchDispatcher {
     /// Goes on with the past, a few pages, as far as they are in memory. Returns the page that has to be read, if it comes to one:
-    /// it is to be handed to [`Watches::supply`], and until then nothing else is asked for.
-    pub fn replay<V: Values>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
+    /// it is to be handed to [`WatchDispatcher::supply`], and until then nothing else is asked for.
+    pub fn replay<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
         for _ in 0..PAGES_PER_TURN {
             let want = self.next_want(machine)?;
             match machine.values.page(want) {
@@ -36,7 +36,7 @@ impl Watches {
     }
 
     /// Takes the page that was asked for.
-    pub fn supply<V: Values>(&mut self, machine: &Keyspace<V>, page: Page) {
+    pub fn supply<V: ValueStore>(&mut self, machine: &Keyspace<V>, page: Page) {
         assert!(self.asked.take().is_some_and(|want| want.from == page.from && page.through <= want.upto), "as was asked for");
         self.serve(machine, page);
     }
@@ -47,7 +47,7 @@ impl Watches {
     }
 
     /// Chooses the next page to read, and the watchers that it is for.
-    fn next_want<V: Values>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
+    fn next_want<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> Option<PageRequest> {
         if self.asked.is_some() {
             return None;
         }
@@ -82,7 +82,7 @@ impl Watches {
     }
 
     /// Cancels those of a stream's watchers whose next revision was compacted away.
-    fn cancel_compacted<V: Values>(&mut self, machine: &Keyspace<V>, id: StreamId) {
+    fn cancel_compacted<V: ValueStore>(&mut self, machine: &Keyspace<V>, id: StreamId) {
         while let Some(stream) = self.streams.get(&id)
             && let Some(&(cursor, slot)) = stream.replaying.first()
             && cursor < machine.compacted
@@ -92,7 +92,7 @@ impl Watches {
     }
 
     /// Tells those whose cursors lie in a page what it holds, and lets those catch up who are at the head then.
-    fn serve<V: Values>(&mut self, machine: &Keyspace<V>, page: Page) {
+    fn serve<V: ValueStore>(&mut self, machine: &Keyspace<V>, page: Page) {
         let within = self.cursors.range((page.from, 0)..=(page.through, u32::MAX));
         let mut served: Vec<u32> = within.map(|&(_, slot)| slot).collect();
         served.retain(|&slot| {

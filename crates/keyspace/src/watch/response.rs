@@ -1,6 +1,6 @@
 //! Watch requests and responses.
 
-use crate::{AuthError, Change, KeyValue, Revision};
+use crate::{AuthError, KeyChange, KeyValue, Revision};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -112,7 +112,7 @@ pub struct WatchEvent {
     /// When.
     pub revision: Revision,
     /// What.
-    pub change: Change,
+    pub change: KeyChange,
     /// The previous key-value, if it can still be read. It is looked up only if a watcher wants it.
     pub prev_kv: Option<KeyValue>,
 }
@@ -125,8 +125,8 @@ impl WatchEvent {
     pub fn weight(&self, prev_kv: bool) -> usize {
         let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
         let now = match &self.change {
-            Change::Put(kv) => bytes(kv),
-            Change::Delete { key } => key.len(),
+            KeyChange::Put(kv) => bytes(kv),
+            KeyChange::Delete { key } => key.len(),
         };
         let before = if prev_kv { self.prev_kv.as_ref().map_or(0, bytes) } else { 0 };
         OVERHEAD + now + before

@@ -3,10 +3,10 @@
 //! A stretch of the history is gone through once. Each change is looked up in an index and lies, shared, with everyone whom it
 //! concerns; between two revisions what lies there is made into responses, for streams that have room.
 
-use super::Watches;
+use super::WatchDispatcher;
 use super::response::{WatchEvent, WatchPayload, WatchResponse};
 use super::watcher::SyncState;
-use crate::{Change, KeyValue, Keyspace, Revision, Values};
+use crate::{KeyChange, KeyValue, Keyspace, Revision, ValueStore};
 use alloc::sync::Arc;
 use alloc::vec::{IntoIter, Vec};
 use bytes::Bytes;
@@ -20,14 +20,14 @@ const BEFORE_MAX: usize = 1 << 20;
 /// About how many bytes a response holds at most, if one revision is not more.
 const RESPONSE_BYTES: usize = 256 << 10;
 
-impl Watches {
+impl WatchDispatcher {
     /// Tells the watchers of this pace what happened: `changes` are all there were up to and including revision `through`. A watcher
     /// whose stream has no room is left behind, with its cursor at the first revision that it was not told.
-    pub(super) fn tell<V: Values>(
+    pub(super) fn tell<V: ValueStore>(
         &mut self,
         machine: &Keyspace<V>,
         pace: SyncState,
-        changes: Vec<(Revision, Change)>,
+        changes: Vec<(Revision, KeyChange)>,
         through: i64,
     ) {
         let mut concerned = Vec::new();
@@ -52,7 +52,7 @@ impl Watches {
             }
             gathered += concerned.len();
             let prev_kv = match &change {
-                Change::Put(kv) if kv.create_revision == kv.mod_revision => None,
+                KeyChange::Put(kv) if kv.create_revision == kv.mod_revision => None,
                 _ if concerned.iter().any(|&slot| watchers[slot].prev_kv) => machine.before(change.key(), at.main),
                 _ => None,
             };
@@ -116,7 +116,7 @@ fn piece(rest: &mut Peekable<IntoIter<Arc<WatchEvent>>>, prev_kv: bool, most: us
     piece
 }
 
-impl<V: Values> Keyspace<V> {
+impl<V: ValueStore> Keyspace<V> {
     /// A key as it was before revision `main`, if that can still be read: what etcd's sendLoop looks up for `prev_kv`.
     fn before(&self, key: &Bytes, main: i64) -> Option<KeyValue> {
         if main - 1 < self.compacted {

@@ -3,7 +3,7 @@
 use super::interest::WatchTarget;
 use super::response::{CreateWatchRequest, WatchEvent};
 use super::stream::StreamId;
-use crate::Change;
+use crate::KeyChange;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops;
@@ -70,22 +70,22 @@ impl Watcher {
     }
 
     /// Whether its filters let a change through.
-    pub(super) fn lets_through(&self, change: &Change) -> bool {
+    pub(super) fn lets_through(&self, change: &KeyChange) -> bool {
         match change {
-            Change::Put(_) => !self.no_put,
-            Change::Delete { .. } => !self.no_delete,
+            KeyChange::Put(_) => !self.no_put,
+            KeyChange::Delete { .. } => !self.no_delete,
         }
     }
 }
 
 /// All watchers, each in a slot of its own.
 #[derive(Debug, Default)]
-pub(super) struct Watchers {
+pub(super) struct WatcherSlots {
     slots: Vec<Option<Watcher>>,
     free: Vec<u32>,
 }
 
-impl Watchers {
+impl WatcherSlots {
     pub(super) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
@@ -110,7 +110,7 @@ impl Watchers {
     }
 }
 
-impl ops::Index<u32> for Watchers {
+impl ops::Index<u32> for WatcherSlots {
     type Output = Watcher;
 
     fn index(&self, slot: u32) -> &Watcher {
@@ -118,7 +118,7 @@ impl ops::Index<u32> for Watchers {
     }
 }
 
-impl ops::IndexMut<u32> for Watchers {
+impl ops::IndexMut<u32> for WatcherSlots {
     fn index_mut(&mut self, slot: u32) -> &mut Watcher {
         self.slots[slot as usize].as_mut().expect("a slot that is referred to is taken")
     }

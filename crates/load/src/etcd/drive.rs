@@ -1,6 +1,6 @@
 //! Runs many clients, each with one request in flight.
 
-use crate::{PROGRESS_EVERY, Progress, RequestStats};
+use crate::{PROGRESS_EVERY, ProgressCallback, RequestStats};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Instant;
@@ -13,7 +13,7 @@ pub trait LoadClient: 'static {
 }
 
 /// Makes `total` requests, each by whichever client is free.
-pub async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: Progress) -> Result<RequestStats, String> {
+pub async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: ProgressCallback) -> Result<RequestStats, String> {
     let next = Rc::new(Cell::new(0));
     let counts = Rc::new(RefCell::new(RequestStats::default()));
     let mut running = Vec::new();
@@ -35,7 +35,7 @@ async fn go_on<A: LoadClient>(
     next: Rc<Cell<u64>>,
     total: u64,
     counts: Rc<RefCell<RequestStats>>,
-    progress: Progress,
+    progress: ProgressCallback,
 ) {
     loop {
         let number = next.get();

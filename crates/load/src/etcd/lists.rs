@@ -17,14 +17,14 @@ use tonic::codegen::http::Request;
 const WINDOW: u32 = 16 << 20;
 
 /// A handle to the running list clients.
-pub struct ListClients {
+pub struct BackgroundListLoad {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Result<u64, String>>,
 }
 
-impl ListClients {
+impl BackgroundListLoad {
     /// One client for each of these members.
-    pub fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> ListClients {
+    pub fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> BackgroundListLoad {
         let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
@@ -33,7 +33,7 @@ impl ListClients {
             let clients = members.iter().map(|(url, tls)| list(url, tls.as_ref(), &message, &stopped));
             runtime.block_on(futures_util::future::join_all(clients)).into_iter().sum()
         });
-        ListClients { stop, thread }
+        BackgroundListLoad { stop, thread }
     }
 
     /// Ends them at once. Returns how many bytes they have received.

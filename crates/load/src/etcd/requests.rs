@@ -2,7 +2,7 @@
 
 use super::keys::{self, key};
 use super::{Connection, LoadClient, drive};
-use crate::{LoadFuture, Progress, RequestStats};
+use crate::{LoadFuture, ProgressCallback, RequestStats};
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -23,7 +23,7 @@ pub enum Kind {
 }
 
 /// A load of requests of one kind.
-pub struct Requests {
+pub struct RequestWorkload {
     /// Which.
     pub kind: Kind,
     /// So many clients, each with one request under way.
@@ -38,9 +38,9 @@ pub struct Requests {
     pub value: Bytes,
 }
 
-impl Requests {
+impl RequestWorkload {
     /// Runs it, with the clients spread over these connections.
-    pub fn run(&self, connections: &[Connection], progress: Progress) -> LoadFuture<'static, RequestStats> {
+    pub fn run(&self, connections: &[Connection], progress: ProgressCallback) -> LoadFuture<'static, RequestStats> {
         let clients = (0..self.clients as usize).map(|index| RequestClient {
             kind: self.kind,
             client: keys::client(&connections[index % connections.len()]),

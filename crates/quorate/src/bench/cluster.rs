@@ -17,23 +17,23 @@ const GO_ETCD: &str = "etcd-3.5.16/etcd";
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
 /// The running members of a benchmark cluster.
-pub(super) struct Cluster {
+pub(super) struct LocalEtcdCluster {
     members: Vec<Member>,
     /// How clients reach them.
-    reached: Vec<client::MemberEndpoint>,
+    reached: Vec<client::MemberUrlAndTls>,
     folder: PathBuf,
 }
 
-impl Cluster {
+impl LocalEtcdCluster {
     /// Starts `count` members with these flags besides those that each needs, and waits until they agree on a leader. With `tls`, everything is
     /// encrypted, and everybody shows a certificate.
     pub(super) async fn start(
-        program: Program,
+        program: EtcdServerProgram,
         count: u16,
         dir: Option<&Path>,
         tls: bool,
         more: &[String],
-    ) -> Result<Cluster, String> {
+    ) -> Result<LocalEtcdCluster, String> {
         let root = dir.map_or_else(std::env::temp_dir, Path::to_owned);
         let folder = root.join(format!("quorate-bench-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
@@ -62,8 +62,9 @@ impl Cluster {
         });
         let members: Vec<Member> = members.collect();
         let urls = members.iter().map(|member| member.client.clone()).collect();
-        let reached = client::MemberEndpoint::all(urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
-        let mut cluster = Cluster { members, reached, folder: folder.clone() };
+        let reached =
+            client::MemberUrlAndTls::all(urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
+        let mut cluster = LocalEtcdCluster { members, reached, folder: folder.clone() };
         for index in 0..count {
             cluster.spawn(index)?;
         }
@@ -72,7 +73,7 @@ impl Cluster {
     }
 
     /// The members, as clients reach them.
-    pub(super) fn reached(&self) -> Vec<client::MemberEndpoint> {
+    pub(super) fn reached(&self) -> Vec<client::MemberUrlAndTls> {
         self.reached.clone()
     }
 
@@ -129,7 +130,7 @@ impl Cluster {
     }
 }
 
-async fn status(member: &client::MemberEndpoint) -> Option<StatusResponse> {
+async fn status(member: &client::MemberUrlAndTls) -> Option<StatusResponse> {
     let patience = Duration::from_millis(500);
     status_of(&reach(member, patience).await.ok()?, patience).await.ok()
 }
@@ -147,21 +148,21 @@ fn agreed(statuses: &[Option<StatusResponse>]) -> Option<usize> {
 
 /// The program to start, and the arguments that come before its flags.
 #[derive(Clone, Debug)]
-pub(super) struct Program {
+pub(super) struct EtcdServerProgram {
     path: PathBuf,
     first: &'static [&'static str],
 }
 
-impl Program {
+impl EtcdServerProgram {
     /// This binary, or another of Quorate's.
-    pub(super) fn quorate(binary: Option<&Path>) -> Program {
-        Program { path: binary.map_or_else(this_program, Path::to_owned), first: &["etcd"] }
+    pub(super) fn quorate(binary: Option<&Path>) -> EtcdServerProgram {
+        EtcdServerProgram { path: binary.map_or_else(this_program, Path::to_owned), first: &["etcd"] }
     }
 
     /// The Go etcd that was fetched, or another.
-    pub(super) fn go(binary: Option<&Path>) -> Result<Program, String> {
+    pub(super) fn go(binary: Option<&Path>) -> Result<EtcdServerProgram, String> {
         let path = binary.map(Path::to_owned).or_else(|| peer(GO_ETCD).filter(|path| path.is_file()));
         let path = path.ok_or("no Go etcd was found; fetch one with `cargo xtask peers`, or name one with --binary")?;
-        Ok(Program { path, first: &[] })
+        Ok(EtcdServerProgram { path, first: &[] })
     }
 }

@@ -12,26 +12,28 @@ mod streams;
 mod unread;
 mod watch;
 
-use crate::cli::etcd::{Consistency, Load};
+use crate::cli::etcd::{Consistency, WorkloadCommand};
 use load::etcd::Kind;
 
-pub(super) async fn measure(load: &Load) -> Result<String, String> {
+pub(super) async fn measure(load: &WorkloadCommand) -> Result<String, String> {
     // Clients are tasks that share their counts without locks.
     let tasks = tokio::task::LocalSet::new();
     let measured = async {
         match load {
-            Load::Put(options) => requests::measure(Kind::Put, options).await,
-            Load::Range { requests, consistency: Consistency::Linearizable } => requests::measure(Kind::Range, requests).await,
-            Load::Range { requests, .. } => requests::measure(Kind::SerializableRange, requests).await,
-            Load::Txn(options) => requests::measure(Kind::Txn, options).await,
-            Load::Watch(options) if options.never_read => unread::measure(options).await,
-            Load::Watch(options) => watch::measure(options).await,
-            Load::Lists(options) => lists::measure(options).await,
-            Load::Lease(options) => lease::measure(options).await,
-            Load::Kubernetes(options) => kubernetes::measure(options).await,
-            Load::Idle(options) => idle::measure(options).await,
-            Load::Memory(options) => fill::measure(options).await,
-            Load::Startup(options) => startup::measure(options).await,
+            WorkloadCommand::Put(options) => requests::measure(Kind::Put, options).await,
+            WorkloadCommand::Range { requests, consistency: Consistency::Linearizable } => {
+                requests::measure(Kind::Range, requests).await
+            }
+            WorkloadCommand::Range { requests, .. } => requests::measure(Kind::SerializableRange, requests).await,
+            WorkloadCommand::Txn(options) => requests::measure(Kind::Txn, options).await,
+            WorkloadCommand::Watch(options) if options.never_read => unread::measure(options).await,
+            WorkloadCommand::Watch(options) => watch::measure(options).await,
+            WorkloadCommand::Lists(options) => lists::measure(options).await,
+            WorkloadCommand::Lease(options) => lease::measure(options).await,
+            WorkloadCommand::Kubernetes(options) => kubernetes::measure(options).await,
+            WorkloadCommand::Idle(options) => idle::measure(options).await,
+            WorkloadCommand::Memory(options) => fill::measure(options).await,
+            WorkloadCommand::Startup(options) => startup::measure(options).await,
         }
     };
     tasks.run_until(measured).await

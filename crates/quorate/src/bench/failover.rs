@@ -8,8 +8,8 @@
 //!   the longest wait is that of the write, sent around or after the kill, that waited longest for any answer
 //! ```
 
-use super::figures::{FailoverResults, FailoverRound, TimeoutSettings};
-use super::target::ClusterUnderTest;
+use super::figures::{FailoverResults, FailoverRound, FailureDetectionTimeouts};
+use super::target::FailoverTestCluster;
 use crate::cli::{self, FailoverServerKind};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ pub(super) struct WriteOutcome {
 }
 
 pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResults, String> {
-    let mut cluster = ClusterUnderTest::start(options).await?;
+    let mut cluster = FailoverTestCluster::start(options).await?;
     let measured = rounds(options, &mut cluster).await;
     cluster.end().await;
     Ok(FailoverResults {
@@ -53,19 +53,19 @@ pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResul
         hang: options.hang,
         members: options.members,
         timing: match options.peer {
-            FailoverServerKind::Quorate | FailoverServerKind::Etcd => TimeoutSettings::Etcd {
+            FailoverServerKind::Quorate | FailoverServerKind::Etcd => FailureDetectionTimeouts::Etcd {
                 heartbeat_interval: options.heartbeat_interval,
                 election_timeout: options.election_timeout,
             },
             FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => {
-                TimeoutSettings::ZooKeeper { tick_time: options.tick_time, sync_limit: options.sync_limit }
+                FailureDetectionTimeouts::ZooKeeper { tick_time: options.tick_time, sync_limit: options.sync_limit }
             }
         },
         rounds: measured?,
     })
 }
 
-async fn rounds(options: &cli::FailoverArgs, cluster: &mut ClusterUnderTest) -> Result<Vec<FailoverRound>, String> {
+async fn rounds(options: &cli::FailoverArgs, cluster: &mut FailoverTestCluster) -> Result<Vec<FailoverRound>, String> {
     let mut rounds = Vec::new();
     for number in 1..=options.kills {
         tokio::time::sleep(PEACE).await;
@@ -83,7 +83,7 @@ async fn rounds(options: &cli::FailoverArgs, cluster: &mut ClusterUnderTest) -> 
     Ok(rounds)
 }
 
-async fn round(cluster: &ClusterUnderTest, leader: usize, hang: bool) -> Result<FailoverRound, String> {
+async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Result<FailoverRound, String> {
     let (fates, mut told) = mpsc::unbounded_channel();
     let load = cluster.write_to_survivors(leader, &fates).await?;
     drop(fates);

@@ -23,24 +23,26 @@ pub(super) struct FailoverResults {
     pub(super) peer: &'static str,
     pub(super) hang: bool,
     pub(super) members: u16,
-    pub(super) timing: TimeoutSettings,
+    pub(super) timing: FailureDetectionTimeouts,
     pub(super) rounds: Vec<FailoverRound>,
 }
 
 /// The settings, in milliseconds or ticks, that decide how soon a silent leader is detected.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum TimeoutSettings {
+pub(super) enum FailureDetectionTimeouts {
     Etcd { heartbeat_interval: u64, election_timeout: u64 },
     ZooKeeper { tick_time: u64, sync_limit: u64 },
 }
 
-impl fmt::Display for TimeoutSettings {
+impl fmt::Display for FailureDetectionTimeouts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TimeoutSettings::Etcd { heartbeat_interval, election_timeout } => {
+            FailureDetectionTimeouts::Etcd { heartbeat_interval, election_timeout } => {
                 write!(f, "heartbeat {heartbeat_interval} ms, election timeout {election_timeout} ms")
             }
-            TimeoutSettings::ZooKeeper { tick_time, sync_limit } => write!(f, "tickTime {tick_time} ms, syncLimit {sync_limit}"),
+            FailureDetectionTimeouts::ZooKeeper { tick_time, sync_limit } => {
+                write!(f, "tickTime {tick_time} ms, syncLimit {sync_limit}")
+            }
         }
     }
 }
@@ -94,10 +96,12 @@ impl FailoverResults {
             }
         };
         let timing = match self.timing {
-            TimeoutSettings::Etcd { heartbeat_interval, election_timeout } => {
+            FailureDetectionTimeouts::Etcd { heartbeat_interval, election_timeout } => {
                 json!({"heartbeat_interval_ms": heartbeat_interval, "election_timeout_ms": election_timeout})
             }
-            TimeoutSettings::ZooKeeper { tick_time, sync_limit } => json!({"tick_time_ms": tick_time, "sync_limit": sync_limit}),
+            FailureDetectionTimeouts::ZooKeeper { tick_time, sync_limit } => {
+                json!({"tick_time_ms": tick_time, "sync_limit": sync_limit})
+            }
         };
         let object = json!({
             "peer": self.peer,
@@ -162,7 +166,7 @@ mod tests {
             peer: "quorate",
             hang: false,
             members: 3,
-            timing: TimeoutSettings::Etcd { heartbeat_interval: 100, election_timeout: 1000 },
+            timing: FailureDetectionTimeouts::Etcd { heartbeat_interval: 100, election_timeout: 1000 },
             rounds: vec![round(40, 90), round(20, 70), round(30, 80)],
         };
         let text = measured.text();

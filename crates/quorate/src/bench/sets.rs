@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
-use znodes::{Acl, CreateMode, Id, Op, Permissions};
+use znodes::{Acl, CreateMode, Id, Permissions, WriteOp};
 use zookeeper::client::RequestWithHeader;
 use zookeeper::opcode;
 
@@ -59,7 +59,7 @@ impl Writer {
                     out.clear();
                     let data = Some(Bytes::from(n.to_string()));
                     // Below are the numbers of the client's own first requests.
-                    RequestWithHeader::write(n.saturating_add(1000), Op::SetData { path: path(&self.session), data, version: -1 }).encode(&mut out);
+                    RequestWithHeader::write(n.saturating_add(1000), WriteOp::SetData { path: path(&self.session), data, version: -1 }).encode(&mut out);
                     self.under_way.push_back(Instant::now());
                     connection.send(&out).await.err()
                 }
@@ -99,8 +99,14 @@ fn path(session: &Session) -> String {
     format!("/failover-{:x}", session.id)
 }
 
-fn create(path: String) -> Op {
+fn create(path: String) -> WriteOp {
     let anyone = Id { scheme: "world".to_owned(), id: "anyone".to_owned() };
     let acl = vec![Acl { permissions: Permissions::ALL, id: anyone }];
-    Op::Create { path, data: Some(Bytes::new()), acl, mode: CreateMode::Persistent { sequential: false }, op: opcode::CREATE }
+    WriteOp::Create {
+        path,
+        data: Some(Bytes::new()),
+        acl,
+        mode: CreateMode::Persistent { sequential: false },
+        op: opcode::CREATE,
+    }
 }

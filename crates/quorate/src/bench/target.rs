@@ -1,70 +1,72 @@
 //! The etcd cluster or ZooKeeper ensemble whose leader is killed, and how to write to it.
 
-use super::cluster::{Cluster, Program};
+use super::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use super::failover::WriteOutcome;
 use super::zookeeper::Ensemble;
 use super::{puts, sets};
-use crate::cli::{self, FailoverServerKind, ZooKeeperServer};
+use crate::cli::{self, FailoverServerKind, ZooKeeperServerKind};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// The processes of the cluster under test.
-pub(super) enum ClusterUnderTest {
-    Etcd(Cluster),
+pub(super) enum FailoverTestCluster {
+    Etcd(LocalEtcdCluster),
     ZooKeeper(Ensemble),
 }
 
-impl ClusterUnderTest {
+impl FailoverTestCluster {
     /// Starts the cluster that the options describe, and waits until it has a leader.
-    pub(super) async fn start(options: &cli::FailoverArgs) -> Result<ClusterUnderTest, String> {
+    pub(super) async fn start(options: &cli::FailoverArgs) -> Result<FailoverTestCluster, String> {
         let binary = options.binary.as_deref();
         let whose = match options.peer {
-            FailoverServerKind::Quorate => return ClusterUnderTest::etcd(Program::quorate(binary), options).await,
-            FailoverServerKind::Etcd => return ClusterUnderTest::etcd(Program::go(binary)?, options).await,
-            FailoverServerKind::QuorateZookeeper => ZooKeeperServer::Quorate,
-            FailoverServerKind::Zookeeper => ZooKeeperServer::Java,
+            FailoverServerKind::Quorate => return FailoverTestCluster::etcd(EtcdServerProgram::quorate(binary), options).await,
+            FailoverServerKind::Etcd => return FailoverTestCluster::etcd(EtcdServerProgram::go(binary)?, options).await,
+            FailoverServerKind::QuorateZookeeper => ZooKeeperServerKind::Quorate,
+            FailoverServerKind::Zookeeper => ZooKeeperServerKind::Java,
         };
         let dir = options.dir.as_deref();
         Ensemble::start(whose, binary, options.members, dir, options.tick_time, options.sync_limit, false)
             .await
-            .map(ClusterUnderTest::ZooKeeper)
+            .map(FailoverTestCluster::ZooKeeper)
     }
 
-    async fn etcd(program: Program, options: &cli::FailoverArgs) -> Result<ClusterUnderTest, String> {
+    async fn etcd(program: EtcdServerProgram, options: &cli::FailoverArgs) -> Result<FailoverTestCluster, String> {
         let timing = [
             format!("--heartbeat-interval={}", options.heartbeat_interval),
             format!("--election-timeout={}", options.election_timeout),
         ];
-        Cluster::start(program, options.members, options.dir.as_deref(), false, &timing).await.map(ClusterUnderTest::Etcd)
+        LocalEtcdCluster::start(program, options.members, options.dir.as_deref(), false, &timing)
+            .await
+            .map(FailoverTestCluster::Etcd)
     }
 
     /// Waits until all members are well; returns the index of the one that leads.
     pub(super) async fn healthy(&self) -> Result<usize, String> {
         match self {
-            ClusterUnderTest::Etcd(cluster) => cluster.healthy().await,
-            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.healthy().await,
+            FailoverTestCluster::Etcd(cluster) => cluster.healthy().await,
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.healthy().await,
         }
     }
 
     pub(super) fn signal(&self, index: usize, signal: Signal) {
         match self {
-            ClusterUnderTest::Etcd(cluster) => cluster.signal(index, signal),
-            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.signal(index, signal),
+            FailoverTestCluster::Etcd(cluster) => cluster.signal(index, signal),
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.signal(index, signal),
         }
     }
 
     pub(super) async fn reap(&mut self, index: usize) {
         match self {
-            ClusterUnderTest::Etcd(cluster) => cluster.reap(index).await,
-            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.reap(index).await,
+            FailoverTestCluster::Etcd(cluster) => cluster.reap(index).await,
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.reap(index).await,
         }
     }
 
     pub(super) fn spawn(&mut self, index: usize) -> Result<(), String> {
         match self {
-            ClusterUnderTest::Etcd(cluster) => cluster.spawn(index),
-            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.spawn(index),
+            FailoverTestCluster::Etcd(cluster) => cluster.spawn(index),
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.spawn(index),
         }
     }
 
@@ -76,12 +78,12 @@ impl ClusterUnderTest {
     ) -> Result<Vec<JoinHandle<()>>, String> {
         let mut writing = Vec::new();
         match self {
-            ClusterUnderTest::Etcd(cluster) => {
+            FailoverTestCluster::Etcd(cluster) => {
                 for (index, url) in cluster.survivors(leader).into_iter().enumerate() {
                     writing.push(tokio::spawn(puts::send(index, puts::connect(&url).await?, fates.clone())));
                 }
             }
-            ClusterUnderTest::ZooKeeper(ensemble) => {
+            FailoverTestCluster::ZooKeeper(ensemble) => {
                 let servers = ensemble.servers().into_iter().enumerate().filter(|(index, _)| *index != leader);
                 for (_, server) in servers {
                     let writer = sets::Writer::connect(&server).await?;
@@ -94,8 +96,8 @@ impl ClusterUnderTest {
 
     pub(super) async fn end(self) {
         match self {
-            ClusterUnderTest::Etcd(cluster) => cluster.end().await,
-            ClusterUnderTest::ZooKeeper(ensemble) => ensemble.end().await,
+            FailoverTestCluster::Etcd(cluster) => cluster.end().await,
+            FailoverTestCluster::ZooKeeper(ensemble) => ensemble.end().await,
         }
     }
 }

@@ -9,7 +9,7 @@ pub(crate) use ensemble::Ensemble;
 use super::measured::UsageMeter;
 use super::progress;
 use super::usage::processes;
-use crate::cli::ZooKeeperBench;
+use crate::cli::ZooKeeperBenchArgs;
 use crate::zk::ZkTlsArgs;
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ use bytes::Bytes;
 const TICK: u64 = 2000;
 const SYNC_LIMIT: u64 = 5;
 
-pub(super) async fn measure(options: &ZooKeeperBench) -> Result<String, String> {
+pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, String> {
     if !options.servers.is_empty() {
         return with(options, &options.servers, &ZkTlsArgs::default()).await;
     }
@@ -29,7 +29,7 @@ pub(super) async fn measure(options: &ZooKeeperBench) -> Result<String, String> 
     measured
 }
 
-async fn with(options: &ZooKeeperBench, servers: &[String], encryption: &ZkTlsArgs) -> Result<String, String> {
+async fn with(options: &ZooKeeperBenchArgs, servers: &[String], encryption: &ZkTlsArgs) -> Result<String, String> {
     let value = Bytes::from(vec![b'x'; options.value_size]);
     let mut clients = clients::connect(servers, encryption, options.connections).await?;
     clients::prepare(&mut clients, &value).await?;

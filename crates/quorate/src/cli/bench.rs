@@ -10,11 +10,11 @@ pub(crate) enum BenchCommand {
     /// How long the cluster takes no writes when its leader dies
     Failover(FailoverArgs),
     /// How much ZooKeeper servers can do, and what it costs them
-    Zookeeper(ZooKeeperBench),
+    Zookeeper(ZooKeeperBenchArgs),
     /// How much etcd members can do, and what it costs them
     Etcd {
         #[command(subcommand)]
-        load: etcd::Load,
+        load: etcd::WorkloadCommand,
     },
 }
 
@@ -33,7 +33,7 @@ pub(crate) enum ZooKeeperWorkload {
 
 /// Whose servers are started to be measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum ZooKeeperServer {
+pub(crate) enum ZooKeeperServerKind {
     /// This binary's
     #[value(alias = "quorate-zookeeper")]
     Quorate,
@@ -43,7 +43,7 @@ pub(crate) enum ZooKeeperServer {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ZooKeeperBench {
+pub(crate) struct ZooKeeperBenchArgs {
     /// What to do
     pub(crate) load: ZooKeeperWorkload,
     /// Servers that run already, apart by commas [default: three are started for it]
@@ -51,7 +51,7 @@ pub(crate) struct ZooKeeperBench {
     pub(crate) servers: Vec<String>,
     /// Whose servers to start
     #[arg(long, default_value = "quorate")]
-    pub(crate) peer: ZooKeeperServer,
+    pub(crate) peer: ZooKeeperServerKind,
     /// The path of another Quorate binary, whose servers are started
     #[arg(long, conflicts_with_all = ["servers", "peer"])]
     pub(crate) binary: Option<PathBuf>,

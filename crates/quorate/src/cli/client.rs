@@ -195,7 +195,7 @@ pub(crate) enum LeaseCommand {
     #[command(after_help = "Example: quorate lease revoke 694d9f2a81c0b313")]
     Revoke {
         #[command(flatten)]
-        lease: LeaseId,
+        lease: LeaseIdArg,
         #[command(flatten)]
         client: ClientArgs,
     },
@@ -203,7 +203,7 @@ pub(crate) enum LeaseCommand {
     #[command(after_help = "Example: quorate lease keep-alive 694d9f2a81c0b313")]
     KeepAlive {
         #[command(flatten)]
-        lease: LeaseId,
+        lease: LeaseIdArg,
         /// Once only
         #[arg(long)]
         once: bool,
@@ -214,7 +214,7 @@ pub(crate) enum LeaseCommand {
     #[command(alias = "timetolive", after_help = "Example: quorate lease ttl 694d9f2a81c0b313 --keys")]
     Ttl {
         #[command(flatten)]
-        lease: LeaseId,
+        lease: LeaseIdArg,
         /// And which keys go with it
         #[arg(long)]
         keys: bool,
@@ -227,7 +227,7 @@ pub(crate) enum LeaseCommand {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct LeaseId {
+pub(crate) struct LeaseIdArg {
     /// The lease, in hexadecimal
     #[arg(value_name = "ID", value_parser = lease_id)]
     pub(crate) id: i64,

@@ -57,7 +57,7 @@ pub(crate) enum UserCommand {
         #[arg(long)]
         no_password: bool,
         #[command(flatten)]
-        asking: PasswordSource,
+        asking: PasswordPromptArgs,
         #[command(flatten)]
         client: ClientArgs,
     },
@@ -85,7 +85,7 @@ pub(crate) enum UserCommand {
         /// His name
         name: String,
         #[command(flatten)]
-        asking: PasswordSource,
+        asking: PasswordPromptArgs,
         #[command(flatten)]
         client: ClientArgs,
     },
@@ -112,7 +112,7 @@ pub(crate) enum UserCommand {
 
 /// Where a new password comes from.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct PasswordSource {
+pub(crate) struct PasswordPromptArgs {
     /// false: read the password from standard input, without a question
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = clap::ArgAction::Set)]
     pub(crate) interactive: bool,

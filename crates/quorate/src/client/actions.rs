@@ -1,7 +1,7 @@
 //! The client's commands.
 
 use super::keys::{range_end, start};
-use super::login::Endpoints;
+use super::login::EndpointsWithCredentials;
 use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask, reach, status_at};
 use super::{auth, endpoints, lease, members, show, snapshot, txn, watch};
 use crate::cli::{self, OutputForm};
@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// The command to run, with its arguments.
-pub(crate) enum Action {
+pub(crate) enum EtcdClientCommand {
     Get(cli::GetArgs),
     Put(cli::PutArgs),
     Del(cli::DelArgs),
@@ -45,21 +45,21 @@ impl CommandOutput {
     }
 }
 
-pub(super) async fn perform(action: Action) -> Result<CommandOutput, ClientError> {
+pub(super) async fn perform(action: EtcdClientCommand) -> Result<CommandOutput, ClientError> {
     match action {
-        Action::Get(options) => get(options).await,
-        Action::Put(options) => put(options).await,
-        Action::Del(options) => del(options).await,
-        Action::Watch(options) => watch::watch(&options).await,
-        Action::Lease(action) => lease::perform(action).await,
-        Action::Compact(options) => compact(&options).await,
-        Action::Txn(options) => txn::txn(&options).await,
-        Action::Save(options) => snapshot::save(&options).await,
-        Action::Status(options) => status(&options).await,
-        Action::Member(action) => members::perform(action).await,
-        Action::Auth(action) => auth::auth(action).await,
-        Action::User(action) => auth::user(action).await,
-        Action::Role(action) => auth::role(action).await,
+        EtcdClientCommand::Get(options) => get(options).await,
+        EtcdClientCommand::Put(options) => put(options).await,
+        EtcdClientCommand::Del(options) => del(options).await,
+        EtcdClientCommand::Watch(options) => watch::watch(&options).await,
+        EtcdClientCommand::Lease(action) => lease::perform(action).await,
+        EtcdClientCommand::Compact(options) => compact(&options).await,
+        EtcdClientCommand::Txn(options) => txn::txn(&options).await,
+        EtcdClientCommand::Save(options) => snapshot::save(&options).await,
+        EtcdClientCommand::Status(options) => status(&options).await,
+        EtcdClientCommand::Member(action) => members::perform(action).await,
+        EtcdClientCommand::Auth(action) => auth::auth(action).await,
+        EtcdClientCommand::User(action) => auth::user(action).await,
+        EtcdClientCommand::Role(action) => auth::role(action).await,
     }
 }
 
@@ -162,8 +162,11 @@ async fn status(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError>
     Ok(CommandOutput { text, note, code: if down > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS } })
 }
 
-pub(super) fn urls(options: &cli::ClientArgs) -> Result<Endpoints, ClientError> {
-    Endpoints::new(endpoints::choose(&options.endpoints, &options.tls).map_err(ClientError::Usage)?, &options.login)
+pub(super) fn urls(options: &cli::ClientArgs) -> Result<EndpointsWithCredentials, ClientError> {
+    EndpointsWithCredentials::new(
+        endpoints::choose(&options.endpoints, &options.tls).map_err(ClientError::Usage)?,
+        &options.login,
+    )
 }
 
 pub(super) fn form(options: &cli::ClientArgs, default: OutputForm) -> OutputForm {

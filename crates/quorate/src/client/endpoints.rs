@@ -3,7 +3,7 @@
 //! A running `quorate dev` leaves a note of its members in the folder for this user's running programs, so that
 //! `quorate get` needs no `--endpoints` beside it.
 
-use super::member::MemberEndpoint;
+use super::member::MemberUrlAndTls;
 use crate::cli::TlsArgs;
 use serde::{Deserialize, Serialize};
 use std::env;
@@ -25,7 +25,7 @@ pub(crate) enum Product {
 
 /// The note that a running `quorate dev` leaves for clients on the same machine.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct DevState {
+pub(crate) struct DevEndpointsFile {
     /// The supervisor's process; the note is void once that is gone.
     pub(crate) pid: u32,
     /// The members' addresses for clients: URLs, or `host:port` for ZooKeeper.
@@ -51,18 +51,18 @@ impl From<DevTlsFiles> for TlsArgs {
 }
 
 /// The members to ask, in order: those given, else a running dev's, else etcd's default.
-pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberEndpoint>, String> {
+pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberUrlAndTls>, String> {
     let given: Vec<&String> = given.iter().filter(|endpoint| !endpoint.is_empty()).collect();
     if !given.is_empty() {
         let urls: Result<_, String> = given.into_iter().map(|endpoint| url(endpoint, tls)).collect();
-        return MemberEndpoint::all(urls?, tls);
+        return MemberUrlAndTls::all(urls?, tls);
     }
     match read_dev(&note_path(Product::Etcd)) {
-        Some(DevState { endpoints, tls: Some(files), .. }) if *tls == TlsArgs::default() => {
-            MemberEndpoint::all(endpoints, &files.into())
+        Some(DevEndpointsFile { endpoints, tls: Some(files), .. }) if *tls == TlsArgs::default() => {
+            MemberUrlAndTls::all(endpoints, &files.into())
         }
-        Some(DevState { endpoints, .. }) => MemberEndpoint::all(endpoints, tls),
-        None => MemberEndpoint::all(vec![url(DEFAULT, tls)?], tls),
+        Some(DevEndpointsFile { endpoints, .. }) => MemberUrlAndTls::all(endpoints, tls),
+        None => MemberUrlAndTls::all(vec![url(DEFAULT, tls)?], tls),
     }
 }
 
@@ -87,7 +87,7 @@ fn url(endpoint: &str, tls: &TlsArgs) -> Result<String, String> {
 }
 
 /// Tells clients on this machine where a dev cluster's members listen.
-pub(crate) fn remember_dev(kind: Product, state: &DevState) -> io::Result<()> {
+pub(crate) fn remember_dev(kind: Product, state: &DevEndpointsFile) -> io::Result<()> {
     let path = note_path(kind);
     let aside = path.with_extension(state.pid.to_string());
     fs::write(&aside, serde_json::to_vec(state)?)?;
@@ -107,11 +107,11 @@ fn forget(path: &Path) {
 }
 
 /// The note of a dev whose supervisor still runs.
-fn read_dev(path: &Path) -> Option<DevState> {
+fn read_dev(path: &Path) -> Option<DevEndpointsFile> {
     read_note(path).filter(|dev| Path::new("/proc").join(dev.pid.to_string()).exists() && !dev.endpoints.is_empty())
 }
 
-fn read_note(path: &Path) -> Option<DevState> {
+fn read_note(path: &Path) -> Option<DevEndpointsFile> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
@@ -153,7 +153,7 @@ mod tests {
     fn a_note_counts_while_its_writer_runs() {
         let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let path = folder.path().join("note");
-        let state = |pid| DevState { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+        let state = |pid| DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
         for (pid, counts) in [(std::process::id(), true), (u32::MAX, false)] {
             fs::write(&path, serde_json::to_vec(&state(pid)).expect("it is data")).expect("the temporary folder can be written");
             assert_eq!(read_dev(&path).is_some(), counts, "{pid}");
@@ -167,7 +167,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let path = folder.path().join("note");
         for (pid, stays) in [(std::process::id(), false), (u32::MAX, true)] {
-            let state = DevState { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+            let state = DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
             fs::write(&path, serde_json::to_vec(&state).expect("it is data")).expect("the temporary folder can be written");
             forget(&path);
             assert_eq!(path.exists(), stays, "{pid}");

@@ -4,7 +4,7 @@ use super::actions::{CommandOutput, form, urls};
 use super::login::Channel;
 use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, RetrySafety, ask};
 use super::show;
-use crate::cli::{self, LeaseCommand, LeaseId, OutputForm};
+use crate::cli::{self, LeaseCommand, LeaseIdArg, OutputForm};
 use etcd::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
@@ -20,16 +20,16 @@ const NOT_FOUND: &str = "etcdserver: requested lease not found";
 pub(super) async fn perform(action: LeaseCommand) -> Result<CommandOutput, ClientError> {
     match action {
         LeaseCommand::Grant { ttl, client } => grant(ttl, &client).await,
-        LeaseCommand::Revoke { lease: LeaseId { id }, client } => revoke(id, &client).await,
-        LeaseCommand::KeepAlive { lease: LeaseId { id }, once: true, client } => {
+        LeaseCommand::Revoke { lease: LeaseIdArg { id }, client } => revoke(id, &client).await,
+        LeaseCommand::KeepAlive { lease: LeaseIdArg { id }, once: true, client } => {
             let answer = renew(id, &client, client.timeout).await?;
             if answer.ttl <= 0 {
                 return Err(ClientError::Refused { status: Status::not_found(NOT_FOUND) });
             }
             Ok(CommandOutput::new(renewed(&answer, &client, true)))
         }
-        LeaseCommand::KeepAlive { lease: LeaseId { id }, once: false, client } => keep_alive(id, &client).await,
-        LeaseCommand::Ttl { lease: LeaseId { id }, keys, client } => time_to_live(id, keys, &client).await,
+        LeaseCommand::KeepAlive { lease: LeaseIdArg { id }, once: false, client } => keep_alive(id, &client).await,
+        LeaseCommand::Ttl { lease: LeaseIdArg { id }, keys, client } => time_to_live(id, keys, &client).await,
         LeaseCommand::List(client) => list(&client).await,
     }
 }

@@ -1,6 +1,6 @@
 //! Logging in: a connection that sends the user's auth token.
 
-use super::member::MemberEndpoint;
+use super::member::MemberUrlAndTls;
 use super::reach::{ClientError, said};
 use crate::cli;
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
@@ -35,29 +35,29 @@ impl Interceptor for Token {
 
 /// The members to contact, and the credentials to log in with.
 #[derive(Clone, Default)]
-pub(super) struct Endpoints {
-    members: Vec<MemberEndpoint>,
+pub(super) struct EndpointsWithCredentials {
+    members: Vec<MemberUrlAndTls>,
     /// Name and password.
     login: Option<(String, String)>,
 }
 
-impl From<Vec<MemberEndpoint>> for Endpoints {
-    fn from(members: Vec<MemberEndpoint>) -> Endpoints {
-        Endpoints { members, login: None }
+impl From<Vec<MemberUrlAndTls>> for EndpointsWithCredentials {
+    fn from(members: Vec<MemberUrlAndTls>) -> EndpointsWithCredentials {
+        EndpointsWithCredentials { members, login: None }
     }
 }
 
-impl Deref for Endpoints {
-    type Target = [MemberEndpoint];
+impl Deref for EndpointsWithCredentials {
+    type Target = [MemberUrlAndTls];
 
-    fn deref(&self) -> &[MemberEndpoint] {
+    fn deref(&self) -> &[MemberUrlAndTls] {
         &self.members
     }
 }
 
-impl Endpoints {
+impl EndpointsWithCredentials {
     /// Asks for the password, if there is a name without one.
-    pub(super) fn new(members: Vec<MemberEndpoint>, login: &cli::LoginArgs) -> Result<Endpoints, ClientError> {
+    pub(super) fn new(members: Vec<MemberUrlAndTls>, login: &cli::LoginArgs) -> Result<EndpointsWithCredentials, ClientError> {
         let given = |secret: &Option<cli::Secret>| secret.as_ref().map(|secret| secret.0.clone()).filter(|text| !text.is_empty());
         let login = match (given(&login.user), given(&login.password)) {
             (None, _) => None,
@@ -70,7 +70,7 @@ impl Endpoints {
                 }
             }),
         };
-        Ok(Endpoints { members, login })
+        Ok(EndpointsWithCredentials { members, login })
     }
 
     /// Logs in over a new connection. Where nobody needs to, it goes on without.

@@ -4,34 +4,34 @@ use crate::cli::TlsArgs;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
-use tls::{Connector, HttpConnector, KeyPair, Settings};
+use tls::{CertificateAndKeyPaths, Connector, HttpConnector, Settings};
 use tonic::transport::{Channel, Endpoint, Error};
 
 /// The endpoint of one member.
 #[derive(Clone, Debug)]
-pub(crate) struct MemberEndpoint {
+pub(crate) struct MemberUrlAndTls {
     pub(crate) url: String,
     /// If it speaks it.
     pub(crate) tls: Option<Connector>,
 }
 
-impl fmt::Display for MemberEndpoint {
+impl fmt::Display for MemberUrlAndTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.url)
     }
 }
 
-impl MemberEndpoint {
+impl MemberUrlAndTls {
     /// One that is spoken to in the clear.
-    pub(crate) fn plain(url: &str) -> MemberEndpoint {
-        MemberEndpoint { url: url.to_owned(), tls: None }
+    pub(crate) fn plain(url: &str) -> MemberUrlAndTls {
+        MemberUrlAndTls { url: url.to_owned(), tls: None }
     }
 
     /// The members at these URLs. TLS files are read once, and only if a URL uses https.
-    pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<MemberEndpoint>, String> {
+    pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<MemberUrlAndTls>, String> {
         let secure = |url: &String| url.starts_with("https://");
         let tls = urls.iter().any(secure).then(|| connector(options)).transpose()?;
-        Ok(urls.into_iter().map(|url| MemberEndpoint { tls: tls.clone().filter(|_| secure(&url)), url }).collect())
+        Ok(urls.into_iter().map(|url| MemberUrlAndTls { tls: tls.clone().filter(|_| secure(&url)), url }).collect())
     }
 
     /// Why a connection was lost: what the member said before it hung up, else what is known here.
@@ -65,7 +65,7 @@ pub(crate) fn http_connector(options: &TlsArgs) -> Result<Connector, String> {
 fn connector_for(options: &TlsArgs, application_protocols: &'static [&'static str]) -> Result<Connector, String> {
     let path = |file: &Option<String>| file.as_ref().filter(|file| !file.is_empty()).map(PathBuf::from);
     let own = match (path(&options.cert), path(&options.key)) {
-        (Some(certificate), Some(key)) => Some(KeyPair { certificate, key }),
+        (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
         (None, None) => None,
         (Some(_), None) => return Err("--cert needs --key, too".to_owned()),
         (None, Some(_)) => return Err("--key needs --cert, too".to_owned()),

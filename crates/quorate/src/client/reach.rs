@@ -1,7 +1,7 @@
 //! Reaching a cluster through whichever of its members answers.
 
-use super::login::{self, Endpoints};
-use super::member::MemberEndpoint;
+use super::login::{self, EndpointsWithCredentials};
+use super::member::MemberUrlAndTls;
 use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd::pb::etcdserverpb::{StatusRequest, StatusResponse};
 use std::fmt;
@@ -87,16 +87,16 @@ const NOBODY: &str = "etcdserver: user name is empty";
 
 /// A connection to a member in the clear.
 pub(crate) async fn channel(url: &str, patience: Duration) -> Result<Channel, String> {
-    reach(&MemberEndpoint::plain(url), patience).await
+    reach(&MemberUrlAndTls::plain(url), patience).await
 }
 
 /// A connection to a member.
-pub(crate) async fn reach(member: &MemberEndpoint, patience: Duration) -> Result<Channel, String> {
+pub(crate) async fn reach(member: &MemberUrlAndTls, patience: Duration) -> Result<Channel, String> {
     connect(member, Endpoint::from_shared(member.url.clone()).map_err(|error| error.to_string())?, patience).await
 }
 
 /// A connection that may be silent for long, and notices if the member is gone without a word.
-pub(super) async fn lasting_channel(member: &MemberEndpoint, patience: Duration) -> Result<Channel, String> {
+pub(super) async fn lasting_channel(member: &MemberUrlAndTls, patience: Duration) -> Result<Channel, String> {
     // etcd's server ends connections that ask more often than every 5 s (embed.DefaultGRPCKeepAliveMinTime).
     let endpoint = Endpoint::from_shared(member.url.clone())
         .map_err(|error| error.to_string())?
@@ -106,7 +106,7 @@ pub(super) async fn lasting_channel(member: &MemberEndpoint, patience: Duration)
     connect(member, endpoint, patience).await
 }
 
-async fn connect(member: &MemberEndpoint, endpoint: Endpoint, patience: Duration) -> Result<Channel, String> {
+async fn connect(member: &MemberUrlAndTls, endpoint: Endpoint, patience: Duration) -> Result<Channel, String> {
     let endpoint = endpoint.connect_timeout(patience);
     match tokio::time::timeout(patience, member.connect(&endpoint, patience)).await {
         Ok(Ok(channel)) => Ok(channel),
@@ -137,7 +137,12 @@ async fn status(
 }
 
 /// Asks one member after the other, and all of them again while an election is on, until one has an answer.
-pub(super) async fn ask<T, F>(members: Endpoints, kind: RetrySafety, limit: Duration, question: F) -> Result<T, ClientError>
+pub(super) async fn ask<T, F>(
+    members: EndpointsWithCredentials,
+    kind: RetrySafety,
+    limit: Duration,
+    question: F,
+) -> Result<T, ClientError>
 where
     F: AsyncFn(login::Channel) -> Result<T, Status>,
 {
@@ -175,8 +180,8 @@ enum AttemptError {
 }
 
 async fn ask_one<T, F>(
-    members: &Endpoints,
-    member: &MemberEndpoint,
+    members: &EndpointsWithCredentials,
+    member: &MemberUrlAndTls,
     kind: RetrySafety,
     deadline: Instant,
     question: &F,
@@ -282,7 +287,7 @@ mod tests {
     #[tokio::test]
     async fn a_dead_cluster_is_said_to_be_dead() {
         // Port 1 of loopback: nobody listens there.
-        let members = vec![MemberEndpoint::plain("http://127.0.0.1:1")];
+        let members = vec![MemberUrlAndTls::plain("http://127.0.0.1:1")];
         let answer = ask(members.into(), RetrySafety::Read, Duration::from_secs(2), async |_| Ok(())).await;
         let said = answer.expect_err("nobody is there").to_string();
         assert!(said.contains("http://127.0.0.1:1: nobody listens there") && said.contains("quorate dev"), "{said}");

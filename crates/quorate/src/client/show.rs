@@ -23,7 +23,7 @@ use etcd::pb::etcdserverpb::{DeleteRangeResponse, Member, MemberListResponse, Pu
 use etcd::pb::mvccpb::KeyValue;
 use std::io::{self, Write};
 
-type Statuses = [(String, Result<StatusResponse, String>)];
+type EndpointStatuses = [(String, Result<StatusResponse, String>)];
 
 /// Prints at once.
 pub(super) fn print(text: &str) -> Result<(), ClientError> {
@@ -111,7 +111,7 @@ pub(super) fn members_table(answer: &MemberListResponse) -> String {
     table.text()
 }
 
-pub(super) fn status_simple(statuses: &Statuses) -> String {
+pub(super) fn status_simple(statuses: &EndpointStatuses) -> String {
     let line = |(endpoint, answer): &(String, Result<StatusResponse, String>)| {
         let status = answer.as_ref().ok()?;
         Some(format!(
@@ -128,7 +128,7 @@ pub(super) fn status_simple(statuses: &Statuses) -> String {
     statuses.iter().filter_map(line).collect()
 }
 
-pub(super) fn status_table(statuses: &Statuses) -> String {
+pub(super) fn status_table(statuses: &EndpointStatuses) -> String {
     let mut table = Table::new(&["endpoint", "member", "role", "term", "committed", "applied", "version", "trouble"]);
     for (endpoint, answer) in statuses {
         match answer {

@@ -10,8 +10,8 @@
 
 use super::actions::{CommandOutput, form, urls};
 use super::keys::{range_end, start};
-use super::login::Endpoints;
-use super::member::MemberEndpoint;
+use super::login::EndpointsWithCredentials;
+use super::member::MemberUrlAndTls;
 use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, PATIENCE, final_refusal, lasting_channel, said, status_at};
 use super::show;
 use crate::cli::{self, OutputForm};
@@ -85,7 +85,7 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
-    async fn run_at(&mut self, members: &Endpoints, member: &MemberEndpoint) -> Result<WatchEnd, ClientError> {
+    async fn run_at(&mut self, members: &EndpointsWithCredentials, member: &MemberUrlAndTls) -> Result<WatchEnd, ClientError> {
         let channel = match lasting_channel(member, PATIENCE).await {
             Ok(channel) => channel,
             Err(why) => return Ok(WatchEnd::NotBegun(why)),

@@ -21,7 +21,7 @@ pub(super) struct ClusterView {
     pub(super) flavor: ClusterKind,
     pub(super) members: Vec<Member>,
     /// What happened last, oldest first.
-    pub(super) story: VecDeque<EventText>,
+    pub(super) story: VecDeque<TimestampedEventText>,
 }
 
 /// A member's state as the supervisor sees it.
@@ -70,7 +70,7 @@ pub(super) enum ProcessState {
 
 /// Something that happened, in plain words.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct EventText {
+pub(super) struct TimestampedEventText {
     /// Milliseconds since 1970, by the clock of the process where it happened. All processes are on this machine.
     pub(super) wall_ms: u64,
     pub(super) text: String,
@@ -90,7 +90,7 @@ pub(super) enum BoardUpdate {
         member: usize,
     },
     /// A member decided something.
-    Decided(EventText),
+    Decided(TimestampedEventText),
 }
 
 impl ClusterView {
@@ -119,7 +119,7 @@ impl ClusterView {
 
     /// Something happened here, now.
     pub(super) fn say(&mut self, text: String) {
-        self.tell(EventText { wall_ms: wall_ms(), text });
+        self.tell(TimestampedEventText { wall_ms: wall_ms(), text });
     }
 
     /// A process was started.
@@ -133,7 +133,7 @@ impl ClusterView {
         member.report = None;
         if again {
             let text = format!("{} is started again", member.name);
-            self.tell(EventText { wall_ms: wall_ms(), text });
+            self.tell(TimestampedEventText { wall_ms: wall_ms(), text });
         }
     }
 
@@ -143,7 +143,7 @@ impl ClusterView {
         let text = format!("{} is down: {why}", member.name);
         member.state = ProcessState::Down { why, restart };
         member.report = None;
-        self.tell(EventText { wall_ms: wall_ms(), text });
+        self.tell(TimestampedEventText { wall_ms: wall_ms(), text });
     }
 
     /// A member said something, or nothing in time.
@@ -199,7 +199,7 @@ impl ClusterView {
             self.name_in_story(index);
         }
         for decision in decisions {
-            let sentence = EventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text) };
+            let sentence = TimestampedEventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text) };
             self.tell(sentence.clone());
             news.push(BoardUpdate::Decided(sentence));
         }
@@ -275,9 +275,9 @@ impl ClusterView {
     }
 
     /// Puts a sentence where it belongs: members are heard one after the other, whatever came first.
-    fn tell(&mut self, sentence: EventText) {
+    fn tell(&mut self, sentence: TimestampedEventText) {
         // A member that finds no majority reports it repeatedly.
-        let is_told = |earlier: &EventText| {
+        let is_told = |earlier: &TimestampedEventText| {
             sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS && gist(&earlier.text).eq(gist(&sentence.text))
         };
         if self.story.iter().rev().take(REPEATED_WITHIN).any(is_told) {
@@ -407,7 +407,10 @@ mod tests {
         let decision = format!("stood for election in term 3: its link to {} was refused", IDS[0]);
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         let text = "m2 stood for election in term 3: its link to m1 was refused".to_owned();
-        assert_eq!(news, [BoardUpdate::Decided(EventText { wall_ms: 1, text: text.clone() }), BoardUpdate::Role { member: 1 }]);
+        assert_eq!(
+            news,
+            [BoardUpdate::Decided(TimestampedEventText { wall_ms: 1, text: text.clone() }), BoardUpdate::Role { member: 1 }]
+        );
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         assert_eq!(news, []);
         // It was decided long before m1 was seen to be down.

@@ -1,6 +1,6 @@
 //! Line-by-line output of the cluster's state, for people who read a pipe or for programs.
 
-use super::board::{BoardUpdate, ClusterView, EventText, ProcessState, wall_ms};
+use super::board::{BoardUpdate, ClusterView, ProcessState, TimestampedEventText, wall_ms};
 use super::supervisor::{Supervisor, SupervisorEvent};
 use super::{lines_of, suggestions};
 use crate::certificates::CertificateFolder;
@@ -18,7 +18,7 @@ pub(super) trait LineFormat {
     /// The cluster has a leader.
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String>;
     /// Something happened; none, one or several lines.
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<EventText>;
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText>;
     /// How long lines wait, to be put in order.
     fn patience(&self) -> Duration;
 }
@@ -32,7 +32,7 @@ pub(super) async fn show(
     if !print(voice.ready(supervisor)) {
         return Ok(());
     }
-    let mut waiting: Vec<EventText> = Vec::new();
+    let mut waiting: Vec<TimestampedEventText> = Vec::new();
     let mut since = Instant::now();
     loop {
         let wait = if waiting.is_empty() { Duration::from_secs(3600) } else { voice.patience().saturating_sub(since.elapsed()) };
@@ -96,7 +96,7 @@ impl LineFormat for PlainLines {
         lines
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<EventText> {
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText> {
         let board = &supervisor.board;
         match told {
             SupervisorEvent::News(news) => news.iter().filter_map(|news| sentence(board, news)).collect(),
@@ -113,11 +113,11 @@ impl LineFormat for PlainLines {
     }
 }
 
-fn now(text: String) -> EventText {
-    EventText { wall_ms: wall_ms(), text }
+fn now(text: String) -> TimestampedEventText {
+    TimestampedEventText { wall_ms: wall_ms(), text }
 }
 
-fn sentence(board: &ClusterView, news: &BoardUpdate) -> Option<EventText> {
+fn sentence(board: &ClusterView, news: &BoardUpdate) -> Option<TimestampedEventText> {
     match news {
         BoardUpdate::Decided(sentence) => Some(sentence.clone()),
         BoardUpdate::Silent { member } => {
@@ -155,7 +155,7 @@ pub(super) struct JsonLines;
 
 /// The first JSON line.
 #[derive(Serialize)]
-struct ReadyLine<'a> {
+struct ClusterReadyJson<'a> {
     ready: bool,
     leader: Option<&'a str>,
     members: Vec<MemberJson<'a>>,
@@ -178,7 +178,7 @@ struct MemberJson<'a> {
 
 /// Each later JSON line: a member's role, term or leader has changed.
 #[derive(Serialize)]
-struct ChangeLine<'a> {
+struct RoleChangeJson<'a> {
     member: &'a str,
     role: &'a str,
     term: Option<u64>,
@@ -196,14 +196,14 @@ impl LineFormat for JsonLines {
         });
         let leader = supervisor.board.leader().map(|leader| leader.name.as_str());
         let tls = supervisor.planned().first().and_then(|member| member.tls.as_ref()).map(CertificateFolder::files);
-        vec![line(&ReadyLine { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
+        vec![line(&ClusterReadyJson { ready: true, leader, members: members.collect(), page: supervisor.page.as_deref(), tls })]
     }
 
-    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<EventText> {
+    fn tell(&mut self, supervisor: &Supervisor, told: &SupervisorEvent) -> Vec<TimestampedEventText> {
         let changed = |index: usize| {
             let member = &supervisor.board.members[index];
             let term = member.report.as_ref().map(|report| report.term);
-            now(line(&ChangeLine { member: &member.name, role: member.role(), term, pid: member.pid() }))
+            now(line(&RoleChangeJson { member: &member.name, role: member.role(), term, pid: member.pid() }))
         };
         match told {
             SupervisorEvent::News(news) => news

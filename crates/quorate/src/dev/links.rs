@@ -11,14 +11,14 @@ use tokio::sync::mpsc;
 
 /// The links that are cut, and the channels that send link commands to the members.
 #[derive(Default)]
-pub(super) struct LinkCutter {
+pub(super) struct LinkCutCommander {
     /// Pairs of members by their places, the lower one first.
     cut: BTreeSet<[usize; 2]>,
     /// To the processes that were started here.
     orders: BTreeMap<usize, mpsc::UnboundedSender<String>>,
 }
 
-impl LinkCutter {
+impl LinkCutCommander {
     /// Whether the link between two members is cut.
     pub(super) fn is_cut(&self, one: usize, other: usize) -> bool {
         self.cut.contains(&pair(one, other))
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_link_is_the_same_from_both_ends() {
-        let mut links = LinkCutter::default();
+        let mut links = LinkCutCommander::default();
         links.cut.insert(pair(2, 0));
         assert!(links.is_cut(0, 2) && links.is_cut(2, 0) && !links.is_cut(0, 1));
     }

@@ -4,7 +4,7 @@ use super::board::ProcessState;
 use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{Supervisor, SupervisorInput};
-use super::writer::Target;
+use super::writer::TargetCluster;
 use crate::cli::TlsArgs;
 use crate::client::{add_member, remove_member};
 
@@ -90,8 +90,8 @@ impl Supervisor {
     }
 
     /// Where clients write.
-    pub(super) fn target(&self) -> Target {
-        Target { flavor: self.board.flavor, endpoints: self.endpoints(), tls: self.tls() }
+    pub(super) fn target(&self) -> TargetCluster {
+        TargetCluster { flavor: self.board.flavor, endpoints: self.endpoints(), tls: self.tls() }
     }
 
     fn tls(&self) -> TlsArgs {

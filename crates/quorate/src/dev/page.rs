@@ -17,7 +17,7 @@ use super::supervisor::SupervisorInput;
 use crate::web::{self, Body, answer, said, whole};
 use bytes::Bytes;
 use etcd_server::page;
-pub(super) use feed::Feed;
+pub(super) use feed::ClusterViewPublisher;
 use guard::PageAccess;
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
@@ -35,7 +35,7 @@ const ORDER_BYTES_MAX: usize = 64 << 10;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// State shared by all connections to the page.
-struct Page {
+struct PageHttpHandler {
     guard: PageAccess,
     /// How the cluster is, as JSON.
     view: watch::Receiver<Arc<str>>,
@@ -52,11 +52,11 @@ pub(super) async fn open(
     let port = listener.local_addr().map_err(unserved)?.port();
     let guard = PageAccess::new(port)?;
     let address = guard.address();
-    tokio::spawn(web::accept(listener, Arc::new(Page { guard, view, orders })));
+    tokio::spawn(web::accept(listener, Arc::new(PageHttpHandler { guard, view, orders })));
     Ok(address)
 }
 
-impl web::HttpHandler for Page {
+impl web::HttpHandler for PageHttpHandler {
     async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         if !self.guard.is_addressed(request.headers()) {
             return said(StatusCode::MISDIRECTED_REQUEST, "this page is at 127.0.0.1 and localhost only");
@@ -76,7 +76,7 @@ impl web::HttpHandler for Page {
     }
 }
 
-impl Page {
+impl PageHttpHandler {
     async fn order(&self, request: Request<Incoming>) -> Result<(), (StatusCode, String)> {
         self.guard.check_order(request.headers()).map_err(|why| (StatusCode::FORBIDDEN, why.to_owned()))?;
         let bad = |why: String| (StatusCode::BAD_REQUEST, why);

@@ -3,9 +3,9 @@
 use super::board::{BoardUpdate, ClusterView, ProcessState};
 use super::commands::PageCommand;
 use super::flavor::ClusterKind;
-use super::links::LinkCutter;
+use super::links::LinkCutCommander;
 use super::members::MemberChangeResult;
-use super::page::Feed;
+use super::page::ClusterViewPublisher;
 use super::plan::MemberPlan;
 use super::report::{MemberReport, StatusClient};
 use super::writer::{BackgroundWriterHandle, FinishedWrite};
@@ -69,9 +69,9 @@ pub(super) struct Supervisor {
     /// The cluster was asked for a change of its members, and has not answered.
     pub(super) changing: bool,
     /// Which links are cut.
-    pub(super) links: LinkCutter,
+    pub(super) links: LinkCutCommander,
     /// What the page shows.
-    pub(super) feed: Feed,
+    pub(super) feed: ClusterViewPublisher,
     /// Where it is.
     pub(super) page: Option<String>,
     /// Writes that go on by themselves.
@@ -94,8 +94,8 @@ impl Supervisor {
             asker,
             stopping: false,
             changing: false,
-            links: LinkCutter::default(),
-            feed: Feed::new(),
+            links: LinkCutCommander::default(),
+            feed: ClusterViewPublisher::new(),
             page: None,
             steady: None,
         };

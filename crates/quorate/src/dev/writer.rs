@@ -19,7 +19,7 @@ const NODE: &str = "/greeting";
 
 /// The cluster to write to.
 #[derive(Clone)]
-pub(super) struct Target {
+pub(super) struct TargetCluster {
     pub(super) flavor: ClusterKind,
     pub(super) endpoints: Vec<String>,
     pub(super) tls: cli::TlsArgs,
@@ -46,7 +46,7 @@ impl Drop for BackgroundWriterHandle {
 }
 
 /// Writes once, beside everything else.
-pub(super) fn write_once(target: Target, text: String, told: UnboundedSender<SupervisorInput>) {
+pub(super) fn write_once(target: TargetCluster, text: String, told: UnboundedSender<SupervisorInput>) {
     thread::spawn(move || {
         // Nobody hears it when the cluster is stopping.
         let _ = told.send(SupervisorInput::Wrote(write(&target, &text, &told), true));
@@ -54,7 +54,7 @@ pub(super) fn write_once(target: Target, text: String, told: UnboundedSender<Sup
 }
 
 /// Writes again and again.
-pub(super) fn write_steadily(target: Target, told: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
+pub(super) fn write_steadily(target: TargetCluster, told: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
     let is_over = Arc::new(AtomicBool::new(false));
     let ends = is_over.clone();
     thread::spawn(move || {
@@ -70,7 +70,7 @@ pub(super) fn write_steadily(target: Target, told: UnboundedSender<SupervisorInp
     BackgroundWriterHandle(is_over)
 }
 
-fn write(target: &Target, text: &str, told: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
+fn write(target: &TargetCluster, text: &str, told: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
     let (at, begun) = (wall_ms(), Instant::now());
     let _ = told.send(SupervisorInput::Writes(at));
     let written = match target.flavor {

@@ -1,7 +1,7 @@
 //! `auth`, `user` and `role`.
 
 use super::arguments::ParsedCommand;
-use super::cluster::{Cluster, RetrySafety};
+use super::cluster::{EtcdctlClient, RetrySafety};
 use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::after_prefix;
@@ -21,7 +21,7 @@ macro_rules! tell {
     ($given:ident, $printer:ident, $asking:ident, $method:ident($request:expr), $name:literal, $sentence:expr) => {{
         let request = $request;
         let question = async |channel| AuthClient::new(channel).$method(request.clone()).await;
-        let answer = Cluster::new($given)?.ask(RetrySafety::$asking, question).await?;
+        let answer = EtcdctlClient::new($given)?.ask(RetrySafety::$asking, question).await?;
         match $printer.form {
             OutputFormat::Simple => Ok(format!("{}\n", $sentence).into_bytes()),
             OutputFormat::Fields => Ok(fields::header(answer.header.as_ref()).into_bytes()),
@@ -41,13 +41,13 @@ pub(super) async fn perform(given: &ParsedCommand, printer: &Printer) -> Result<
         CommandKind::AuthDisable => {
             words::<0>(given, "auth disable command does not accept any arguments")?;
             let question = async |channel| AuthClient::new(channel).auth_disable(pb::AuthDisableRequest {}).await;
-            Cluster::new(given)?.ask(RetrySafety::Write, question).await?;
+            EtcdctlClient::new(given)?.ask(RetrySafety::Write, question).await?;
             Ok(b"Authentication Disabled\n".to_vec())
         }
         CommandKind::AuthStatus => {
             words::<0>(given, "auth status command does not accept any arguments")?;
             let question = async |channel| AuthClient::new(channel).auth_status(pb::AuthStatusRequest {}).await;
-            let answer = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
+            let answer = EtcdctlClient::new(given)?.ask(RetrySafety::Read, question).await?;
             let (enabled, revision) = (answer.enabled, answer.auth_revision);
             match printer.form {
                 OutputFormat::Simple => Ok(format!("Authentication Status: {enabled}\nAuthRevision: {revision}\n").into_bytes()),
@@ -72,7 +72,7 @@ pub(super) async fn perform(given: &ParsedCommand, printer: &Printer) -> Result<
         CommandKind::UserList => {
             words::<0>(given, "user list command requires no arguments")?;
             let question = async |channel| AuthClient::new(channel).user_list(pb::AuthUserListRequest {}).await;
-            let answer = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
+            let answer = EtcdctlClient::new(given)?.ask(RetrySafety::Read, question).await?;
             match printer.form {
                 OutputFormat::Simple => Ok(lines(&answer.users)),
                 _ => printer.message("etcdserverpb.AuthUserListResponse", &answer),
@@ -110,7 +110,7 @@ async fn enable(given: &ParsedCommand) -> Result<Vec<u8>, Fault> {
         auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }).await?;
         auth.auth_enable(pb::AuthEnableRequest {}).await
     };
-    Cluster::new(given)?.ask(RetrySafety::Write, question).await?;
+    EtcdctlClient::new(given)?.ask(RetrySafety::Write, question).await?;
     Ok(b"Authentication Enabled\n".to_vec())
 }
 
@@ -132,7 +132,7 @@ async fn add_user(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, F
 
 async fn user(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     let [name] = words(given, "user get command requires user name as its argument")?;
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let request = pb::AuthUserGetRequest { name: name.clone() };
     let answer = cluster.ask(RetrySafety::Read, async |channel| AuthClient::new(channel).user_get(request.clone()).await).await?;
     if given.is("detail") {
@@ -166,12 +166,12 @@ async fn role(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault
         }
         CommandKind::RoleGet => {
             let [role] = words(given, "role get command requires role name as its argument")?;
-            role_of(&Cluster::new(given)?, printer, role).await
+            role_of(&EtcdctlClient::new(given)?, printer, role).await
         }
         CommandKind::RoleList => {
             words::<0>(given, "role list command requires no arguments")?;
             let question = async |channel| AuthClient::new(channel).role_list(pb::AuthRoleListRequest {}).await;
-            let answer = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
+            let answer = EtcdctlClient::new(given)?.ask(RetrySafety::Read, question).await?;
             match printer.form {
                 OutputFormat::Simple => Ok(lines(&answer.roles)),
                 OutputFormat::Fields => {
@@ -237,7 +237,7 @@ fn range(given: &ParsedCommand, keys: &[String]) -> Result<(Vec<u8>, Vec<u8>), F
     }
 }
 
-async fn role_of(cluster: &Cluster, printer: &Printer, role: &str) -> Result<Vec<u8>, Fault> {
+async fn role_of(cluster: &EtcdctlClient, printer: &Printer, role: &str) -> Result<Vec<u8>, Fault> {
     let request = pb::AuthRoleGetRequest { role: role.to_owned() };
     let answer = cluster.ask(RetrySafety::Read, async |channel| AuthClient::new(channel).role_get(request.clone()).await).await?;
     match printer.form {

@@ -1,6 +1,6 @@
 //! Parses the command line as etcdctl does: flags anywhere, `--flag value` and `--flag=value`, commands by any unique prefix.
 
-use super::commands::{COMMANDS, Command, CommandKind, Flag, FlagKind, GLOBAL};
+use super::commands::{COMMANDS, CommandDefinition, CommandKind, Flag, FlagKind, GLOBAL};
 use super::fault::Fault;
 use crate::member::nearest;
 use jiff::SignedDuration;
@@ -196,7 +196,7 @@ fn span(text: &str) -> Option<Duration> {
 
 /// What there is below these words.
 fn help(path: &[&str]) -> String {
-    let below: Vec<&Command> =
+    let below: Vec<&CommandDefinition> =
         COMMANDS.iter().filter(|command| command.words.split(' ').collect::<Vec<_>>().starts_with(path)).collect();
     let mut text = format!("etcdctl of quorate {}\n", crate::version());
     match &below[..] {

@@ -4,7 +4,7 @@ use super::arguments::ParsedCommand;
 use super::fault::Fault;
 use super::password;
 use crate::cli::TlsArgs;
-use crate::client::{MemberEndpoint, reach};
+use crate::client::{MemberUrlAndTls, reach};
 use etcd::pb::etcdserverpb::AuthenticateRequest;
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
 use std::error::Error as _;
@@ -44,49 +44,49 @@ pub(super) enum RetrySafety {
 }
 
 #[derive(Clone)]
-pub(super) struct Cluster {
-    members: Vec<MemberEndpoint>,
+pub(super) struct EtcdctlClient {
+    members: Vec<MemberUrlAndTls>,
     /// Name and password.
     login: Option<(String, String)>,
     dial: Duration,
     command: Duration,
 }
 
-impl Cluster {
+impl EtcdctlClient {
     /// Those that the command line names.
-    pub(super) fn new(given: &ParsedCommand) -> Result<Cluster, Fault> {
-        Ok(Cluster { login: login(given)?, ..Cluster::nobody(given, &endpoints(given))? })
+    pub(super) fn new(given: &ParsedCommand) -> Result<EtcdctlClient, Fault> {
+        Ok(EtcdctlClient { login: login(given)?, ..EtcdctlClient::nobody(given, &endpoints(given))? })
     }
 
     /// These, without a login.
-    fn nobody(given: &ParsedCommand, endpoints: &[String]) -> Result<Cluster, Fault> {
+    fn nobody(given: &ParsedCommand, endpoints: &[String]) -> Result<EtcdctlClient, Fault> {
         let tls = tls(given)?;
         let urls = endpoints.iter().map(|endpoint| url(endpoint, &tls)).collect::<Result<Vec<_>, _>>()?;
-        let members = MemberEndpoint::all(urls, &tls).map_err(Fault::bad_arguments)?;
-        Ok(Cluster { members, login: None, dial: given.span("dial-timeout"), command: given.span("command-timeout") })
+        let members = MemberUrlAndTls::all(urls, &tls).map_err(Fault::bad_arguments)?;
+        Ok(EtcdctlClient { members, login: None, dial: given.span("dial-timeout"), command: given.span("command-timeout") })
     }
 
     /// Each endpoint by itself, with the name by which it is printed: those given, or with --cluster those of all members.
-    pub(super) async fn each(given: &ParsedCommand) -> Result<Vec<(String, Cluster)>, Fault> {
+    pub(super) async fn each(given: &ParsedCommand) -> Result<Vec<(String, EtcdctlClient)>, Fault> {
         let mut names = endpoints(given);
         if given.is("cluster") {
-            let listed = super::member::listed(&Cluster::nobody(given, &names)?).await;
+            let listed = super::member::listed(&EtcdctlClient::nobody(given, &names)?).await;
             let listed = listed
                 .map_err(|fault| fault.within(|why| format!("failed to fetch endpoints from etcd cluster member list: {why}")))?;
             names = listed.members.into_iter().flat_map(|member| member.client_ur_ls).collect();
         }
         let login = login(given)?;
         let alone = |name: String| {
-            let cluster = Cluster { login: login.clone(), ..Cluster::nobody(given, std::slice::from_ref(&name))? };
+            let cluster = EtcdctlClient { login: login.clone(), ..EtcdctlClient::nobody(given, std::slice::from_ref(&name))? };
             Ok((name, cluster))
         };
         names.into_iter().map(alone).collect()
     }
 
     /// Each of those that the command line names by itself.
-    pub(super) fn apart(given: &ParsedCommand) -> Result<Vec<Cluster>, Fault> {
-        let all = Cluster::new(given)?;
-        Ok(all.members.iter().map(|member| Cluster { members: vec![member.clone()], ..all.clone() }).collect())
+    pub(super) fn apart(given: &ParsedCommand) -> Result<Vec<EtcdctlClient>, Fault> {
+        let all = EtcdctlClient::new(given)?;
+        Ok(all.members.iter().map(|member| EtcdctlClient { members: vec![member.clone()], ..all.clone() }).collect())
     }
 
     /// Asks one member after the other until one has an answer or the time is over.

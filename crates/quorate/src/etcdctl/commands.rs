@@ -70,7 +70,7 @@ pub(super) struct Flag {
     pub(super) help: &'static str,
 }
 
-pub(super) struct Command {
+pub(super) struct CommandDefinition {
     /// One word, or two: `get`, `member list`.
     pub(super) words: &'static str,
     pub(super) arguments: &'static str,
@@ -138,11 +138,11 @@ const fn command(
     help: &'static str,
     flags: &'static [Flag],
     verb: CommandKind,
-) -> Command {
-    Command { words, arguments, help, flags, verb }
+) -> CommandDefinition {
+    CommandDefinition { words, arguments, help, flags, verb }
 }
 
-pub(super) const COMMANDS: &[Command] = &[
+pub(super) const COMMANDS: &[CommandDefinition] = &[
     command("alarm disarm", "", "End all alarms", &[], CommandKind::AlarmDisarm),
     command("alarm list", "", "List all alarms", &[], CommandKind::AlarmList),
     command("auth disable", "", "Everybody may do everything", &[], CommandKind::AuthDisable),

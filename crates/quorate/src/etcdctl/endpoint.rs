@@ -1,7 +1,7 @@
 //! `endpoint`: queries each member separately. A member that is down does not hide the status of the others.
 
 use super::arguments::ParsedCommand;
-use super::cluster::{Cluster, RetrySafety};
+use super::cluster::{EtcdctlClient, RetrySafety};
 use super::fault::Fault;
 use super::print::{OutputFormat, Printer, fields, object, out, table, text};
 use super::{go, maintenance};
@@ -22,7 +22,7 @@ struct Health {
 }
 
 pub(super) async fn health(given: &ParsedCommand, printer: &Printer) -> Result<ExitCode, Fault> {
-    let list = healths(Cluster::each(given).await?).await;
+    let list = healths(EtcdctlClient::each(given).await?).await;
     let (well, ill): (Vec<&Health>, Vec<&Health>) = list.iter().partition(|health| health.error.is_empty());
     let told = match printer.form {
         OutputFormat::Simple => {
@@ -49,9 +49,10 @@ pub(super) async fn health(given: &ParsedCommand, printer: &Printer) -> Result<E
 }
 
 /// Asks all at the same time: probes have little of it.
-async fn healths(clusters: Vec<(String, Cluster)>) -> Vec<Health> {
-    let ask =
-        |(endpoint, cluster): (String, Cluster)| tokio::task::spawn_local(async move { health_of(endpoint, &cluster).await });
+async fn healths(clusters: Vec<(String, EtcdctlClient)>) -> Vec<Health> {
+    let ask = |(endpoint, cluster): (String, EtcdctlClient)| {
+        tokio::task::spawn_local(async move { health_of(endpoint, &cluster).await })
+    };
     let all = async {
         let asked: Vec<_> = clusters.into_iter().map(ask).collect();
         let mut list = Vec::new();
@@ -84,7 +85,7 @@ impl Health {
     }
 }
 
-async fn health_of(endpoint: String, cluster: &Cluster) -> Health {
+async fn health_of(endpoint: String, cluster: &EtcdctlClient) -> Health {
     let begun = Instant::now();
     let request = RangeRequest { key: "health".into(), ..Default::default() };
     let read = cluster.ask(RetrySafety::Read, async |channel| KvClient::new(channel).range(request.clone()).await).await;
@@ -107,7 +108,7 @@ async fn health_of(endpoint: String, cluster: &Cluster) -> Health {
 pub(super) async fn status(given: &ParsedCommand, printer: &Printer) -> Result<ExitCode, Fault> {
     let mut list = Vec::new();
     let mut code = ExitCode::SUCCESS;
-    for (endpoint, cluster) in Cluster::each(given).await? {
+    for (endpoint, cluster) in EtcdctlClient::each(given).await? {
         let question = async |channel| MaintenanceClient::new(channel).status(StatusRequest {}).await;
         match cluster.ask(RetrySafety::Read, question).await {
             Ok(status) => list.push((endpoint, status)),
@@ -184,7 +185,7 @@ pub(super) async fn hash(given: &ParsedCommand, printer: &Printer) -> Result<Exi
     let request = HashKvRequest { revision: given.number("rev") };
     let mut list: Vec<(String, HashKvResponse)> = Vec::new();
     let mut last = None;
-    for (endpoint, cluster) in Cluster::each(given).await? {
+    for (endpoint, cluster) in EtcdctlClient::each(given).await? {
         match cluster.ask(RetrySafety::Read, async |channel| MaintenanceClient::new(channel).hash_kv(request).await).await {
             Ok(answer) => list.push((endpoint, answer)),
             Err(why) => {

@@ -1,7 +1,7 @@
 //! `get`, `put` and `del`.
 
 use super::arguments::ParsedCommand;
-use super::cluster::{Cluster, RetrySafety};
+use super::cluster::{EtcdctlClient, RetrySafety};
 use super::fault::Fault;
 use super::print::{OutputFormat, Printer, fields};
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -14,7 +14,7 @@ const ZERO: &[u8] = &[0];
 
 pub(super) async fn get(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     let request = range_request(given)?;
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Read, async |channel| {
         KvClient::new(channel).max_decoding_message_size(usize::MAX).range(request.clone()).await
     });
@@ -146,7 +146,7 @@ pub(super) async fn put(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
         ignore_value: given.is("ignore-value"),
         ignore_lease: given.is("ignore-lease"),
     };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Write, async |channel| {
         KvClient::new(channel).max_decoding_message_size(usize::MAX).put(request.clone()).await
     });
@@ -177,7 +177,7 @@ pub(super) async fn del(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
     }
     let (key, range_end) = range(given)?;
     let request = DeleteRangeRequest { key: key.into(), range_end: range_end.into(), prev_kv: given.is("prev-kv") };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Write, async |channel| {
         KvClient::new(channel).max_decoding_message_size(usize::MAX).delete_range(request.clone()).await
     });

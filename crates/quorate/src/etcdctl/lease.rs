@@ -1,7 +1,7 @@
 //! The `lease` commands, except for the keep-alive that runs until it is stopped.
 
 use super::arguments::ParsedCommand;
-use super::cluster::{Cluster, RetrySafety};
+use super::cluster::{EtcdctlClient, RetrySafety};
 use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::lease_id;
@@ -45,7 +45,7 @@ async fn grant(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Faul
     let [ttl] = &given.words[..] else { return Err(Fault::bad_arguments("lease grant command needs TTL argument")) };
     let bad = |_| Fault::bad_arguments(format!("bad TTL ({ttl:?} is no number of seconds)"));
     let request = LeaseGrantRequest { ttl: ttl.parse().map_err(bad)?, id: 0 };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Write, async |channel| LeaseClient::new(channel).lease_grant(request).await);
     let answer = answer.await.map_err(|fault| fault.within(|why| format!("failed to grant lease ({why})")))?;
     Ok(match printer.form {
@@ -64,7 +64,7 @@ async fn grant(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Faul
 async fn revoke(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     let id = id(given, "lease revoke command needs 1 argument")?;
     let request = LeaseRevokeRequest { id };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Write, async |channel| LeaseClient::new(channel).lease_revoke(request).await);
     let answer = answer.await.map_err(|fault| fault.within(|why| format!("failed to revoke lease ({why})")))?;
     match printer.form {
@@ -79,7 +79,7 @@ async fn time_to_live(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8
         LeaseTimeToLiveRequest { id: id(given, "lease timetolive command needs lease ID as argument")?, keys: given.is("keys") };
     let question =
         async |channel| LeaseClient::new(channel).max_decoding_message_size(usize::MAX).lease_time_to_live(request).await;
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Read, question).await?;
     let LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = &answer;
     Ok(match printer.form {
@@ -111,7 +111,7 @@ async fn time_to_live(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8
 async fn list(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     let question =
         async |channel| LeaseClient::new(channel).max_decoding_message_size(usize::MAX).lease_leases(LeaseLeasesRequest {}).await;
-    let LeaseLeasesResponse { header, leases } = Cluster::new(given)?.ask(RetrySafety::Read, question).await?;
+    let LeaseLeasesResponse { header, leases } = EtcdctlClient::new(given)?.ask(RetrySafety::Read, question).await?;
     Ok(match printer.form {
         OutputFormat::Simple => {
             let ids: String = leases.iter().map(|lease| format!("{:016x}\n", lease.id)).collect();
@@ -137,7 +137,7 @@ async fn renew(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Faul
         let answer = answers.message().await?;
         answer.map(Response::new).ok_or_else(|| Status::unavailable("the member ended the stream without an answer"))
     };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Read, question).await?;
     if answer.ttl <= 0 {
         return Err(Fault::new(NOT_FOUND));

@@ -1,7 +1,7 @@
 //! `compaction`, `alarm`, `defrag` and `move-leader`.
 
 use super::arguments::ParsedCommand;
-use super::cluster::{Cluster, RetrySafety, endpoints};
+use super::cluster::{EtcdctlClient, RetrySafety, endpoints};
 use super::endpoint::complain;
 use super::fault::Fault;
 use super::member::member_id;
@@ -18,11 +18,11 @@ pub(super) async fn compact(given: &ParsedCommand) -> Result<Vec<u8>, Fault> {
     let [revision] = &given.words[..] else { return Err(Fault::bad_arguments("compaction command needs 1 argument")) };
     let revision = revision.parse().map_err(|_| Fault::new(format!("{revision:?} is no revision; expected a whole number")))?;
     let request = CompactionRequest { revision, physical: given.is("physical") };
-    Cluster::new(given)?.ask(RetrySafety::Write, async |channel| KvClient::new(channel).compact(request).await).await?;
+    EtcdctlClient::new(given)?.ask(RetrySafety::Write, async |channel| KvClient::new(channel).compact(request).await).await?;
     Ok(format!("compacted revision {revision}\n").into_bytes())
 }
 
-pub(super) async fn alarms(cluster: &Cluster, action: AlarmAction, of: AlarmMember) -> Result<AlarmResponse, Fault> {
+pub(super) async fn alarms(cluster: &EtcdctlClient, action: AlarmAction, of: AlarmMember) -> Result<AlarmResponse, Fault> {
     let request = AlarmRequest { action: action.into(), member_id: of.member_id, alarm: of.alarm };
     let asking = if action == AlarmAction::Get { RetrySafety::Read } else { RetrySafety::Write };
     cluster.ask(asking, async |channel| MaintenanceClient::new(channel).alarm(request).await).await
@@ -34,7 +34,7 @@ pub(super) async fn alarm(given: &ParsedCommand, printer: &Printer) -> Result<Ve
         let word = if disarm { "disarm" } else { "list" };
         return Err(Fault::bad_arguments(format!("alarm {word} command accepts no arguments")));
     }
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let mut answer = alarms(&cluster, AlarmAction::Get, AlarmMember::default()).await?;
     if disarm {
         // Each by itself, as clientv3 does it, which then has no header to tell of.
@@ -65,7 +65,7 @@ pub(super) async fn defragment(given: &ParsedCommand) -> Result<ExitCode, Fault>
         return Err(Fault::bad_feature("defrag --data-dir is not built: a member gives back its room by itself"));
     }
     let mut code = ExitCode::SUCCESS;
-    for (endpoint, cluster) in Cluster::each(given).await? {
+    for (endpoint, cluster) in EtcdctlClient::each(given).await? {
         let question = async |channel| MaintenanceClient::new(channel).defragment(DefragmentRequest {}).await;
         match cluster.ask(RetrySafety::Write, question).await {
             Ok(_) => out(format!("Finished defragmenting etcd member[{endpoint}]\n").as_bytes())?,
@@ -81,7 +81,7 @@ pub(super) async fn defragment(given: &ParsedCommand) -> Result<ExitCode, Fault>
 pub(super) async fn move_leader(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
     let [target] = &given.words[..] else { return Err(Fault::bad_arguments("move-leader command needs 1 argument")) };
     let target_id = member_id(target)?;
-    for cluster in Cluster::apart(given)? {
+    for cluster in EtcdctlClient::apart(given)? {
         let question = async |channel| MaintenanceClient::new(channel).status(StatusRequest {}).await;
         let status = cluster.ask(RetrySafety::Read, question).await?;
         if status.header.map_or(0, |header| header.member_id) != status.leader {

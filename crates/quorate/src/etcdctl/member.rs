@@ -1,7 +1,7 @@
 //! `member`.
 
 use super::arguments::ParsedCommand;
-use super::cluster::{Cluster, RetrySafety};
+use super::cluster::{EtcdctlClient, RetrySafety};
 use super::commands::CommandKind;
 use super::fault::Fault;
 use super::print::{OutputFormat, Printer, fields, table, text};
@@ -11,13 +11,13 @@ use etcd::pb::etcdserverpb::{
     MemberRemoveRequest, MemberUpdateRequest,
 };
 
-pub(super) async fn listed(cluster: &Cluster) -> Result<MemberListResponse, Fault> {
+pub(super) async fn listed(cluster: &EtcdctlClient) -> Result<MemberListResponse, Fault> {
     let request = MemberListRequest { linearizable: true };
     cluster.ask(RetrySafety::Read, async |channel| ClusterClient::new(channel).member_list(request).await).await
 }
 
 pub(super) async fn list(given: &ParsedCommand, printer: &Printer) -> Result<Vec<u8>, Fault> {
-    let answer = listed(&Cluster::new(given)?).await?;
+    let answer = listed(&EtcdctlClient::new(given)?).await?;
     let rows: Vec<Vec<String>> = answer.members.iter().map(row).collect();
     match printer.form {
         OutputFormat::Simple => Ok(rows.iter().map(|row| row.join(", ") + "\n").collect::<String>().into_bytes()),
@@ -86,7 +86,7 @@ pub(super) async fn add(given: &ParsedCommand, printer: &Printer) -> Result<Vec<
         }
     };
     let request = MemberAddRequest { peer_ur_ls: peer_urls(given)?, is_learner: given.is("learner") };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let answer = cluster.ask(RetrySafety::Write, async |channel| ClusterClient::new(channel).member_add(request.clone()).await);
     let answer = answer.await?;
     match printer.form {
@@ -127,7 +127,7 @@ pub(super) async fn change(given: &ParsedCommand, printer: &Printer) -> Result<V
     let [id] = &given.words[..] else { return Err(Fault::bad_arguments("member ID is not provided")) };
     let id = member_id(id)?;
     let peer_ur_ls = if given.verb == CommandKind::MemberUpdate { peer_urls(given)? } else { Vec::new() };
-    let cluster = Cluster::new(given)?;
+    let cluster = EtcdctlClient::new(given)?;
     let (header, what, json) = match given.verb {
         CommandKind::MemberRemove => {
             let question = async |channel| ClusterClient::new(channel).member_remove(MemberRemoveRequest { id }).await;

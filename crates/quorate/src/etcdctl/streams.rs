@@ -6,7 +6,7 @@ use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::lease_id;
 use crate::cli::{self, OutputForm, Secret};
-use crate::client::{self, Action};
+use crate::client::{self, EtcdClientCommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -17,16 +17,16 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     let client = settings(given)?;
     let action = match given.verb {
-        CommandKind::Watch => Action::Watch(watch(given, client)?),
-        CommandKind::Txn if given.words.is_empty() => Action::Txn(cli::TxnArgs { client }),
+        CommandKind::Watch => EtcdClientCommand::Watch(watch(given, client)?),
+        CommandKind::Txn if given.words.is_empty() => EtcdClientCommand::Txn(cli::TxnArgs { client }),
         CommandKind::Txn => return Err(Fault::bad_arguments("txn command does not accept argument")),
         CommandKind::KeepAlive => {
             let id = lease_id(only(given, "lease keep-alive command needs lease ID as argument")?)?;
-            Action::Lease(cli::LeaseCommand::KeepAlive { lease: cli::LeaseId { id }, once: false, client })
+            EtcdClientCommand::Lease(cli::LeaseCommand::KeepAlive { lease: cli::LeaseIdArg { id }, once: false, client })
         }
         _ => {
             let file = PathBuf::from(only(given, "snapshot save expects one argument")?);
-            Action::Save(cli::SnapshotSaveArgs { file, client })
+            EtcdClientCommand::Save(cli::SnapshotSaveArgs { file, client })
         }
     };
     Ok(client::run(action))

@@ -17,13 +17,13 @@ const STORY_PATIENCE: Duration = Duration::from_secs(60);
 
 /// A script written by the user.
 #[derive(Debug, Deserialize)]
-pub(super) struct Script {
+pub(super) struct PlayScriptRequest {
     protocol: Protocol,
     commands: Vec<String>,
 }
 
 /// Plays a script: one take, and a step for each command.
-pub(super) fn script(script: &Script) -> Recording {
+pub(super) fn script(script: &PlayScriptRequest) -> Recording {
     let steps = script.commands.iter().map(|command| StoryStep { commands: vec![command.clone()], ..StoryStep::default() });
     let too_long = script.commands.iter().position(|command| command.len() > COMMAND_BYTES_MAX).unwrap_or(usize::MAX);
     let kept = too_long.min(COMMANDS_MAX);
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     fn played(protocol: Protocol, commands: &[&str]) -> Recording {
-        script(&Script { protocol, commands: commands.iter().map(|command| (*command).to_owned()).collect() })
+        script(&PlayScriptRequest { protocol, commands: commands.iter().map(|command| (*command).to_owned()).collect() })
     }
 
     fn fault(film: &Recording) -> (usize, bool, &str) {

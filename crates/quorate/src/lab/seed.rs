@@ -101,7 +101,7 @@ fn steps(protocol: Protocol, scenes: Vec<RecordedStep>, end: (String, String)) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim::Mechanism;
+    use sim::SwitchableMechanism;
 
     fn filmed(options: &SimOptions) -> SavedRecording {
         let (outcome, scenes) = sim::film(options);
@@ -139,7 +139,8 @@ mod tests {
     fn a_violation_is_where_the_page_opens() {
         let violated = (1..200).find_map(|seed| {
             let mut options = SimOptions::new(seed);
-            (options.off, options.seconds) = (vec![Mechanism::PreVote, Mechanism::CheckQuorum, Mechanism::Lease], 10);
+            (options.off, options.seconds) =
+                (vec![SwitchableMechanism::PreVote, SwitchableMechanism::CheckQuorum, SwitchableMechanism::Lease], 10);
             sim::run(&options).violation.map(|violation| (options, violation))
         });
         let (options, violation) = violated.expect("a seed that fails");

@@ -9,7 +9,7 @@ use super::flags::{self, FlagKind};
 use super::folder::{FolderContents, contents, log_folder};
 use super::sources::FlagValues;
 use super::value::ParsedFlagValue;
-use etcd::bootstrap::{ClusterError, MemberSpec, parse_initial_cluster};
+use etcd::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
 use etcd::url::{Address, Url};
 use etcd_server::{ClusterState, Config, Retention};
 use gates::FeatureGates;
@@ -245,7 +245,7 @@ fn initial_cluster(given: &FlagValues, name: &str, advertised: &[Url]) -> Result
     }
     let cluster = match parse_initial_cluster(given.text("initial-cluster")) {
         // A member that has data does not need to list any members.
-        Err(ClusterError::Empty) => Vec::new(),
+        Err(InitialClusterError::Empty) => Vec::new(),
         parsed => parsed.map_err(|error| ConfigFault::Rule(format!("--initial-cluster: {error}")))?,
     };
     let mut urls = cluster.iter().flat_map(|member| &member.peer_urls);

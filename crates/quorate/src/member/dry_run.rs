@@ -3,7 +3,7 @@
 use super::fault::ConfigFault;
 use super::folder::{self, FolderContents, contents};
 use super::sources::{self, CommandLine, FlagValues};
-use crate::check::{CheckReport, Refusal, folders, ports};
+use crate::check::{ConfigFactsAndWarnings, StartupRefusal, folders, ports};
 use etcd::url::{Address, Url};
 use etcd_server::{ClusterState, Config};
 use std::fs;
@@ -12,17 +12,20 @@ use std::path::Path;
 use tls::{Acceptor, HandshakeThread, Settings};
 
 /// Looks at flags and variables, and at the data folder that they name.
-pub(crate) fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Result<CheckReport, Refusal> {
-    let refusal = |fault: ConfigFault| Refusal { why: fault.to_string(), code: fault.exit_code() };
+pub(crate) fn dry_run(
+    arguments: &[String],
+    environment: Vec<(String, String)>,
+) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
+    let refusal = |fault: ConfigFault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() };
     match sources::read(arguments, environment.into_iter()).map_err(refusal)? {
         CommandLine::Member(given) => of_member(given).map_err(refusal),
         CommandLine::Help | CommandLine::Version => {
-            Err(Refusal { why: "the flags ask for help or for the version, not for a member".to_owned(), code: 2 })
+            Err(StartupRefusal { why: "the flags ask for help or for the version, not for a member".to_owned(), code: 2 })
         }
     }
 }
 
-fn of_member(mut given: FlagValues) -> Result<CheckReport, ConfigFault> {
+fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFault> {
     let mut warnings = std::mem::take(&mut given.warnings);
     let config = super::config::config(&given, &mut warnings)?;
     folder::check(&config.data_dir)?;
@@ -60,7 +63,7 @@ fn of_member(mut given: FlagValues) -> Result<CheckReport, ConfigFault> {
     }
     let (heartbeat, election) = (config.heartbeat_interval.as_millis(), config.election_timeout.as_millis());
     facts.push(("election", format!("after {election} ms without a leader, who is heard every {heartbeat} ms")));
-    Ok(CheckReport { facts, warnings })
+    Ok(ConfigFactsAndWarnings { facts, warnings })
 }
 
 /// The file that a running member has locked.
@@ -126,7 +129,7 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    fn fact(outlook: &CheckReport, wanted: &str) -> String {
+    fn fact(outlook: &ConfigFactsAndWarnings, wanted: &str) -> String {
         outlook.facts.iter().find(|(name, _)| *name == wanted).map(|(_, fact)| fact.clone()).unwrap_or_default()
     }
 

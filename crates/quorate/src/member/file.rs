@@ -22,7 +22,7 @@ pub(super) fn read(path: &str) -> Result<Values, ConfigFault> {
     // What is no UTF-8 may stand in a comment, and nowhere else.
     let text = String::from_utf8_lossy(&bytes);
     let documents = documents(&text).map_err(|error| unusable(error.to_string()))?;
-    let mut reader = Reader { path, values: Values::new() };
+    let mut reader = YamlConfigReader { path, values: Values::new() };
     match documents.first() {
         None | Some(Yaml::Value(Scalar::Null)) => {}
         Some(Yaml::Mapping(entries)) => {
@@ -46,12 +46,12 @@ fn documents(text: &str) -> Result<Vec<Yaml<'_>>, ScanError> {
     }
 }
 
-struct Reader<'a> {
+struct YamlConfigReader<'a> {
     path: &'a str,
     values: Values,
 }
 
-impl Reader<'_> {
+impl YamlConfigReader<'_> {
     fn entry(&mut self, section: &str, key: &Yaml<'_>, node: &Yaml<'_>) -> Result<(), ConfigFault> {
         let key = format!("{section}{}", scalar(key).unwrap_or_default());
         if let (Yaml::Mapping(entries), true) = (node, is_section(&key)) {

@@ -27,7 +27,7 @@ const MISSED: SignedDuration = SignedDuration::from_secs(3);
 const CUT_OFF: SignedDuration = SignedDuration::from_secs(2);
 
 /// How far each clock is ahead.
-type ClockOffset = BTreeMap<usize, SignedDuration>;
+type OffsetsByClock = BTreeMap<usize, SignedDuration>;
 
 /// Puts `entries` on one clock, and says whose clock was another.
 pub(super) fn align(entries: &mut [Entry]) -> Vec<String> {
@@ -136,8 +136,8 @@ fn was_missed(entries: &[Entry], member: &str, from: Timestamp) -> bool {
 }
 
 /// By how much each clock is ahead of some other, as far as they are connected. A clock of which nothing is known is taken for right.
-fn ahead(owners: &BTreeMap<usize, &str>, differences: &[(usize, usize, SignedDuration)]) -> ClockOffset {
-    let mut ahead = ClockOffset::new();
+fn ahead(owners: &BTreeMap<usize, &str>, differences: &[(usize, usize, SignedDuration)]) -> OffsetsByClock {
+    let mut ahead = OffsetsByClock::new();
     // The clocks that most is known of come first.
     let known = |clock: usize| differences.iter().filter(|(first, second, _)| clock == *first || clock == *second).count();
     let mut clocks: Vec<usize> = owners.keys().copied().collect();
@@ -163,7 +163,7 @@ fn ahead(owners: &BTreeMap<usize, &str>, differences: &[(usize, usize, SignedDur
 }
 
 /// The same in relation to the clock that most members share.
-fn shared(ahead: &ClockOffset, owners: &BTreeMap<usize, &str>) -> ClockOffset {
+fn shared(ahead: &OffsetsByClock, owners: &BTreeMap<usize, &str>) -> OffsetsByClock {
     let sharing = |by: SignedDuration| {
         let near = ahead.iter().filter(|(_, other)| (**other - by).abs() <= LITTLE);
         near.map(|(clock, _)| owners[clock]).collect::<BTreeSet<_>>().len()

@@ -1,13 +1,15 @@
 //! The commands of `quorate zk`.
 
 use super::connection::{ClientError, Connection};
-use super::options::{AclAction, Action, ConfigArgs, ConnectionArgs, CreateArgs, Operation, QuotaAction, ReconfigArgs};
+use super::options::{
+    AclAction, ConfigArgs, ConnectionArgs, CreateArgs, MultiOperation, QuotaAction, ReconfigArgs, ZkSubcommand,
+};
 use super::reconfig::{ReconfigRequest, for_clients};
 use super::{access, quota, show};
 use bytes::Bytes;
 use std::io::{Read, Write};
-use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, Op, OpResponse, Permissions};
-use zookeeper::client::Reply;
+use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, WriteOp};
+use zookeeper::client::ReplyBody;
 use zookeeper::opcode;
 
 /// Where the list of servers stands.
@@ -33,54 +35,54 @@ impl Failure {
     }
 }
 
-type ActionResult = Result<(), Failure>;
+type SuccessOrFailure = Result<(), Failure>;
 
-pub(super) async fn perform(connection: &mut Connection, reach: &ConnectionArgs, action: &Action) -> ActionResult {
+pub(super) async fn perform(connection: &mut Connection, reach: &ConnectionArgs, action: &ZkSubcommand) -> SuccessOrFailure {
     match action {
-        Action::Ls { path, recursive: false } => {
+        ZkSubcommand::Ls { path, recursive: false } => {
             let (names, _) = connection.children(path, false).await.map_err(at(path))?;
             print(&show::names(&names, reach.json))
         }
-        Action::Ls { path, recursive: true } => {
+        ZkSubcommand::Ls { path, recursive: true } => {
             let paths = connection.tree(path).await.map_err(at(path))?;
             print(&show::names(&paths, reach.json))
         }
-        Action::Get { path } => {
+        ZkSubcommand::Get { path } => {
             let (data, stat) = connection.data(path, false).await.map_err(at(path))?;
             print(&show::data(path, data.as_ref(), &stat, reach.json))
         }
-        Action::Create(options) => create(connection, reach, options).await,
-        Action::Set { path, data, version } => {
-            let op = Op::SetData { path: path.clone(), data: Some(given(data.as_deref())?), version: *version };
+        ZkSubcommand::Create(options) => create(connection, reach, options).await,
+        ZkSubcommand::Set { path, data, version } => {
+            let op = WriteOp::SetData { path: path.clone(), data: Some(given(data.as_deref())?), version: *version };
             let stat = connection.set(op).await.map_err(at(path))?;
             print(&show::stat(path, &stat, reach.json))
         }
-        Action::Rm { path, recursive: false, version } => connection.delete(path, *version).await.map_err(at(path)),
-        Action::Rm { path, recursive: true, .. } => {
+        ZkSubcommand::Rm { path, recursive: false, version } => connection.delete(path, *version).await.map_err(at(path)),
+        ZkSubcommand::Rm { path, recursive: true, .. } => {
             // Children come after their parents in the list.
             for path in connection.tree(path).await.map_err(at(path))?.iter().rev() {
                 connection.delete(path, -1).await.map_err(at(path))?;
             }
             Ok(())
         }
-        Action::Stat { path } => match connection.exists(path, false).await.map_err(at(path))? {
+        ZkSubcommand::Stat { path } => match connection.exists(path, false).await.map_err(at(path))? {
             Some(stat) => print(&show::stat(path, &stat, reach.json)),
             None => Err(at(path)(ClientError::Refused(ErrorCode::NoNode.number()))),
         },
-        Action::Acl { action } => acl(connection, reach, action).await,
-        Action::Quota { action } => quotas(connection, reach, action).await,
-        Action::Multi { operations } => multi(connection, reach, operations).await,
-        Action::Whoami => {
+        ZkSubcommand::Acl { action } => acl(connection, reach, action).await,
+        ZkSubcommand::Quota { action } => quotas(connection, reach, action).await,
+        ZkSubcommand::Multi { operations } => multi(connection, reach, operations).await,
+        ZkSubcommand::Whoami => {
             let who = connection.who_am_i().await.map_err(at("whoami"))?;
             print(&show::who(&who, reach.json))
         }
-        Action::Config(options) => config(connection, reach, options).await,
-        Action::Reconfig(options) => reconfig(connection, reach, options).await,
-        Action::Watch { .. } | Action::Copy(_) | Action::Status => unreachable!("they are done apart"),
+        ZkSubcommand::Config(options) => config(connection, reach, options).await,
+        ZkSubcommand::Reconfig(options) => reconfig(connection, reach, options).await,
+        ZkSubcommand::Watch { .. } | ZkSubcommand::Copy(_) | ZkSubcommand::Status => unreachable!("they are done apart"),
     }
 }
 
-async fn create(connection: &mut Connection, reach: &ConnectionArgs, options: &CreateArgs) -> ActionResult {
+async fn create(connection: &mut Connection, reach: &ConnectionArgs, options: &CreateArgs) -> SuccessOrFailure {
     let path = &options.path;
     if options.parents {
         for (end, _) in path.match_indices('/').skip(1) {
@@ -95,7 +97,7 @@ async fn create(connection: &mut Connection, reach: &ConnectionArgs, options: &C
     print(&show::created(&created, reach.json))
 }
 
-fn creation(options: &CreateArgs) -> Op {
+fn creation(options: &CreateArgs) -> WriteOp {
     let CreateArgs { path, data, sequential, container, ttl, acl: list, .. } = options;
     let mode = match (*container, *ttl) {
         (true, _) => CreateMode::Container,
@@ -103,23 +105,29 @@ fn creation(options: &CreateArgs) -> Op {
         (false, None) => CreateMode::Persistent { sequential: *sequential },
     };
     let mut op = node(path, Bytes::from(data.clone().unwrap_or_default()), mode);
-    if let (Op::Create { acl, .. }, Some(list)) = (&mut op, list) {
+    if let (WriteOp::Create { acl, .. }, Some(list)) = (&mut op, list) {
         acl.clone_from(&list.0);
     }
     op
 }
 
-pub(super) fn node(path: &str, data: Bytes, mode: CreateMode) -> Op {
+pub(super) fn node(path: &str, data: Bytes, mode: CreateMode) -> WriteOp {
     let anyone = Id { scheme: "world".to_owned(), id: "anyone".to_owned() };
     let op = match mode {
         CreateMode::Container => opcode::CREATE_CONTAINER,
         CreateMode::Ttl { .. } => opcode::CREATE_TTL,
         CreateMode::Persistent { .. } | CreateMode::Ephemeral { .. } => opcode::CREATE,
     };
-    Op::Create { path: path.to_owned(), data: Some(data), acl: vec![Acl { permissions: Permissions::ALL, id: anyone }], mode, op }
+    WriteOp::Create {
+        path: path.to_owned(),
+        data: Some(data),
+        acl: vec![Acl { permissions: Permissions::ALL, id: anyone }],
+        mode,
+        op,
+    }
 }
 
-async fn acl(connection: &mut Connection, reach: &ConnectionArgs, action: &AclAction) -> ActionResult {
+async fn acl(connection: &mut Connection, reach: &ConnectionArgs, action: &AclAction) -> SuccessOrFailure {
     match action {
         AclAction::Get { path } => {
             let (acl, stat) = connection.acl(path).await.map_err(at(path))?;
@@ -133,7 +141,7 @@ async fn acl(connection: &mut Connection, reach: &ConnectionArgs, action: &AclAc
             let paths = if *recursive { connection.tree(path).await.map_err(at(path))? } else { vec![path.clone()] };
             // The lowest first: afterwards we may not be allowed to see them.
             for path in paths.into_iter().rev() {
-                let op = Op::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
+                let op = WriteOp::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
                 connection.set(op).await.map_err(at(&path))?;
             }
             Ok(())
@@ -141,7 +149,7 @@ async fn acl(connection: &mut Connection, reach: &ConnectionArgs, action: &AclAc
     }
 }
 
-async fn quotas(connection: &mut Connection, reach: &ConnectionArgs, action: &QuotaAction) -> ActionResult {
+async fn quotas(connection: &mut Connection, reach: &ConnectionArgs, action: &QuotaAction) -> SuccessOrFailure {
     match action {
         QuotaAction::List { path } => {
             let mut found = Vec::new();
@@ -173,7 +181,7 @@ async fn quotas(connection: &mut Connection, reach: &ConnectionArgs, action: &Qu
     }
 }
 
-async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: &[Operation]) -> ActionResult {
+async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: &[MultiOperation]) -> SuccessOrFailure {
     let mut read = Vec::new();
     if operations.is_empty() {
         let text = given(None)?;
@@ -183,10 +191,10 @@ async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: 
             read.push(super::options::operation(line).map_err(|why| Failure::Told(format!("line {}: {why}", at + 1)))?);
         }
     }
-    let ops: Vec<Op> = operations.iter().chain(&read).map(write_of).collect();
+    let ops: Vec<WriteOp> = operations.iter().chain(&read).map(write_of).collect();
     let paths: Vec<String> = ops.iter().map(|op| path_of(op).to_owned()).collect();
-    let reply = connection.write(Op::Multi(ops)).await.map_err(at("multi"))?;
-    let Reply::Answer(OpResponse::Multi(answers)) = reply else {
+    let reply = connection.write(WriteOp::Multi(ops)).await.map_err(at("multi"))?;
+    let ReplyBody::Answer(OpResponse::Multi(answers)) = reply else {
         return Err(Failure::Told(format!("multi: {}", super::calls::STRANGE)));
     };
     // Those before the one that failed have the code 0, those after it that of an inconsistency (Java: `DataTree.processTxn`).
@@ -204,23 +212,26 @@ async fn multi(connection: &mut Connection, reach: &ConnectionArgs, operations: 
     print(&show::names(&created.collect::<Vec<_>>(), reach.json))
 }
 
-fn write_of(operation: &Operation) -> Op {
+fn write_of(operation: &MultiOperation) -> WriteOp {
     match operation.clone() {
-        Operation::Create(options) => creation(&options),
-        Operation::Set { path, data, version } => Op::SetData { path, data: Some(data.into()), version },
-        Operation::Rm { path, version } => Op::Delete { path, version },
-        Operation::Check { path, version } => Op::Check { path, version },
+        MultiOperation::Create(options) => creation(&options),
+        MultiOperation::Set { path, data, version } => WriteOp::SetData { path, data: Some(data.into()), version },
+        MultiOperation::Rm { path, version } => WriteOp::Delete { path, version },
+        MultiOperation::Check { path, version } => WriteOp::Check { path, version },
     }
 }
 
-fn path_of(op: &Op) -> &str {
+fn path_of(op: &WriteOp) -> &str {
     match op {
-        Op::Create { path, .. } | Op::SetData { path, .. } | Op::Delete { path, .. } | Op::Check { path, .. } => path,
+        WriteOp::Create { path, .. }
+        | WriteOp::SetData { path, .. }
+        | WriteOp::Delete { path, .. }
+        | WriteOp::Check { path, .. } => path,
         _ => "",
     }
 }
 
-async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &ConfigArgs) -> ActionResult {
+async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &ConfigArgs) -> SuccessOrFailure {
     loop {
         let (data, stat) = connection.data(CONFIG, options.watch).await.map_err(at(CONFIG))?;
         let list = String::from_utf8_lossy(data.as_deref().unwrap_or_default()).into_owned();
@@ -233,7 +244,7 @@ async fn config(connection: &mut Connection, reach: &ConnectionArgs, options: &C
     }
 }
 
-async fn reconfig(connection: &mut Connection, reach: &ConnectionArgs, options: &ReconfigArgs) -> ActionResult {
+async fn reconfig(connection: &mut Connection, reach: &ConnectionArgs, options: &ReconfigArgs) -> SuccessOrFailure {
     let joined = |words: &[String]| (!words.is_empty()).then(|| words.join(","));
     let wanted = ReconfigRequest {
         add: joined(&options.add),
@@ -266,7 +277,7 @@ fn given(data: Option<&str>) -> Result<Bytes, Failure> {
 }
 
 /// An error, in effect, if nobody reads any more.
-pub(super) fn print(text: &str) -> ActionResult {
+pub(super) fn print(text: &str) -> SuccessOrFailure {
     let mut output = std::io::stdout().lock();
     let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
     written.map_err(|error| Failure::Told(format!("cannot print: {error}")))

@@ -2,8 +2,8 @@
 
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;
-use znodes::{Acl, ClientInfo, ErrorCode, Op, OpResponse, QueryOp, Reconfig, Stat};
-use zookeeper::client::{Reply, RequestBody};
+use znodes::{Acl, ClientInfo, ErrorCode, OpResponse, QueryOp, Reconfig, Stat, WriteOp};
+use zookeeper::client::{ReplyBody, RequestBody};
 use zookeeper::opcode;
 
 impl Connection {
@@ -17,7 +17,7 @@ impl Connection {
 
     pub(super) async fn data(&mut self, path: &str, watch: bool) -> Result<(Option<Bytes>, Stat), ClientError> {
         match self.read(QueryOp::GetData { path: path.to_owned() }, watch).await? {
-            Reply::Answer(OpResponse::Data { data, stat }) => Ok((data, stat)),
+            ReplyBody::Answer(OpResponse::Data { data, stat }) => Ok((data, stat)),
             _ => Err(strange()),
         }
     }
@@ -25,7 +25,7 @@ impl Connection {
     /// In the order of their names.
     pub(super) async fn children(&mut self, path: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
         match self.read(QueryOp::GetChildren { path: path.to_owned() }, watch).await? {
-            Reply::Answer(OpResponse::Children { mut children, stat }) => {
+            ReplyBody::Answer(OpResponse::Children { mut children, stat }) => {
                 children.sort();
                 Ok((children, stat))
             }
@@ -48,31 +48,31 @@ impl Connection {
 
     pub(super) async fn acl(&mut self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {
         match self.read(QueryOp::GetAcl { path: path.to_owned() }, false).await? {
-            Reply::Answer(OpResponse::Acl { acl, stat }) => Ok((acl, stat)),
+            ReplyBody::Answer(OpResponse::Acl { acl, stat }) => Ok((acl, stat)),
             _ => Err(strange()),
         }
     }
 
     /// Sets data or an access list.
-    pub(super) async fn set(&mut self, op: Op) -> Result<Stat, ClientError> {
+    pub(super) async fn set(&mut self, op: WriteOp) -> Result<Stat, ClientError> {
         stat(self.write(op).await?)
     }
 
     /// The path of the new node.
-    pub(super) async fn create(&mut self, op: Op) -> Result<String, ClientError> {
+    pub(super) async fn create(&mut self, op: WriteOp) -> Result<String, ClientError> {
         match self.write(op).await? {
-            Reply::Answer(OpResponse::Created { path, .. }) => Ok(path),
+            ReplyBody::Answer(OpResponse::Created { path, .. }) => Ok(path),
             _ => Err(strange()),
         }
     }
 
     pub(super) async fn delete(&mut self, path: &str, version: i32) -> Result<(), ClientError> {
-        self.write(Op::Delete { path: path.to_owned(), version }).await.map(|_| ())
+        self.write(WriteOp::Delete { path: path.to_owned(), version }).await.map(|_| ())
     }
 
     pub(super) async fn who_am_i(&mut self) -> Result<Vec<ClientInfo>, ClientError> {
         match self.read(QueryOp::WhoAmI, false).await? {
-            Reply::Answer(OpResponse::Who(who)) => Ok(who),
+            ReplyBody::Answer(OpResponse::Who(who)) => Ok(who),
             _ => Err(strange()),
         }
     }
@@ -85,15 +85,15 @@ impl Connection {
     /// The new list of servers.
     pub(super) async fn reconfigure(&mut self, change: Reconfig) -> Result<(Bytes, Stat), ClientError> {
         match self.request(opcode::RECONFIG, RequestBody::Reconfig(change)).await? {
-            Reply::Answer(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
+            ReplyBody::Answer(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
             _ => Err(strange()),
         }
     }
 }
 
-fn stat(reply: Reply) -> Result<Stat, ClientError> {
+fn stat(reply: ReplyBody) -> Result<Stat, ClientError> {
     match reply {
-        Reply::Answer(OpResponse::Stat(stat)) => Ok(stat),
+        ReplyBody::Answer(OpResponse::Stat(stat)) => Ok(stat),
         _ => Err(strange()),
     }
 }

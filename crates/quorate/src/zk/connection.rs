@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use znodes::{Op, QueryOp, WatchEventKind};
-use zookeeper::client::{self, ConnectRequest, ConnectResponse, Incoming, Reply, RequestBody, RequestWithHeader};
+use znodes::{QueryOp, WatchEventKind, WriteOp};
+use zookeeper::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
 
 /// Replies may be as long as a server likes to make them: nodes of many children.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
@@ -115,25 +115,25 @@ impl Connection {
     }
 
     /// Writes, and waits for the answer.
-    pub(crate) async fn write(&mut self, op: Op) -> Result<Reply, ClientError> {
+    pub(crate) async fn write(&mut self, op: WriteOp) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::write(self.xid(), op);
         self.ask(call).await
     }
 
     /// Reads, and waits for the answer.
-    pub(crate) async fn read(&mut self, op: QueryOp, watch: bool) -> Result<Reply, ClientError> {
+    pub(crate) async fn read(&mut self, op: QueryOp, watch: bool) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::read(self.xid(), op, watch);
         self.ask(call).await
     }
 
     /// Asks for something else, and waits for the answer. The operation's number is `op`.
-    pub(crate) async fn request(&mut self, op: i32, request: RequestBody) -> Result<Reply, ClientError> {
+    pub(crate) async fn request(&mut self, op: i32, request: RequestBody) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader { xid: self.xid(), op, request };
         self.ask(call).await
     }
 
     /// Sends all calls at once, and returns the answer to each, in their order. It gives them their xids.
-    pub(crate) async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<Reply, i32>>, ClientError> {
+    pub(crate) async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
             call.xid = self.xid();
@@ -183,7 +183,7 @@ impl Connection {
     /// Ends the session.
     pub(crate) async fn close(mut self) {
         // If the close request fails, the session expires by itself.
-        let _ = self.write(Op::CloseSession).await;
+        let _ = self.write(WriteOp::CloseSession).await;
     }
 
     /// The stream, and what was read from it and not used.
@@ -231,7 +231,7 @@ impl Connection {
         xid
     }
 
-    async fn ask(&mut self, call: RequestWithHeader) -> Result<Reply, ClientError> {
+    async fn ask(&mut self, call: RequestWithHeader) -> Result<ReplyBody, ClientError> {
         let mut replies = self.many(&mut [call]).await?;
         replies.pop().expect("one for each call").map_err(ClientError::Refused)
     }
@@ -264,15 +264,15 @@ impl Connection {
     }
 
     /// Takes in what the server says. The answer to `call` is returned.
-    fn take(&mut self, frame: &Bytes, call: Option<&RequestWithHeader>) -> Result<Option<Result<Reply, i32>>, ClientError> {
+    fn take(&mut self, frame: &Bytes, call: Option<&RequestWithHeader>) -> Result<Option<Result<ReplyBody, i32>>, ClientError> {
         let operation = |xid| call.filter(|call| call.xid == xid).map(|call| call.op);
         match client::decode(frame, operation).map_err(|what| ClientError::Connection(what.to_string()))? {
-            Incoming::Event { zxid, event, path } => {
+            FrameFromServer::Event { zxid, event, path } => {
                 self.seen = self.seen.max(zxid);
                 self.events.push_back(WatchNotification { zxid, event, path });
                 Ok(None)
             }
-            Incoming::Reply { xid, zxid, reply } => {
+            FrameFromServer::Reply { xid, zxid, reply } => {
                 self.seen = self.seen.max(zxid);
                 self.pings = 0;
                 Ok(call.filter(|call| call.xid == xid).map(|_| reply))

@@ -29,7 +29,7 @@ use std::time::Duration;
 use tally::CopyProgress;
 use tokio::time::{sleep, timeout};
 use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
-use zookeeper::client::{Reply, RequestWithHeader};
+use zookeeper::client::{ReplyBody, RequestWithHeader};
 
 /// If the target still differs after this many passes, another client is writing to it.
 const PASSES_MAX: usize = 10;
@@ -149,7 +149,9 @@ impl Copier {
     async fn is_one_ensemble(&mut self) -> Result<bool, String> {
         let list = QueryOp::GetChildren { path: "/".to_owned() };
         let said = self.source.ask(&mut [RequestWithHeader::read(0, list, false)]).await?;
-        let Some(Ok(Reply::Answer(OpResponse::Children { children, .. }))) = said.into_iter().next() else { return Ok(false) };
+        let Some(Ok(ReplyBody::Answer(OpResponse::Children { children, .. }))) = said.into_iter().next() else {
+            return Ok(false);
+        };
         // Some may go meanwhile.
         let some: Vec<String> = children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
         let ask = || {
@@ -159,7 +161,7 @@ impl Copier {
         };
         let (here, there) = (self.source.ask(&mut ask()).await?, self.target.ask(&mut ask()).await?);
         Ok(here.iter().zip(&there).any(|said| match said {
-            (Ok(Reply::Answer(OpResponse::Stat(here))), Ok(Reply::Answer(OpResponse::Stat(there)))) => {
+            (Ok(ReplyBody::Answer(OpResponse::Stat(here))), Ok(ReplyBody::Answer(OpResponse::Stat(there)))) => {
                 (here.czxid, here.ctime) == (there.czxid, there.ctime)
             }
             _ => false,

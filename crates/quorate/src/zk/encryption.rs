@@ -4,7 +4,7 @@ use crate::client::DevTlsFiles;
 use clap::Args;
 use std::io;
 use std::path::PathBuf;
-use tls::{Connector, KeyPair, Settings, Stream};
+use tls::{CertificateAndKeyPaths, Connector, Settings, Stream};
 use tokio::net::TcpStream;
 
 /// Whether TLS is spoken, and with which certificates. Files are PEM.
@@ -33,7 +33,7 @@ impl ZkTlsArgs {
     /// Reads the files. `None`: no TLS is wanted.
     pub(super) fn connector(&self) -> Result<Option<Connector>, String> {
         let own = match (self.cert.clone(), self.key.clone()) {
-            (Some(certificate), Some(key)) => Some(KeyPair { certificate, key }),
+            (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
             (None, None) if !self.tls && self.cacert.is_none() => return Ok(None),
             (None, None) => None,
             _ => return Err("--cert and --key should be given together".to_owned()),

@@ -2,7 +2,7 @@
 
 mod subcommands;
 
-pub(crate) use subcommands::{AclAction, ConfigArgs, Operation, QuotaAction, ReconfigArgs, operation};
+pub(crate) use subcommands::{AclAction, ConfigArgs, MultiOperation, QuotaAction, ReconfigArgs, operation};
 
 use super::copy::CopyArgs;
 use super::encryption::ZkTlsArgs;
@@ -20,7 +20,7 @@ pub(crate) struct ConnectionArgs {
     pub(crate) digest: Option<String>,
     /// Be somebody in any scheme, such as "digest:user:password"; may be given several times
     #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, global = true)]
-    pub(crate) auth: Vec<Identity>,
+    pub(crate) auth: Vec<AuthCredentials>,
     /// Print JSON
     #[arg(long, global = true)]
     pub(crate) json: bool,
@@ -33,14 +33,14 @@ pub(crate) struct ConnectionArgs {
 
 /// A client's auth scheme and credentials.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Identity {
+pub(crate) struct AuthCredentials {
     pub(crate) scheme: String,
     pub(crate) credentials: String,
 }
 
 /// What to do.
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum Action {
+pub(crate) enum ZkSubcommand {
     /// List the names of a node's children
     Ls {
         /// The node
@@ -111,7 +111,7 @@ pub(crate) enum Action {
         /// Operations, each in quotation marks, such as 'create /a data', 'set /b data', 'rm /c', 'check /d --version 3';
         /// read from standard input if absent, one a line
         #[arg(value_parser = operation)]
-        operations: Vec<Operation>,
+        operations: Vec<MultiOperation>,
     },
     /// Print who the server takes this client for
     Whoami,
@@ -163,10 +163,10 @@ fn path(text: &str) -> Result<String, String> {
     }
 }
 
-fn identity(text: &str) -> Result<Identity, String> {
+fn identity(text: &str) -> Result<AuthCredentials, String> {
     match text.split_once(':') {
         Some((scheme, credentials)) if !scheme.is_empty() => {
-            Ok(Identity { scheme: scheme.to_owned(), credentials: credentials.to_owned() })
+            Ok(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() })
         }
         _ => Err("it should begin with a scheme, as in digest:user:password".to_owned()),
     }
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn credentials_may_have_colons() {
-        let wanted = Identity { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
+        let wanted = AuthCredentials { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
         assert_eq!(identity("digest:bob:a:b"), Ok(wanted));
         assert!(identity("bob").is_err() && identity(":x").is_err());
     }

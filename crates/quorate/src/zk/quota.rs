@@ -4,7 +4,7 @@
 use super::actions::node;
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;
-use znodes::{CreateMode, ErrorCode, Op, QuotaValues, limited, limits_of, stats_of};
+use znodes::{CreateMode, ErrorCode, QuotaValues, WriteOp, limited, limits_of, stats_of};
 
 /// Below this node is one for each that has a quota.
 pub(super) const QUOTAS: &str = "/zookeeper/quota";
@@ -107,7 +107,7 @@ pub(super) async fn replace(connection: &mut Connection, path: &str, limits: &Qu
 
 async fn write(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
     let data = Some(Bytes::from(limits.to_string()));
-    connection.set(Op::SetData { path: limits_of(path), data, version: -1 }).await.map(|_| ())
+    connection.set(WriteOp::SetData { path: limits_of(path), data, version: -1 }).await.map(|_| ())
 }
 
 async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {

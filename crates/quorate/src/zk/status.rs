@@ -82,9 +82,9 @@ fn parse(answer: &str) -> Option<SrvrOutput> {
     (!srvr.mode.is_empty()).then_some(srvr)
 }
 
-type Answers<'a> = [(&'a String, Result<SrvrOutput, String>)];
+type SrvrOutputsByServer<'a> = [(&'a String, Result<SrvrOutput, String>)];
 
-fn told_table(answers: &Answers<'_>) -> String {
+fn told_table(answers: &SrvrOutputsByServer<'_>) -> String {
     let mut table =
         Table::new(&["server", "mode", "zxid", "nodes", "connections", "outstanding", "latency min/avg/max ms", "version"]);
     for (server, answer) in answers {
@@ -105,7 +105,7 @@ fn told_table(answers: &Answers<'_>) -> String {
     table.text()
 }
 
-fn told_json(answers: &Answers<'_>) -> String {
+fn told_json(answers: &SrvrOutputsByServer<'_>) -> String {
     let number = |text: &str| text.parse::<u64>().map_or(Value::Null, Value::from);
     let told = |(server, answer): &(&String, Result<SrvrOutput, String>)| match answer {
         Ok(srvr) => {

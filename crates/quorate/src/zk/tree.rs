@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::time::Duration;
 use znodes::{AddMode, ErrorCode, QueryOp};
-use zookeeper::client::{Reply, RequestBody, RequestWithHeader};
+use zookeeper::client::{ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper::opcode;
 
 /// How long to look for a server after one was lost: an election takes some seconds.
@@ -40,7 +40,7 @@ impl TreeRequestError {
     }
 }
 
-pub(super) type ServerReply = Result<Reply, TreeRequestError>;
+pub(super) type ServerReply = Result<ReplyBody, TreeRequestError>;
 
 pub(super) struct TreeClient {
     place: ConnectString,
@@ -185,7 +185,7 @@ impl TreeClient {
     }
 }
 
-fn has_ended(reply: &Result<Reply, i32>) -> bool {
+fn has_ended(reply: &Result<ReplyBody, i32>) -> bool {
     let ends = [ErrorCode::SessionExpired, ErrorCode::SessionMoved, ErrorCode::ConnectionLoss].map(ErrorCode::number);
     reply.as_ref().is_err_and(|code| ends.contains(code))
 }

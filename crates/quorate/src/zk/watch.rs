@@ -9,7 +9,7 @@ use super::options::ConnectionArgs;
 use super::{SESSION, connect, connect_after, show};
 use std::collections::VecDeque;
 use znodes::{AddMode, OpResponse, QueryOp, Stat, WatchEventKind};
-use zookeeper::client::{Reply, RequestBody, RequestWithHeader};
+use zookeeper::client::{ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper::opcode;
 
 /// Nodes that are asked for at once.
@@ -129,7 +129,7 @@ async fn changed(
             let ask = |path: &String| RequestWithHeader::read(0, QueryOp::Exists { path: path.clone() }, false);
             let replies = connection.many(&mut some.iter().map(ask).collect::<Vec<_>>()).await?;
             found.extend(some.into_iter().zip(replies).filter_map(|(path, reply)| match reply {
-                Ok(Reply::Answer(OpResponse::Stat(stat))) => Some((path, stat)),
+                Ok(ReplyBody::Answer(OpResponse::Stat(stat))) => Some((path, stat)),
                 _ => None,
             }));
         }

@@ -6,7 +6,7 @@ use super::{PAUSE, SESSION, show};
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
-use znodes::{CreateMode, ErrorCode, Op};
+use znodes::{CreateMode, ErrorCode, WriteOp};
 
 /// How long one server may take.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ pub(crate) fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result
 async fn attempt(server: &str, path: &str, data: &str) -> Result<(), ClientError> {
     let data = Bytes::copy_from_slice(data.as_bytes());
     let mut connection = Connection::open(server, SESSION).await?;
-    let set = Op::SetData { path: path.to_owned(), data: Some(data.clone()), version: -1 };
+    let set = WriteOp::SetData { path: path.to_owned(), data: Some(data.clone()), version: -1 };
     match connection.write(set).await {
         Err(ClientError::Refused(code)) if code == ErrorCode::NoNode.number() => {
             connection.write(node(path, data, CreateMode::Persistent { sequential: false })).await?;

@@ -1,6 +1,6 @@
 //! The table of keys for docs/reference/.
 
-use super::keys::{JavaSource, KeySupport, SECTIONS};
+use super::keys::{JavaKeyLookup, KeySupport, SECTIONS};
 use std::fmt::Write;
 
 /// One Markdown table a section.
@@ -18,9 +18,9 @@ pub(crate) fn key_table() -> String {
                 KeySupport::Refused(why) => format!("**refused**: {why}"),
             };
             let place = match key.place {
-                JavaSource::Both | JavaSource::File => String::new(),
-                JavaSource::Flags => format!("; Java knows it only as `-D{}`", key.name),
-                JavaSource::FlagsOfAll => format!("; in an ensemble only as `-D{}`, as in Java", key.name),
+                JavaKeyLookup::Both | JavaKeyLookup::File => String::new(),
+                JavaKeyLookup::Flags => format!("; Java knows it only as `-D{}`", key.name),
+                JavaKeyLookup::FlagsOfAll => format!("; in an ensemble only as `-D{}`, as in Java", key.name),
             };
             writeln!(text, "| `{}` | {default} | {state}{place} |", key.name).expect("a String takes everything");
         }

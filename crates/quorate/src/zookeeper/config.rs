@@ -4,7 +4,7 @@ use super::encryption::{client_tls, peer_tls};
 use super::fault::Fault;
 use super::keys::{SASL_PROVIDER, X509_PROVIDER};
 use super::logins::{logins, peer_logins};
-use super::sources::KeyValues;
+use super::sources::ConfiguredValues;
 use super::{folder, members};
 use crate::member::resolved;
 use consensus::NodeId;
@@ -22,7 +22,7 @@ const NO_METRICS: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider"
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 /// The settings that `given` amounts to.
-pub(super) fn config(given: &mut KeyValues, warnings: &mut Vec<String>) -> Result<Config, Fault> {
+pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, Fault> {
     if !given.is_given("dataDir") {
         return Err(Fault::Rule("dataDir is not set, and should name the folder of the server's data".to_owned()));
     }
@@ -81,7 +81,7 @@ pub(super) fn config(given: &mut KeyValues, warnings: &mut Vec<String>) -> Resul
 }
 
 /// Who this server is among the others.
-fn member_id(given: &KeyValues, id: Option<u64>, ensemble: &Ensemble, config: &Config) -> Result<u64, Fault> {
+fn member_id(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, config: &Config) -> Result<u64, Fault> {
     let names: Vec<String> = ensemble.servers.keys().map(|id| id.0.to_string()).collect();
     let names = names.join(", ");
     let place = config.data_dir.join("myid");
@@ -110,7 +110,7 @@ fn member_id(given: &KeyValues, id: Option<u64>, ensemble: &Ensemble, config: &C
 }
 
 /// What `peerType` says counts for nothing against the list of servers, as in Java; but it has to say something.
-fn check_role(given: &KeyValues, id: u64, observer: bool, warnings: &mut Vec<String>) -> Result<(), Fault> {
+fn check_role(given: &ConfiguredValues, id: u64, observer: bool, warnings: &mut Vec<String>) -> Result<(), Fault> {
     let said = given.text("peerType");
     if !["observer", "participant"].iter().any(|role| said.eq_ignore_ascii_case(role)) {
         return Err(given.wrong("peerType", "should be participant or observer"));
@@ -123,7 +123,7 @@ fn check_role(given: &KeyValues, id: u64, observer: bool, warnings: &mut Vec<Str
 }
 
 /// Where clients are served: `clientPort` and `clientPortAddress`, or what the server's own line says behind `;`.
-fn client_address(given: &KeyValues, id: Option<u64>, ensemble: &Ensemble) -> Result<Option<SocketAddr>, Fault> {
+fn client_address(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble) -> Result<Option<SocketAddr>, Fault> {
     let own = id.and_then(|id| ensemble.servers.get(&NodeId(id))).and_then(|server| server.client.as_ref());
     if !given.is_given("clientPort") {
         if given.is_given("clientPortAddress") {
@@ -149,7 +149,7 @@ fn client_address(given: &KeyValues, id: Option<u64>, ensemble: &Ensemble) -> Re
 }
 
 /// Where clients are served with TLS.
-fn secure_client_address(given: &KeyValues) -> Result<Option<SocketAddr>, Fault> {
+fn secure_client_address(given: &ConfiguredValues) -> Result<Option<SocketAddr>, Fault> {
     const ADDRESS: &str = "secureClientPortAddress";
     if !given.is_given("secureClientPort") {
         let alone = given.is_given(ADDRESS);
@@ -160,7 +160,7 @@ fn secure_client_address(given: &KeyValues) -> Result<Option<SocketAddr>, Fault>
     resolve(&place, given, ADDRESS).map(Some)
 }
 
-fn resolve(place: &HostPort, given: &KeyValues, key: &'static str) -> Result<SocketAddr, Fault> {
+fn resolve(place: &HostPort, given: &ConfiguredValues, key: &'static str) -> Result<SocketAddr, Fault> {
     if place.is_wildcard() {
         return Ok(everywhere(place.port));
     }
@@ -178,7 +178,7 @@ fn everywhere(port: u16) -> SocketAddr {
     if both { (Ipv6Addr::UNSPECIFIED, port).into() } else { ([0, 0, 0, 0], port).into() }
 }
 
-fn times_and_limits(given: &KeyValues, config: &mut Config) -> Result<(), Fault> {
+fn times_and_limits(given: &ConfiguredValues, config: &mut Config) -> Result<(), Fault> {
     let millis = |name| given.size(name).map(Duration::from_millis);
     let count = |name| u32::try_from(given.number(name)).unwrap_or(0);
     config.tick = millis("tickTime").expect("at least 1");
@@ -221,7 +221,7 @@ fn times_and_limits(given: &KeyValues, config: &mut Config) -> Result<(), Fault>
     Ok(())
 }
 
-fn files(given: &KeyValues, config: &mut Config, warnings: &mut Vec<String>) {
+fn files(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) {
     config.digest = given.is("digest.enabled");
     config.close_session_txn = given.is("closeSessionTxn.enabled");
     config.autocreate = given.is("db.autocreate");
@@ -244,7 +244,7 @@ fn files(given: &KeyValues, config: &mut Config, warnings: &mut Vec<String>) {
     config.purge_interval = hours.map(|hours| Duration::from_secs(3600 * hours));
 }
 
-fn operators(given: &KeyValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), Fault> {
+fn operators(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), Fault> {
     config.words = given.text("4lw.commands.whitelist").split(',').map(|word| word.trim().to_owned()).collect();
     config.words.retain(|word| !word.is_empty());
     for word in config.words.iter().filter(|word| *word != "*" && FourLetterWord::from_name(word).is_none()) {

@@ -32,7 +32,7 @@ const ALONE: &str = "server.1=localhost:2888:3888;2181";
 
 /// The files and folders that the variables describe.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Files {
+pub(crate) struct EntrypointFiles {
     /// zoo.cfg.
     pub(super) text: String,
     /// Its folder.
@@ -42,9 +42,9 @@ pub(crate) struct Files {
     pub(crate) folders: Vec<PathBuf>,
 }
 
-impl Files {
+impl EntrypointFiles {
     /// `None`: this is no such image, for it would say where the data is.
-    pub(super) fn of(variable: &dyn Fn(&str) -> Option<String>) -> Option<Files> {
+    pub(super) fn of(variable: &dyn Fn(&str) -> Option<String>) -> Option<EntrypointFiles> {
         variable("ZOO_DATA_DIR")?;
         let value = |name: &str, default: &str| variable(name).unwrap_or_else(|| default.to_owned());
         let words = |name: &str, default: &str| value(name, default).split_whitespace().map(str::to_owned).collect::<Vec<_>>();
@@ -53,7 +53,7 @@ impl Files {
         lines.extend(variable("ZOO_4LW_COMMANDS_WHITELIST").map(|list| format!("4lw.commands.whitelist={list}")));
         lines.extend(words("ZOO_CFG_EXTRA", ""));
         let folders = [("ZOO_DATA_DIR", "/data"), ("ZOO_DATA_LOG_DIR", "/datalog"), ("ZOO_LOG_DIR", "/logs")];
-        Some(Files {
+        Some(EntrypointFiles {
             text: lines.join("\n") + "\n",
             conf: value("ZOO_CONF_DIR", "/conf").into(),
             my_id: value("ZOO_MY_ID", "1"),
@@ -100,9 +100,9 @@ fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
 mod tests {
     use super::*;
 
-    fn files(variables: &[(&str, &str)]) -> Option<Files> {
+    fn files(variables: &[(&str, &str)]) -> Option<EntrypointFiles> {
         let find = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-        Files::of(&find)
+        EntrypointFiles::of(&find)
     }
 
     /// What the image zookeeper:3.9 writes, by trial.

@@ -1,9 +1,9 @@
 //! A dry run: reports what a server would do with its zoo.cfg.
 
 use super::fault::Fault;
-use super::sources::KeyValues;
+use super::sources::ConfiguredValues;
 use super::{config, flags, kerberos_login, variable};
-use crate::check::{CheckReport, Refusal, folders, ports};
+use crate::check::{ConfigFactsAndWarnings, StartupRefusal, folders, ports};
 use crate::member::{self, FolderContents};
 use consensus::NodeId;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -11,12 +11,12 @@ use std::path::Path;
 use zookeeper_server::Config;
 
 /// Looks at a file, and at the data folder that it names.
-pub(crate) fn dry_run(path: &Path) -> Result<CheckReport, Refusal> {
-    look(path).map_err(|fault| Refusal { why: fault.to_string(), code: fault.exit_code() })
+pub(crate) fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
+    look(path).map_err(|fault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() })
 }
 
-fn look(path: &Path) -> Result<CheckReport, Fault> {
-    let mut given = KeyValues::read(path, flags::read(path.parent(), &variable)?)?;
+fn look(path: &Path) -> Result<ConfigFactsAndWarnings, Fault> {
+    let mut given = ConfiguredValues::read(path, flags::read(path.parent(), &variable)?)?;
     kerberos_login::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let config = config::config(&mut given, &mut warnings)?;
@@ -43,7 +43,7 @@ fn look(path: &Path) -> Result<CheckReport, Fault> {
     facts.push(("metrics", place(config.metrics_address)));
     let (least, most) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
     facts.push(("sessions", format!("end after {least} to {most} ms without a word, as the client wishes")));
-    Ok(CheckReport { facts, warnings })
+    Ok(ConfigFactsAndWarnings { facts, warnings })
 }
 
 /// The file that a running server has locked.

@@ -14,13 +14,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::warn;
-use zookeeper_server::ActivityRequest;
+use zookeeper_server::ActivityReportRequest;
 
 /// If the serving thread has not answered within this time, it counts as hanging.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Listens for SIGQUIT from now on. What the server is to be asked comes out of the channel.
-pub(super) fn listen() -> mpsc::UnboundedReceiver<ActivityRequest> {
+pub(super) fn listen() -> mpsc::UnboundedReceiver<ActivityReportRequest> {
     let (ask, questions) = mpsc::unbounded_channel();
     if let Err(error) = begin(ask) {
         warn!(%error, "SIGQUIT cannot be caught: it ends this process");
@@ -28,7 +28,7 @@ pub(super) fn listen() -> mpsc::UnboundedReceiver<ActivityRequest> {
     questions
 }
 
-fn begin(ask: mpsc::UnboundedSender<ActivityRequest>) -> io::Result<()> {
+fn begin(ask: mpsc::UnboundedSender<ActivityReportRequest>) -> io::Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let quit = {
         let _within = runtime.enter();
@@ -38,14 +38,14 @@ fn begin(ask: mpsc::UnboundedSender<ActivityRequest>) -> io::Result<()> {
     Ok(())
 }
 
-async fn dump_each(mut quit: Signal, ask: mpsc::UnboundedSender<ActivityRequest>) {
+async fn dump_each(mut quit: Signal, ask: mpsc::UnboundedSender<ActivityReportRequest>) {
     while quit.recv().await.is_some() {
         // Without a reader nobody misses it.
         let _ = io::stdout().write_all(dump(&ask).await.as_bytes());
     }
 }
 
-async fn dump(ask: &mpsc::UnboundedSender<ActivityRequest>) -> String {
+async fn dump(ask: &mpsc::UnboundedSender<ActivityReportRequest>) -> String {
     let mut text = format!("SIGQUIT: what process {} is busy with; it goes on\n{}", std::process::id(), threads());
     let (tell, told) = oneshot::channel();
     let _ = ask.send(tell);

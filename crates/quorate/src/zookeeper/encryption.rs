@@ -2,9 +2,9 @@
 
 use super::fault::Fault;
 use super::keys;
-use super::sources::KeyValues;
+use super::sources::ConfiguredValues;
 use std::path::{Path, PathBuf};
-use tls::{KeyPair, KeyStoreOptions, PasswordSource, ProtocolSettings, Settings, StoreKind};
+use tls::{CertificateAndKeyPaths, PasswordSource, ProtocolSettings, Settings, StoreFormatAndPassword, StoreKind};
 use zookeeper_server::{ClientTls, PeerTls, PeerTlsOptions};
 
 /// The prefix of the TLS keys, for clients or between servers.
@@ -27,7 +27,7 @@ impl TlsKeyPrefix {
 }
 
 /// How clients use TLS, if they may.
-pub(super) fn client_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, Fault> {
+pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, Fault> {
     let wanted = ["secureClientPort", "client.portUnification"];
     let Some(wanted) = wanted.into_iter().find(|key| given.is(key) || *key == wanted[0] && given.is_given(key)) else {
         return Ok(None);
@@ -44,7 +44,7 @@ pub(super) fn client_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Resul
 }
 
 /// How servers use TLS among themselves, if they do.
-pub(super) fn peer_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, Fault> {
+pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, Fault> {
     let Some(wanted) = ["sslQuorum", "portUnification"].into_iter().find(|key| given.is(key)) else { return Ok(None) };
     let (all, callers) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
     // Java has no hostname verification that complies with FIPS 140, and FIPS mode is on unless the configuration turns it off.
@@ -61,7 +61,12 @@ pub(super) fn peer_tls(given: &KeyValues, warnings: &mut Vec<String>) -> Result<
 }
 
 /// What both have in common. `wanted` is the key for which they are needed.
-fn settings(given: &KeyValues, side: TlsKeyPrefix, wanted: &'static str, warnings: &mut Vec<String>) -> Result<Settings, Fault> {
+fn settings(
+    given: &ConfiguredValues,
+    side: TlsKeyPrefix,
+    wanted: &'static str,
+    warnings: &mut Vec<String>,
+) -> Result<Settings, Fault> {
     let needs = |key: &str, what: &str| given.wrong(wanted, &format!("should come with {key}=FILE: {what}"));
     let (own, own_store) = store(given, side, "keyStore")?
         .ok_or_else(|| needs(side.key("keyStore.location"), "the server's certificate and its key"))?;
@@ -85,7 +90,7 @@ fn settings(given: &KeyValues, side: TlsKeyPrefix, wanted: &'static str, warning
         return Err(given.wrong(side.key("crl"), &right));
     }
     Ok(Settings {
-        own: Some(KeyPair { certificate: own.clone(), key: own }),
+        own: Some(CertificateAndKeyPaths { certificate: own.clone(), key: own }),
         own_store,
         authorities,
         authorities_store: authorities_store.unwrap_or_default(),
@@ -99,7 +104,7 @@ fn settings(given: &KeyValues, side: TlsKeyPrefix, wanted: &'static str, warning
 }
 
 /// A file with certificates, and how to read it.
-fn store(given: &KeyValues, side: TlsKeyPrefix, which: &str) -> Result<Option<(PathBuf, KeyStoreOptions)>, Fault> {
+fn store(given: &ConfiguredValues, side: TlsKeyPrefix, which: &str) -> Result<Option<(PathBuf, StoreFormatAndPassword)>, Fault> {
     let key = |name: &str| side.key(&format!("{which}.{name}"));
     let location = key("location");
     if !given.is_given(location) {
@@ -118,7 +123,7 @@ fn store(given: &KeyValues, side: TlsKeyPrefix, which: &str) -> Result<Option<(P
         ("", password) => PasswordSource::Text(password.to_owned()),
         (path, _) => PasswordSource::File(path.into()),
     };
-    Ok(Some((path, KeyStoreOptions { kind, password })))
+    Ok(Some((path, StoreFormatAndPassword { kind, password })))
 }
 
 fn known(kind: &str) -> Option<StoreKind> {
@@ -135,7 +140,7 @@ fn kind_of(path: &Path) -> Option<StoreKind> {
 }
 
 /// Versions and ciphers. Of those that Java has, the old ones are not built.
-fn protocol(given: &KeyValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, Fault> {
+fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, Fault> {
     let (one, several) = (side.key("protocol"), side.key("enabledProtocols"));
     let key = if given.is_given(several) { several } else { one };
     let list = |key: &'static str| given.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());

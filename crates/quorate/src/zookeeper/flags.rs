@@ -22,7 +22,7 @@ const NO_AUTOCREATE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
 
 /// `-DNAME=VALUE`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Flag {
+pub(super) struct SystemPropertyFlag {
     pub(super) name: String,
     pub(super) value: String,
     pub(super) place: KeySource,
@@ -32,13 +32,13 @@ pub(super) struct Flag {
 
 /// All flags, in Java's order, and warnings about the places that were searched for them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Flags {
-    pub(super) flags: Vec<Flag>,
+pub(super) struct SystemPropertyFlags {
+    pub(super) flags: Vec<SystemPropertyFlag>,
     pub(super) warnings: Vec<String>,
 }
 
 /// Reads what zkServer.sh would hand on for a zoo.cfg in `folder`. `variable` gives variables of the environment.
-pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Flags, Fault> {
+pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, Fault> {
     let folder = variable("ZOOCFGDIR").map(PathBuf::from).or_else(|| folder.map(Path::to_owned));
     let mut script = ShellVariables::new(variable);
     for path in folder.iter().flat_map(|folder| SCRIPTS.map(|name| folder.join(name))).filter(|path| path.is_file()) {
@@ -48,7 +48,7 @@ pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<Stri
     let mut flags = Vec::new();
     if let Some(word) = script.words(NO_AUTOCREATE).into_iter().next() {
         let (name, value) = ("zookeeper.datadir.autocreate".to_owned(), "false".to_owned());
-        flags.push(Flag { name, value, place: word.place, conditional: word.conditional });
+        flags.push(SystemPropertyFlag { name, value, place: word.place, conditional: word.conditional });
     }
     for word in VARIABLES.iter().flat_map(|name| script.words(name)) {
         // Quotes that got into the value, as they do in a list of variables for a container, are no part of it.
@@ -56,10 +56,10 @@ pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<Stri
         if let Some(text) = text.strip_prefix("-D") {
             let (name, value) = text.split_once('=').unwrap_or((text, ""));
             let value = value.trim_matches(['"', '\'']).to_owned();
-            flags.push(Flag { name: name.to_owned(), value, place: word.place, conditional: word.conditional });
+            flags.push(SystemPropertyFlag { name: name.to_owned(), value, place: word.place, conditional: word.conditional });
         }
     }
-    Ok(Flags { flags, warnings: script.warnings })
+    Ok(SystemPropertyFlags { flags, warnings: script.warnings })
 }
 
 #[cfg(test)]
@@ -73,7 +73,7 @@ mod tests {
         fs::write(folder.path().join("java.env"), java_env).expect("a file");
         let variable = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
         let read = read(Some(folder.path()), &variable).unwrap_or_else(|fault| panic!("{java_env}: {fault}"));
-        let told = |flag: Flag| {
+        let told = |flag: SystemPropertyFlag| {
             let place = flag.place.to_string().replace(&format!("{}/", folder.path().display()), "");
             format!("{}={}@{place}{}", flag.name, flag.value, if flag.conditional { "?" } else { "" })
         };

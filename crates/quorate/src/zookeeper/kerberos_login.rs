@@ -2,11 +2,11 @@
 
 use super::fault::Fault;
 use super::jaas::LoginModule;
-use super::sources::KeyValues;
-use kerberos::{Acceptor, Initiator, Keytab, NameRules};
+use super::sources::ConfiguredValues;
+use kerberos::{Acceptor, Initiator, KeytabPathAndPrincipal, NameRules};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use zookeeper_server::{ClientKerberos, Config, IncomingLogins, OutgoingLogin, PeerInitiator};
+use zookeeper_server::{AcceptedPeerCredentials, ClientKerberosSettings, Config, OwnLoginCredentials, PeerInitiator};
 
 pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const KRB5_CONF: &str = "java.security.krb5.conf";
@@ -14,7 +14,7 @@ const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 
 /// Makes the library read the krb5.conf that is configured for Java. The library takes the path only from the environment, which a process
 /// with threads cannot change safely. So this process executes itself again with the variable set.
-pub(super) fn use_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
+pub(super) fn use_krb5_conf(given: &ConfiguredValues) -> Result<(), Fault> {
     const VARIABLE: &str = "KRB5_CONFIG";
     let file = given.text(KRB5_CONF);
     if !given.is_given(KRB5_CONF) || std::env::var_os(VARIABLE).is_some_and(|known| known == file) {
@@ -28,7 +28,7 @@ pub(super) fn use_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
 }
 
 /// The library would go on without a word if that file is missing.
-pub(super) fn check_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
+pub(super) fn check_krb5_conf(given: &ConfiguredValues) -> Result<(), Fault> {
     match std::fs::File::open(given.text(KRB5_CONF)) {
         Err(error) if given.is_given(KRB5_CONF) => {
             Err(given.wrong(KRB5_CONF, &format!("should name a file that can be read: {error}")))
@@ -38,11 +38,11 @@ pub(super) fn check_krb5_conf(given: &KeyValues) -> Result<(), Fault> {
 }
 
 /// The Kerberos settings for client logins, and the rules that map principals to user names.
-pub(super) fn for_clients(given: &KeyValues, module: &LoginModule) -> Result<ClientKerberos, Fault> {
+pub(super) fn for_clients(given: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, Fault> {
     const RULES: &str = "security.auth_to_local";
     let acceptor = acceptor(module)?;
     let realm = kerberos::default_realm().map_err(|fault| wrong(module, fault))?;
-    Ok(ClientKerberos {
+    Ok(ClientKerberosSettings {
         acceptor,
         rules: NameRules::parse(given.text(RULES), realm).map_err(|right| given.wrong(RULES, &right))?,
         // Java: `SaslServerCallbackHandler.isSystemPropertyTrue`, for which `TRUE` is not. Names have to be the same on all servers.
@@ -58,7 +58,7 @@ pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, Fault> {
 }
 
 /// For the section with which this server logs in to others.
-pub(super) fn own(given: &KeyValues, module: &LoginModule, warnings: &mut Vec<String>) -> Result<PeerInitiator, Fault> {
+pub(super) fn own(given: &ConfiguredValues, module: &LoginModule, warnings: &mut Vec<String>) -> Result<PeerInitiator, Fault> {
     let initiator = match (is(module, "useTicketCache"), keys(module)?) {
         (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
             .map_err(|fault| wrong(module, fault))?,
@@ -77,10 +77,10 @@ pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
         config.client_kerberos.iter().map(|clients| format!("clients show tickets for {}", clients.acceptor.0.principal())),
     );
     if let Some(logins) = &config.peer_logins {
-        if let IncomingLogins::Kerberos(tickets) = &logins.others {
+        if let AcceptedPeerCredentials::Kerberos(tickets) = &logins.others {
             facts.push(format!("servers show tickets for {}", tickets.principal()));
         }
-        if let Some(OutgoingLogin::Kerberos(own)) = &logins.own {
+        if let Some(OwnLoginCredentials::Kerberos(own)) = &logins.own {
             let others = config.ensemble.servers.iter().filter(|(id, _)| id.0 != config.id);
             let services = others.filter_map(|(id, server)| {
                 Some(format!("{} (server.{})", own.service_at(&server.addresses.first()?.host), id.0))
@@ -93,7 +93,7 @@ pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
 }
 
 /// `None`: it is not to use any.
-fn keys(module: &LoginModule) -> Result<Option<Keytab>, Fault> {
+fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, Fault> {
     if !is(module, "useKeyTab") {
         return Ok(None);
     }
@@ -101,7 +101,7 @@ fn keys(module: &LoginModule) -> Result<Option<Keytab>, Fault> {
         return Err(wrong(module, "useKeyTab=true should come with keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
     };
     let path = ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
-    Keytab::find(Path::new(path), principal).map(Some).map_err(|fault| wrong(module, fault))
+    KeytabPathAndPrincipal::find(Path::new(path), principal).map(Some).map_err(|fault| wrong(module, fault))
 }
 
 fn is(module: &LoginModule, option: &str) -> bool {

@@ -30,12 +30,12 @@ pub(super) struct ZooCfgKey {
     /// What becomes of it here.
     pub(super) state: KeySupport,
     /// Where Java looks for it.
-    pub(super) place: JavaSource,
+    pub(super) place: JavaKeyLookup,
 }
 
 /// Where Java looks for a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum JavaSource {
+pub(super) enum JavaKeyLookup {
     /// In the file, and among the flags as `-Dzookeeper.KEY`. The file wins: what it says becomes the system property.
     Both,
     /// In the file alone.
@@ -73,7 +73,7 @@ impl ZooCfgKey {
         self
     }
 
-    const fn at(mut self, place: JavaSource) -> ZooCfgKey {
+    const fn at(mut self, place: JavaKeyLookup) -> ZooCfgKey {
         self.place = place;
         self
     }
@@ -91,7 +91,7 @@ impl ZooCfgKey {
     /// Whether Java goes on with the default where a value is none: it does with numbers that it takes from system properties. What is not
     /// the word that it looks for is the opposite of it, and where it looks for yes or no, and for the admin server, that is the default.
     pub(super) fn is_passed_over(&self) -> bool {
-        self.place != JavaSource::File
+        self.place != JavaKeyLookup::File
             && (matches!(self.kind, ValueKind::Number(..) | ValueKind::Fraction | ValueKind::YesNo)
                 || self.name == "admin.enableServer")
             && matches!(self.state, KeySupport::Built | KeySupport::Partly(_) | KeySupport::Warned(_))
@@ -104,7 +104,7 @@ impl ZooCfgKey {
 }
 
 const fn key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
-    ZooCfgKey { name, kind, default, state: KeySupport::Built, place: JavaSource::Both }
+    ZooCfgKey { name, kind, default, state: KeySupport::Built, place: JavaKeyLookup::Both }
 }
 
 /// The table's sections, each with its heading.
@@ -123,7 +123,7 @@ pub(super) const SECTIONS: [(&str, &[ZooCfgKey]); 10] = [
 
 /// A key that Java takes from the file alone.
 const fn file_key(name: &'static str, kind: ValueKind, default: &'static str) -> ZooCfgKey {
-    key(name, kind, default).at(JavaSource::File)
+    key(name, kind, default).at(JavaKeyLookup::File)
 }
 
 /// Every key.

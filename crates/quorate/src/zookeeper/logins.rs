@@ -4,10 +4,12 @@ use super::fault::Fault;
 use super::jaas::{self, LoginModule};
 use super::kerberos_login;
 use super::keys::SASL_PROVIDER;
-use super::sources::KeyValues;
+use super::sources::ConfiguredValues;
 use std::collections::BTreeMap;
 use std::path::Path;
-use zookeeper_server::{ClientKerberos, IncomingLogins, LoginSettings, OutgoingLogin, PeerAcceptor, PeerLogins};
+use zookeeper_server::{
+    AcceptedPeerCredentials, ClientKerberosSettings, LoginSettings, OwnLoginCredentials, PeerAcceptor, PeerLogins,
+};
 
 const JAAS: &str = "java.security.auth.login.config";
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
@@ -21,7 +23,10 @@ enum SaslMechanism {
 }
 
 /// What the keys and jaas.conf say of clients.
-pub(super) fn logins(given: &KeyValues, warnings: &mut Vec<String>) -> Result<(LoginSettings, Option<ClientKerberos>), Fault> {
+pub(super) fn logins(
+    given: &ConfiguredValues,
+    warnings: &mut Vec<String>,
+) -> Result<(LoginSettings, Option<ClientKerberosSettings>), Fault> {
     let (users, kerberos) = match way_of_clients(given, warnings)? {
         Some(SaslMechanism::Passwords(options)) => (Some(passwords(options)), None),
         Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_login::for_clients(given, &module)?)),
@@ -47,7 +52,7 @@ pub(super) fn logins(given: &KeyValues, warnings: &mut Vec<String>) -> Result<(L
 }
 
 /// Java: `ServerCnxnFactory.configureSaslLogin`.
-fn way_of_clients(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Option<SaslMechanism>, Fault> {
+fn way_of_clients(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<SaslMechanism>, Fault> {
     if !given.is_given(JAAS) {
         return Ok(None);
     }
@@ -60,7 +65,7 @@ fn way_of_clients(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Optio
 }
 
 /// How servers log in to each other (Java: `QuorumPeer.initialize`).
-pub(super) fn peer_logins(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Option<PeerLogins>, Fault> {
+pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerLogins>, Fault> {
     const ENABLED: &str = "quorum.auth.enableSasl";
     const LOGS_IN: &str = "quorum.auth.learnerRequireSasl";
     const REQUIRED: &str = "quorum.auth.serverRequireSasl";
@@ -81,29 +86,31 @@ pub(super) fn peer_logins(given: &KeyValues, warnings: &mut Vec<String>) -> Resu
         way(given, name)?.ok_or_else(|| Fault::File { path: file.into(), why: format!("it should have a section {name}") })
     };
     let others = match section("quorum.auth.server.saslLoginContext")? {
-        SaslMechanism::Passwords(options) => IncomingLogins::Passwords(passwords(options)),
-        SaslMechanism::Kerberos(module) => IncomingLogins::Kerberos(PeerAcceptor::new(kerberos_login::acceptor(&module)?)),
+        SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
+        SaslMechanism::Kerberos(module) => {
+            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_login::acceptor(&module)?))
+        }
     };
     let own = match section("quorum.auth.learner.saslLoginContext")? {
         _ if !given.is(LOGS_IN) => None,
         SaslMechanism::Passwords(options) => Some(own_password(given, &options)?),
-        SaslMechanism::Kerberos(module) => Some(OutgoingLogin::Kerberos(kerberos_login::own(given, &module, warnings)?)),
+        SaslMechanism::Kerberos(module) => Some(OwnLoginCredentials::Kerberos(kerberos_login::own(given, &module, warnings)?)),
     };
     Ok(Some(PeerLogins { own, others, required: given.is(REQUIRED) }))
 }
 
-fn own_password(given: &KeyValues, options: &[(String, String)]) -> Result<OutgoingLogin, Fault> {
+fn own_password(given: &ConfiguredValues, options: &[(String, String)]) -> Result<OwnLoginCredentials, Fault> {
     let option = |name: &str| options.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone());
     let (Some(user), Some(password)) = (option("username"), option("password")) else {
         let name = given.text("quorum.auth.learner.saslLoginContext");
         let why = format!("its section {name} should have username=\"…\" and password=\"…\"");
         return Err(Fault::File { path: given.text(JAAS).into(), why });
     };
-    Ok(OutgoingLogin::Password { user, password })
+    Ok(OwnLoginCredentials::Password { user, password })
 }
 
 /// What a section of jaas.conf asks for. `None`: there is no such section.
-fn way(given: &KeyValues, name: &str) -> Result<Option<SaslMechanism>, Fault> {
+fn way(given: &ConfiguredValues, name: &str) -> Result<Option<SaslMechanism>, Fault> {
     let section = jaas::read(Path::new(given.text(JAAS)))?.into_iter().find(|section| section.name == name);
     let Some(section) = section else { return Ok(None) };
     if let Some(module) =
@@ -125,7 +132,7 @@ fn passwords(options: Vec<(String, String)>) -> BTreeMap<String, String> {
 }
 
 /// The schemes by one of which a client has to be known (Java: `AuthenticationHelper`).
-fn required(given: &KeyValues) -> Result<Vec<String>, Fault> {
+fn required(given: &ConfiguredValues) -> Result<Vec<String>, Fault> {
     let has_sasl = given.has_provider(SASL_PROVIDER);
     let provider = format!("should come with authProvider.1={SASL_PROVIDER}");
     if given.is("sessionRequireClientSASLAuth") {

@@ -3,14 +3,14 @@
 
 use super::fault::{Fault, KeySource};
 use super::properties::Property;
-use super::sources::{KeyValues, load};
+use super::sources::{ConfiguredValues, load};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zookeeper::config::Ensemble;
-use zookeeper_server::ReconfigAtStart;
+use zookeeper_server::ReconfigSettings;
 
 /// Everybody. Without servers: the server stands alone.
-pub(super) fn ensemble(given: &KeyValues, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
+pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
     let ensemble = match dynamic_file(given)? {
         Some(path) => of_dynamic_file(&path)?,
         None => of_static_file(given)?,
@@ -51,12 +51,12 @@ pub(super) fn ensemble(given: &KeyValues, warnings: &mut Vec<String>) -> Result<
 
 /// Whether these members form a quorum ensemble. If not, the server runs standalone, whichever servers are listed (Java:
 /// `QuorumPeerConfig.isDistributed`).
-pub(super) fn is_distributed(given: &KeyValues, ensemble: &Ensemble) -> bool {
+pub(super) fn is_distributed(given: &ConfiguredValues, ensemble: &Ensemble) -> bool {
     !ensemble.servers.is_empty() && (!given.is("standaloneEnabled") || ensemble.configuration().voters.len() > 1)
 }
 
 /// The file with the members, if they are not in zoo.cfg.
-fn dynamic_file(given: &KeyValues) -> Result<Option<PathBuf>, Fault> {
+fn dynamic_file(given: &ConfiguredValues) -> Result<Option<PathBuf>, Fault> {
     if !given.is_given("dynamicConfigFile") {
         return Ok(None);
     }
@@ -69,7 +69,7 @@ fn dynamic_file(given: &KeyValues) -> Result<Option<PathBuf>, Fault> {
 }
 
 /// What a server must know to have its list changed while it runs.
-pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<ReconfigAtStart>, Fault> {
+pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<Option<ReconfigSettings>, Fault> {
     let next = given.file().map(|file| PathBuf::from(format!("{}.dynamic.next", file.display())));
     let pending = next.as_ref().filter(|next| next.exists()).map(|next| pending(next)).transpose()?;
     let pending = pending.filter(|pending| pending.version > present.version);
@@ -78,7 +78,7 @@ pub(super) fn reconfig(given: &KeyValues, present: &Ensemble) -> Result<Option<R
             return Err(given.wrong("reconfigEnabled", "needs a zoo.cfg, in which the list of servers is changed"));
         };
         let voters_min = if given.is("standaloneEnabled") { 2 } else { 1 };
-        return Ok(Some(ReconfigAtStart { file: file.to_owned(), pending, voters_min }));
+        return Ok(Some(ReconfigSettings { file: file.to_owned(), pending, voters_min }));
     }
     // Only a server with reconfig enabled can find out which of the two lists is in force.
     match (next, pending) {
@@ -95,7 +95,7 @@ fn pending(path: &Path) -> Result<Ensemble, Fault> {
     collect(&load(path)?, |line, sentence| Fault::At { place: KeySource::Line(path.to_owned(), line), sentence })
 }
 
-fn of_static_file(given: &KeyValues) -> Result<Ensemble, Fault> {
+fn of_static_file(given: &ConfiguredValues) -> Result<Ensemble, Fault> {
     let mut properties = given.members().to_vec();
     if given.is_given("version") {
         properties.push(Property { key: "version".into(), value: given.text("version").into(), line: 0 });

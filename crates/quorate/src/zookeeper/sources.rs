@@ -1,9 +1,9 @@
 //! The values that a server was given, by key, and the check that they are supported.
 
-use super::container::Files;
+use super::container::EntrypointFiles;
 use super::fault::{Fault, KeySource};
-use super::flags::{Flag, Flags};
-use super::keys::{self, BUILT_IN_PROVIDERS, JavaSource, KeySupport, ZooCfgKey};
+use super::flags::{SystemPropertyFlag, SystemPropertyFlags};
+use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey};
 use super::properties::{self, Property};
 use super::value::{truth, whole};
 use crate::member::nearest;
@@ -15,7 +15,7 @@ mod from_flags;
 
 /// Values by key; what is absent has its default.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KeyValues {
+pub(super) struct ConfiguredValues {
     /// `None`: on the command line.
     file: Option<PathBuf>,
     values: BTreeMap<&'static str, LocatedValue>,
@@ -42,27 +42,27 @@ struct LocatedValue {
     place: KeySource,
 }
 
-impl KeyValues {
+impl ConfiguredValues {
     /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
-    pub(super) fn read(path: &Path, flags: Flags) -> Result<KeyValues, Fault> {
-        let given = KeyValues { file: Some(path.to_owned()), ..KeyValues::default() };
+    pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
+        let given = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
         given.with(load(path)?)?.with_flags(flags)
     }
 
     /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.
-    pub(super) fn of(arguments: Vec<Property>, flags: Flags) -> Result<KeyValues, Fault> {
-        KeyValues::default().with(arguments)?.with_flags(flags)
+    pub(super) fn of(arguments: Vec<Property>, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
+        ConfiguredValues::default().with(arguments)?.with_flags(flags)
     }
 
     /// What a container's variables say, in the place of a file.
-    pub(super) fn of_variables(files: &Files, flags: Flags) -> Result<KeyValues, Fault> {
+    pub(super) fn of_variables(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
         let place = PathBuf::from("the zoo.cfg of ZOO_* variables");
         let properties = parse(&place, files.text.as_bytes())?;
-        let given = KeyValues { file: Some(place), ..KeyValues::default() }.with(properties)?;
-        KeyValues { file: None, ..given }.with_flags(flags)
+        let given = ConfiguredValues { file: Some(place), ..ConfiguredValues::default() }.with(properties)?;
+        ConfiguredValues { file: None, ..given }.with_flags(flags)
     }
 
-    fn with(mut self, properties: Vec<Property>) -> Result<KeyValues, Fault> {
+    fn with(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, Fault> {
         for property in properties {
             let key = keys::find(&property.key).ok_or_else(|| self.fault(property.line, unknown(&property.key)))?;
             let Property { key: name, value, line } = property.clone();

@@ -2,8 +2,8 @@
 
 use super::config::config;
 use super::fault::Fault;
-use super::flags::{self, Flags};
-use super::sources::KeyValues;
+use super::flags::{self, SystemPropertyFlags};
+use super::sources::ConfiguredValues;
 use consensus::NodeId;
 use std::fs;
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ impl Folder {
 
     fn read_file(&self, flags: &str) -> Result<(Config, Vec<String>), Fault> {
         let flags = flags::read(Some(self.0.path()), &|name| (name == "JVMFLAGS").then(|| flags.to_owned()))?;
-        let mut given = KeyValues::read(&self.path("zoo.cfg"), flags)?;
+        let mut given = ConfiguredValues::read(&self.path("zoo.cfg"), flags)?;
         let mut warnings = std::mem::take(&mut given.warnings);
         Ok((config(&mut given, &mut warnings)?, warnings))
     }
@@ -90,7 +90,7 @@ fn arguments_instead_of_a_file() {
     let keys = |words: &[&str]| {
         let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
         let super::CommandLine::Keys(keys) = super::arguments::read(&words).unwrap() else { panic!("keys") };
-        KeyValues::of(keys, Flags::default()).and_then(|mut given| config(&mut given, &mut Vec::new()))
+        ConfiguredValues::of(keys, SystemPropertyFlags::default()).and_then(|mut given| config(&mut given, &mut Vec::new()))
     };
     let config = keys(&["2181", &data, "500", "7"]).unwrap();
     assert_eq!((config.tick, config.max_client_connections, config.file), (Duration::from_millis(500), 7, None));
@@ -446,11 +446,11 @@ fn servers_log_in_to_each_other_as_jaas_conf_says() {
     let read = |lines: &str| folder.read_with(&sasl(lines), &flag).map(|(config, _)| config.peer_logins);
     let logins = read("").unwrap().expect("it is enabled");
     assert!(logins.own.is_none() && !logins.required);
-    assert!(matches!(&logins.others, zookeeper_server::IncomingLogins::Passwords(users) if users.len() == 1));
+    assert!(matches!(&logins.others, zookeeper_server::AcceptedPeerCredentials::Passwords(users) if users.len() == 1));
     let all = "quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true";
     let logins = read(all).unwrap().expect("it is enabled");
     assert!(
-        matches!(&logins.own, Some(zookeeper_server::OutgoingLogin::Password { user, password }) if user == "zk" && password == "s")
+        matches!(&logins.own, Some(zookeeper_server::OwnLoginCredentials::Password { user, password }) if user == "zk" && password == "s")
     );
     assert!(logins.required);
     assert!(folder.read_with(THREE, &flag).unwrap().0.peer_logins.is_none());

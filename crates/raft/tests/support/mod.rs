@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus, Entry, EntryKind, Fetch, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position,
+    Configuration, Consensus, Entry, EntryKind, Fetch, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position,
     Promise, ReadId, Role, Snapshot,
 };
 use raft::{Body, Config, Decision, Joint, Message, Raft, Recovered};
@@ -528,7 +528,7 @@ impl Cluster {
         self.down.insert(id(number));
         let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
         for other in others {
-            let input = Input::Disconnected { peer: id(number), link: Link::Peer, how: LinkLoss::Refused };
+            let input = Input::Disconnected { peer: id(number), link: LinkKind::Peer, how: LinkLoss::Refused };
             self.step(other, input);
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::args::{self, Args, BadArgument};
 use crate::member::Member;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Input, NodeId, SmallMap};
 use core::time::Duration;
@@ -11,7 +11,7 @@ use core::time::Duration;
 pub(super) const MEMBERS_MAX: u64 = 9;
 
 /// Makes the members and starts them.
-pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let given = args.needed("how many members")?;
     let count = given.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
     let count = count.ok_or_else(|| BadArgument::boxed(given, "a number of members from 1 to 9"))?;
@@ -47,14 +47,14 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 }
 
 /// Starts member `id` from what its disk holds.
-pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> Outcome {
+pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     let (now, configuration) = (world.now, world.configuration.clone());
     world.member_mut(id)?.start(now, &configuration);
     Ok(())
 }
 
 /// Tells member `id` of its links to those that run and can be reached.
-pub(super) fn connect<P: Protocol>(world: &mut World<P>, id: NodeId) -> Outcome {
+pub(super) fn connect<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     for peer in world.ids() {
         if peer != id && world.member(peer)?.core.is_some() && world.network.carries(peer, id) {
             let incarnation = world.member(peer)?.incarnation;

@@ -5,12 +5,12 @@ use super::refuse::refused;
 use crate::args::{self, Args, BadArgument};
 use crate::disk::Disk;
 use crate::machine::Machine;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Input, NodeId, Position};
 
 /// Power is lost: unsynced writes are gone. No member is notified.
-pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         stop(world, id)?;
         world.member_mut(id)?.disk.lose_power();
@@ -19,7 +19,7 @@ pub(super) fn crash<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> O
 }
 
 /// The disk is lost, and the process with it. Started again, the member believes that it was never there.
-pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     for id in args.nodes()? {
         if world.member(id)?.core.is_some() {
             stop(world, id)?;
@@ -34,7 +34,7 @@ pub(super) fn wipe<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// The process dies. What it has written outlives it, and who can reach its address finds nobody there.
-pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let dead = args.node()?;
     stop(world, dead)?;
     world.sync(dead, usize::MAX)?;
@@ -48,7 +48,7 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// Starts members from their disks, with new settings if any are given, and notifies both sides of their links.
-pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let timer = args.key("timer").map(args::span).transpose()?;
     let mut changes = Vec::new();
     while let Some(change) = args.any_key() {
@@ -82,7 +82,7 @@ pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     Ok(())
 }
 
-fn stop<P: Protocol>(world: &mut World<P>, id: NodeId) -> Outcome {
+fn stop<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     let member = world.member_mut(id)?;
     member.core = None;
     member.arrived = None;

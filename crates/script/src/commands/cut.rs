@@ -2,12 +2,12 @@
 //! a whole is detected as broken when its path heals.
 
 use crate::args::{self, Args};
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::NodeId;
 
 /// `cut 1-2` both ways, `cut from=1 to=2` one way.
-pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
         cut_one(world, from, to)?;
     }
@@ -20,7 +20,7 @@ pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Out
 }
 
 /// `heal` everything, `heal 1-2` both ways, `heal from=1 to=2` one way.
-pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut some = false;
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
         world.heal(from, to)?;
@@ -41,7 +41,7 @@ pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// `isolate 5`: cut from all others.
-pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let alone = args.nodes()?;
     for (a, b) in pairs(world) {
         if alone.contains(&a) || alone.contains(&b) {
@@ -52,7 +52,7 @@ pub(super) fn isolate<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 }
 
 /// `partition "1 2" "3 4 5"`: links only within each side.
-pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
     while let Some(side) = args.word() {
         sides.push(side.split_whitespace().map(args::node).collect::<Result<_, _>>()?);
@@ -68,7 +68,7 @@ pub(super) fn partition<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) 
 }
 
 /// `links 1-2 2-3`: these and no others.
-pub(super) fn links<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn links<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut left = Vec::new();
     while let Some(word) = args.word() {
         left.push(args::link(word)?);
@@ -88,7 +88,7 @@ fn pairs<P: Protocol>(world: &World<P>) -> Vec<(NodeId, NodeId)> {
     ids.iter().flat_map(|&a| ids.iter().map(move |&b| (a, b))).filter(|(a, b)| a != b).collect()
 }
 
-fn cut_one<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId) -> Outcome {
+fn cut_one<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId) -> CommandResult {
     world.member(from)?;
     world.member(to)?;
     world.network.cut(from, to);

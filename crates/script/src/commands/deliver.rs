@@ -2,13 +2,13 @@
 
 use crate::args::Args;
 use crate::network::InFlight;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::NodeId;
 use std::error::Error;
 
 /// Delivers what is under way now, but not what follows from it. What is sent to a stopped process waits.
-pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut selection = MessageSelection::of(args)?;
     selection.spared = world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
     for flight in selection.take(world) {
@@ -18,7 +18,7 @@ pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 }
 
 /// Loses what is under way now.
-pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
     for flight in selection.take(world) {
         world.lose(flight)?;
@@ -27,7 +27,7 @@ pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// Doubles what is under way now, as networks do: the copies come last.
-pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
     let wanted = world.network.flights().filter(|flight| selection.wants::<P>(flight)).take(selection.count);
     for copy in wanted.cloned().collect::<Vec<_>>() {

@@ -1,12 +1,12 @@
 //! `disk 1 manual`, `disk 1 instant`, `sync 1 [count=1]`: when writes become durable.
 
 use crate::args::{Args, BadArgument};
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Input, NodeId};
 
 /// Chooses whether a member's writes wait for `sync`.
-pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let manual = match args.needed("manual or instant")? {
         "manual" => true,
@@ -18,13 +18,13 @@ pub(super) fn disk<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// Syncs what a member has written.
-pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let count = args.key_number("count")?.unwrap_or(usize::MAX);
     sync_all(world, id, count)
 }
 
-fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> Outcome {
+fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> CommandResult {
     let Some(ticket) = world.sync(id, count)? else { return Ok(()) };
     world.say(format!("{id} has synced write {}", ticket.0));
     if world.member(id)?.runs() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }

@@ -2,7 +2,7 @@
 
 use super::cluster::{connect, start};
 use crate::args::{self, Args, BadArgument};
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::words::FILLER;
 use crate::world::World;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ const ENTRIES_MAX: usize = 1000;
 const EPOCH_MAX: u64 = 1_000_000;
 
 /// Writes the log and starts the member anew.
-pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     if world.now > Instant::ZERO {
         return Err(BadArgument::boxed("log", "no log to be made once time has passed"));

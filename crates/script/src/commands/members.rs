@@ -4,13 +4,13 @@ use super::cluster::{MEMBERS_MAX, connect, start};
 use crate::args::{self, Args, BadArgument};
 use crate::member::Member;
 use crate::members::JointConfiguration;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use bytes::Bytes;
 use consensus::Input;
 
 /// An operator asks a leader for other members.
-pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let change = args.needed("a change such as \"add 4\"")?;
     // What cannot be applied is not asked for.
@@ -24,7 +24,7 @@ pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
 }
 
 /// Starts a process that is no member yet: it has nothing, and knows of the founders only.
-pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     if !(1..=MEMBERS_MAX).contains(&id.0) {
         return Err(BadArgument::boxed(&id.to_string(), "a member from 1 to 9"));
@@ -47,7 +47,7 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// Who counts, as each of these sees it.
-pub(super) fn members<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn members<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let asked = args.nodes()?;
     let ids = if asked.is_empty() { world.ids() } else { asked };
     for id in ids {

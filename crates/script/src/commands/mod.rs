@@ -19,13 +19,13 @@ mod time;
 mod transfer;
 
 use crate::args::Args;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use core::fmt;
 use std::error::Error;
 
 /// Runs the command `name`.
-pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<'_>) -> Outcome {
+pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<'_>) -> CommandResult {
     match name {
         "cluster" => cluster::cluster(world, &mut args)?,
         "log" => log::log(world, &mut args)?,

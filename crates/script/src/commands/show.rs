@@ -1,12 +1,12 @@
 //! `show [1…]` and `pending`: print the logs, and the messages in flight.
 
 use crate::args::Args;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::words;
 use crate::world::World;
 
 /// The log of each member.
-pub(super) fn show<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn show<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let asked = args.nodes()?;
     let ids = if asked.is_empty() { world.ids() } else { asked };
     for id in ids {
@@ -21,7 +21,7 @@ pub(super) fn show<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Ou
 }
 
 /// What is under way, oldest first.
-pub(super) fn pending<P: Protocol>(world: &mut World<P>) -> Outcome {
+pub(super) fn pending<P: Protocol>(world: &mut World<P>) -> CommandResult {
     let names = &mut world.names;
     let lines: Vec<String> = world
         .network

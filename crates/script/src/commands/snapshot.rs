@@ -2,12 +2,12 @@
 
 use crate::args::Args;
 use crate::disk::SavedSnapshot;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Consensus, Input, Snapshot};
 
 /// Saves the state machine as it is; the log goes up to `cut`, or up to the snapshot itself.
-pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     world.running(id)?;
     let member = world.member_mut(id)?;

@@ -1,11 +1,11 @@
 //! `status [1…]`: prints the state of members.
 
 use crate::args::Args;
-use crate::protocol::{Outcome, Protocol};
+use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 
 /// One line for each member.
-pub(super) fn status<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn status<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let asked = args.nodes()?;
     let ids = if asked.is_empty() { world.ids() } else { asked };
     for id in ids {

@@ -2,12 +2,12 @@
 
 use super::Raft;
 use crate::args::Args;
-use crate::protocol::Outcome;
+use crate::protocol::CommandResult;
 use crate::world::World;
 use raft::ReplicationMode;
 
 /// A line for the leader itself, and one for each follower: what it has (matchIndex), what it is sent next (nextIndex), and how.
-pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> Outcome {
+pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let member = world.running(id)?;
     let core = member.core();

@@ -3,7 +3,7 @@
 use crate::words;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, NodeId, Position};
-use zab::{Membership, Reconfiguration};
+use zab::{Membership, ReconfigSetup};
 
 const PREFIX: &str = "voters ";
 
@@ -23,8 +23,8 @@ fn read(entry: &Entry) -> Option<Membership> {
 }
 
 /// What a server goes by when it starts: what it has kept, or the list with which it is started for the first time.
-pub(super) fn reconfiguration(first: &Configuration, kept: &[Membership]) -> Reconfiguration {
+pub(super) fn reconfiguration(first: &Configuration, kept: &[Membership]) -> ReconfigSetup {
     let first = || Membership { version: Position::ZERO, configuration: first.clone(), text: Bytes::new() };
     let mut kept = kept.iter().cloned();
-    Reconfiguration { read, present: kept.next().unwrap_or_else(first), pending: kept.collect() }
+    ReconfigSetup { read, present: kept.next().unwrap_or_else(first), pending: kept.collect() }
 }

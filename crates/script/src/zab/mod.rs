@@ -7,7 +7,7 @@ mod words;
 use crate::args::{Args, BadArgument};
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
-use consensus::{Configuration, Entry, Link, NodeId, Position, Promise};
+use consensus::{Configuration, Entry, LinkKind, NodeId, Position, Promise};
 use core::time::Duration;
 use settings::Settings;
 use std::error::Error;
@@ -27,7 +27,7 @@ impl Protocol for Zab {
 
     const EPOCH: &'static str = "epoch";
     const CANDIDATE: &'static str = "is looking";
-    const LINK: Link = Link::Election;
+    const LINK: LinkKind = LinkKind::Election;
     const BEGINS_WITH_A_SNAPSHOT: bool = true;
     const SNAPSHOTS_NAME_MEMBERS: bool = false;
 
@@ -35,7 +35,7 @@ impl Protocol for Zab {
         settings.configuration(count)
     }
 
-    fn link(message: &Message) -> Link {
+    fn link(message: &Message) -> LinkKind {
         message.link()
     }
 

@@ -1,7 +1,7 @@
 //! Draws the settings of Raft members.
 
 use crate::fault::Fault;
-use crate::options::{Mechanism, SimOptions};
+use crate::options::{SimOptions, SwitchableMechanism};
 use consensus::{Chance, NodeId};
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use std::time::Duration;
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
 pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> raft::Config {
-    let lease_reads = options.is_on(Mechanism::LeaseReads) && chance.one_in(1, 4);
+    let lease_reads = options.is_on(SwitchableMechanism::LeaseReads) && chance.one_in(1, 4);
     let mut config = raft::Config::new(NodeId(1));
     let heartbeat = [100, 100, 100, 20, 300][chance.below(5) as usize];
     config.heartbeat_interval = Duration::from_millis(heartbeat);
     config.election_timeout = Duration::from_millis(10 * heartbeat);
-    config.pre_vote = options.is_on(Mechanism::PreVote) && !chance.one_in(1, 8);
-    config.check_quorum = options.is_on(Mechanism::CheckQuorum);
-    config.vote_lease = options.is_on(Mechanism::Lease);
-    config.early_election = options.is_on(Mechanism::EarlyElection);
+    config.pre_vote = options.is_on(SwitchableMechanism::PreVote) && !chance.one_in(1, 8);
+    config.check_quorum = options.is_on(SwitchableMechanism::CheckQuorum);
+    config.vote_lease = options.is_on(SwitchableMechanism::Lease);
+    config.early_election = options.is_on(SwitchableMechanism::EarlyElection);
     config.lease_reads = lease_reads;
     config.inflight_messages_max = [512, 16, 2][chance.below(3) as usize];
     config.inflight_bytes_max = [8 << 20, 8 << 10][chance.below(2) as usize];

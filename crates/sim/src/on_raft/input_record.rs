@@ -15,7 +15,7 @@ pub(crate) enum InputSummary {
         /// The term of the message.
         term: u64,
         /// What the checker needs from the message.
-        message: MessageRecord,
+        message: CheckerMessageSummary,
     },
     /// A link is connected.
     Connected {
@@ -38,7 +38,7 @@ pub(crate) enum InputSummary {
 
 /// What the checker needs from a message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum MessageRecord {
+pub(crate) enum CheckerMessageSummary {
     /// A candidate asks for a vote, or for a pre-vote.
     VoteRequest {
         /// Whether it is a pre-vote.
@@ -70,11 +70,13 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
             from: member_index(*from),
             term: message.term,
             message: match &message.body {
-                Body::RequestPreVote { last } => MessageRecord::VoteRequest { pre: true, last: *last },
-                Body::RequestVote { last, .. } => MessageRecord::VoteRequest { pre: false, last: *last },
-                Body::TimeoutNow => MessageRecord::TimeoutNow,
-                Body::HeartbeatAck { context } if !context.is_empty() => MessageRecord::HeartbeatAck(ContextHash::of(context)),
-                _ => MessageRecord::Other,
+                Body::RequestPreVote { last } => CheckerMessageSummary::VoteRequest { pre: true, last: *last },
+                Body::RequestVote { last, .. } => CheckerMessageSummary::VoteRequest { pre: false, last: *last },
+                Body::TimeoutNow => CheckerMessageSummary::TimeoutNow,
+                Body::HeartbeatAck { context } if !context.is_empty() => {
+                    CheckerMessageSummary::HeartbeatAck(ContextHash::of(context))
+                }
+                _ => CheckerMessageSummary::Other,
             },
         },
         Input::Connected { peer, incarnation, .. } => {

@@ -7,15 +7,15 @@ use crate::on_raft::snapshot_transfer::SnapshotTransfer;
 use crate::on_raft::{Raft, Stack};
 use crate::system_under_test;
 use crate::world::{SimEvent, World, id};
-use consensus::{Birth, Births, Input, Instant, Link, LinkLoss};
-use etcd_member::{LinkRecord, LinkState};
+use consensus::{Birth, Births, Input, Instant, LinkKind, LinkLoss};
+use etcd_member::{LinkState, PeerLinkTracker};
 use raft::Message;
 use std::time::Duration;
 
 /// The state of each end of each link.
 pub(crate) struct Links {
     members: usize,
-    ends: Vec<LinkEnd>,
+    ends: Vec<ReceivingLinkEnd>,
     /// For each member, the births of the disks that it knows.
     pub(super) births: Vec<Births>,
     pub(super) operator: Operator,
@@ -27,11 +27,11 @@ pub(crate) struct Links {
 
 /// The receiving end of a path.
 #[derive(Clone, Debug)]
-pub(super) struct LinkEnd {
+pub(super) struct ReceivingLinkEnd {
     /// When the last message of each stream arrives. The next one must not overtake it.
     pub(super) last_arrivals: [Instant; 2],
     /// What the receiver knows about the link.
-    pub(super) link: LinkRecord,
+    pub(super) link: PeerLinkTracker,
 }
 
 /// A link as long as it stands: the receiver's incarnation, and the generation.
@@ -57,7 +57,7 @@ pub(crate) enum Route {
 
 /// An event on a link.
 #[derive(Debug)]
-pub(crate) enum LinkEvent {
+pub(crate) enum RaftWorldEvent {
     /// A message arrives.
     Deliver { from: usize, to: usize, from_incarnation: u64, route: Route, message: Message },
     /// A member tries to connect to another.
@@ -74,25 +74,27 @@ pub(crate) enum LinkEvent {
     StackEvent { event: u64, at: Option<usize> },
 }
 
-impl system_under_test::LinkEvent for LinkEvent {
+impl system_under_test::LinkEvent for RaftWorldEvent {
     fn process(&self) -> Option<usize> {
         match self {
-            LinkEvent::Deliver { to, .. } => Some(*to),
-            LinkEvent::Dial { at, .. } | LinkEvent::Hangup { at, .. } | LinkEvent::LinkTimeout { at, .. } => Some(*at),
-            LinkEvent::SnapshotTransfer(transfer) => Some(transfer.waits_for()),
-            LinkEvent::StackEvent { at, .. } => *at,
-            LinkEvent::OperatorActs => None,
+            RaftWorldEvent::Deliver { to, .. } => Some(*to),
+            RaftWorldEvent::Dial { at, .. } | RaftWorldEvent::Hangup { at, .. } | RaftWorldEvent::LinkTimeout { at, .. } => {
+                Some(*at)
+            }
+            RaftWorldEvent::SnapshotTransfer(transfer) => Some(transfer.waits_for()),
+            RaftWorldEvent::StackEvent { at, .. } => *at,
+            RaftWorldEvent::OperatorActs => None,
         }
     }
 
     fn outlives_process(&self) -> bool {
-        matches!(self, LinkEvent::SnapshotTransfer(_))
+        matches!(self, RaftWorldEvent::SnapshotTransfer(_))
     }
 }
 
 impl Links {
     pub(super) fn new(members: usize, operator: Operator) -> Links {
-        let end = LinkEnd { last_arrivals: [Instant::ZERO; 2], link: LinkRecord::default() };
+        let end = ReceivingLinkEnd { last_arrivals: [Instant::ZERO; 2], link: PeerLinkTracker::default() };
         let births = (0..members).map(|member| known_births(member, 1)).collect();
         Links {
             members,
@@ -110,11 +112,11 @@ impl Links {
     }
 
     /// The end at `to` of the link to `from`.
-    pub(super) fn end(&self, from: usize, to: usize) -> &LinkEnd {
+    pub(super) fn end(&self, from: usize, to: usize) -> &ReceivingLinkEnd {
         &self.ends[from * self.members + to]
     }
 
-    pub(super) fn end_mut(&mut self, from: usize, to: usize) -> &mut LinkEnd {
+    pub(super) fn end_mut(&mut self, from: usize, to: usize) -> &mut ReceivingLinkEnd {
         &mut self.ends[from * self.members + to]
     }
 }
@@ -128,7 +130,7 @@ impl<S: Stack> World<Raft<S>> {
     /// A process has started: it knows no links yet, and connects to all members.
     pub(crate) fn begin_links(&mut self, at: usize) {
         for peer in (0..self.members.len()).filter(|&peer| peer != at) {
-            self.links.end_mut(peer, at).link = LinkRecord::default();
+            self.links.end_mut(peer, at).link = PeerLinkTracker::default();
             self.schedule_dial(at, peer, 1, 10);
         }
     }
@@ -147,7 +149,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(super) fn schedule_dial(&mut self, at: usize, peer: usize, low: u64, high: u64) {
         let incarnation = self.members[at].incarnation;
         let after = self.chance.between(Duration::from_millis(low), Duration::from_millis(high));
-        self.after(after, SimEvent::Link(LinkEvent::Dial { at, peer, incarnation }));
+        self.after(after, SimEvent::Link(RaftWorldEvent::Dial { at, peer, incarnation }));
     }
 
     pub(crate) fn on_dial(&mut self, at: usize, peer: usize, incarnation: u64) {
@@ -164,7 +166,7 @@ impl<S: Stack> World<Raft<S>> {
                 self.links.end_mut(peer, at).link.connect(incarnation);
                 self.trace
                     .note(self.now, (at << 8 | peer << 16 | 12) as u64, || format!("m{} is linked to m{}", at + 1, peer + 1));
-                self.step(at, Input::Connected { peer: id(peer), link: Link::Peer, incarnation });
+                self.step(at, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
                 return;
             }
             // The process is really down.
@@ -196,7 +198,7 @@ impl<S: Stack> World<Raft<S>> {
             let slowest = if late { 3_000_000 } else { 10_000 };
             let after = self.chance.between(Duration::from_micros(100), Duration::from_micros(slowest));
             let incarnation = self.members[at].incarnation;
-            self.after(after, SimEvent::Link(LinkEvent::Hangup { at, peer: member, incarnation, peer_incarnation }));
+            self.after(after, SimEvent::Link(RaftWorldEvent::Hangup { at, peer: member, incarnation, peer_incarnation }));
         }
     }
 
@@ -218,7 +220,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(super) fn schedule_link_timeout(&mut self, at: usize, peer: usize) {
         let incarnation = self.members[at].incarnation;
         let after = self.chance.between(Duration::from_millis(800), Duration::from_secs(5));
-        self.after(after, SimEvent::Link(LinkEvent::LinkTimeout { at, peer, incarnation }));
+        self.after(after, SimEvent::Link(RaftWorldEvent::LinkTimeout { at, peer, incarnation }));
     }
 
     pub(crate) fn on_link_timeout(&mut self, at: usize, peer: usize, incarnation: u64) {
@@ -240,7 +242,7 @@ impl<S: Stack> World<Raft<S>> {
         }
         self.trace
             .note(self.now, (at << 8 | peer << 16 | 13) as u64, || format!("m{}: the link to m{} is {how:?}", at + 1, peer + 1));
-        self.step(at, Input::Disconnected { peer: id(peer), link: Link::Peer, how });
+        self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how });
     }
 
     /// A member that was refused is replaced by a copy: the link to the original is lost until it can be reached again.

@@ -22,18 +22,18 @@ use crate::codec::RegisterMapCodec;
 use crate::fault::Fault;
 use crate::history::EntryRecord;
 use crate::invariant::durable::RecoveredState;
-use crate::linear::CompletedOperation;
+use crate::linear::ClientOperationRecord;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, ResponseOf, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
-use consensus::{Chance, Configuration, Entry, Input, Instant, Link, NodeId, Position, Promise, SmallMap, Snapshot};
+use consensus::{Chance, Configuration, Entry, Input, Instant, LinkKind, NodeId, Position, Promise, SmallMap, Snapshot};
 use input_record::InputSummary;
-use links::{LinkEvent, Links};
+use links::{Links, RaftWorldEvent};
 use machine_storage::MachineStorage;
 use raft::Message;
-use record::{ProtocolMemberRecord, ProtocolRecord};
+use record::{RaftCheckerState, RaftMemberCheckerState};
 use replica::Answer;
 use snapshot_storage::SnapshotStorage;
 use std::marker::PhantomData;
@@ -76,7 +76,7 @@ pub(crate) trait Stack: Sized + 'static {
     /// See [`SystemUnderTest::check_clients_in_calm`].
     fn check_clients_in_calm(_world: &mut World<Raft<Self>>, _core: &[usize]) {}
     /// See [`SystemUnderTest::completed_operations`].
-    fn completed_operations(_world: &World<Raft<Self>>) -> Vec<CompletedOperation> {
+    fn completed_operations(_world: &World<Raft<Self>>) -> Vec<ClientOperationRecord> {
         Vec::new()
     }
     /// See [`SystemUnderTest::check_counts`].
@@ -94,10 +94,10 @@ pub(crate) trait Stack: Sized + 'static {
 }
 
 /// The register map.
-pub(crate) struct Registers;
-pub(crate) use etcd_stack::Etcd;
+pub(crate) struct RaftRegisterStack;
+pub(crate) use etcd_stack::EtcdStack;
 
-impl Stack for Registers {
+impl Stack for RaftRegisterStack {
     type Machine = RegisterMap<PlainFormat>;
     type Codec = RegisterMapCodec;
     type MachineStorage = SnapshotStorage<RegisterMap<PlainFormat>>;
@@ -124,10 +124,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     type Clients = S::Clients;
     type Config = raft::Config;
     type InputSummary = InputSummary;
-    type ProtocolRecord = ProtocolRecord;
-    type ProtocolMemberRecord = ProtocolMemberRecord;
+    type ProtocolRecord = RaftCheckerState;
+    type ProtocolMemberRecord = RaftMemberCheckerState;
     type Links = Links;
-    type LinkEvent = LinkEvent;
+    type LinkEvent = RaftWorldEvent;
     type Store = RaftStore<S::MachineStorage>;
 
     const EPOCH: &str = "term";
@@ -135,7 +135,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     const OUTPUTS_MAX: usize = 20_000;
     const SNAPSHOTS_ARE_COMMITTED: bool = true;
     const HAS_DATA_FILE: bool = S::HAS_DATA_FILE;
-    const LINK: Link = Link::Peer;
+    const LINK: LinkKind = LinkKind::Peer;
 
     fn describe_message(message: &raft::Message) -> String {
         describe::describe_message(message)
@@ -143,7 +143,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn messages_under_way(world: &World<Self>) -> Vec<(usize, usize, &raft::Message)> {
         let message = |event| match event {
-            &SimEvent::Link(LinkEvent::Deliver { from, to, ref message, .. }) => Some((from, to, message)),
+            &SimEvent::Link(RaftWorldEvent::Deliver { from, to, ref message, .. }) => Some((from, to, message)),
             _ => None,
         };
         world.event_queue.scheduled().filter_map(message).collect()
@@ -234,7 +234,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         S::check_clients_in_calm(world, core);
     }
 
-    fn completed_operations(world: &World<Raft<S>>) -> Vec<CompletedOperation> {
+    fn completed_operations(world: &World<Raft<S>>) -> Vec<ClientOperationRecord> {
         S::completed_operations(world)
     }
 
@@ -319,11 +319,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.start_snapshot_transfer(from, to, message);
     }
 
-    fn connect(_world: &mut World<Raft<S>>, _from: usize, _to: usize, _link: Link) {
+    fn connect(_world: &mut World<Raft<S>>, _from: usize, _to: usize, _link: LinkKind) {
         unreachable!("Raft does not open or close links")
     }
 
-    fn disconnect(_world: &mut World<Raft<S>>, _from: usize, _to: usize, _link: Link) {
+    fn disconnect(_world: &mut World<Raft<S>>, _from: usize, _to: usize, _link: LinkKind) {
         unreachable!("Raft does not open or close links")
     }
 
@@ -331,19 +331,19 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.discard_arrived(member);
     }
 
-    fn on_link_event(world: &mut World<Raft<S>>, link_event: LinkEvent) {
+    fn on_link_event(world: &mut World<Raft<S>>, link_event: RaftWorldEvent) {
         match link_event {
-            LinkEvent::Deliver { from, to, from_incarnation, route, message } => {
+            RaftWorldEvent::Deliver { from, to, from_incarnation, route, message } => {
                 world.on_deliver(from, to, from_incarnation, route, message)
             }
-            LinkEvent::Dial { at, peer, incarnation } => world.on_dial(at, peer, incarnation),
-            LinkEvent::Hangup { at, peer, incarnation, peer_incarnation } => {
+            RaftWorldEvent::Dial { at, peer, incarnation } => world.on_dial(at, peer, incarnation),
+            RaftWorldEvent::Hangup { at, peer, incarnation, peer_incarnation } => {
                 world.on_hangup(at, peer, incarnation, peer_incarnation)
             }
-            LinkEvent::LinkTimeout { at, peer, incarnation } => world.on_link_timeout(at, peer, incarnation),
-            LinkEvent::SnapshotTransfer(transfer) => world.on_snapshot_transfer(transfer),
-            LinkEvent::OperatorActs => world.on_operator(),
-            LinkEvent::StackEvent { event, .. } => S::on_stack_event(world, event),
+            RaftWorldEvent::LinkTimeout { at, peer, incarnation } => world.on_link_timeout(at, peer, incarnation),
+            RaftWorldEvent::SnapshotTransfer(transfer) => world.on_snapshot_transfer(transfer),
+            RaftWorldEvent::OperatorActs => world.on_operator(),
+            RaftWorldEvent::StackEvent { event, .. } => S::on_stack_event(world, event),
         }
     }
 
@@ -371,8 +371,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.give_up_link(at, of);
     }
 
-    fn protocol_record(plan: &Plan<Raft<S>>) -> ProtocolRecord {
-        ProtocolRecord::new(plan)
+    fn protocol_record(plan: &Plan<Raft<S>>) -> RaftCheckerState {
+        RaftCheckerState::new(plan)
     }
 
     fn on_reconfigured(checker: &mut Checker<Raft<S>>, member: usize, now: Instant) {
@@ -391,8 +391,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         checker.check_overlap(member);
     }
 
-    fn protocol_member_record(members: usize) -> ProtocolMemberRecord {
-        ProtocolMemberRecord::new(members)
+    fn protocol_member_record(members: usize) -> RaftMemberCheckerState {
+        RaftMemberCheckerState::new(members)
     }
 
     fn input_record(input: &Input<Message>) -> InputSummary {

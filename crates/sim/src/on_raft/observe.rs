@@ -2,7 +2,7 @@
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
-use crate::on_raft::input_record::{InputSummary, MessageRecord};
+use crate::on_raft::input_record::{CheckerMessageSummary, InputSummary};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Consensus, Instant, NodeId, Output, Role};
 use raft::{Body, Decision, Message, Refusal, VoteKind};
@@ -51,7 +51,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 _ => {}
             }
         }
-        if let InputSummary::Received { from, term, message: MessageRecord::HeartbeatAck(context) } = input_record
+        if let InputSummary::Received { from, term, message: CheckerMessageSummary::HeartbeatAck(context) } = input_record
             && term == self.members[member].term
         {
             // Only now: messages that were due before this input may have used the context once more.
@@ -77,11 +77,11 @@ impl<S: Stack> Checker<Raft<S>> {
                     record.protocol.last_heard[from] = now;
                 }
                 match message {
-                    MessageRecord::VoteRequest { pre, last } => {
+                    CheckerMessageSummary::VoteRequest { pre, last } => {
                         record.protocol.vote_requests[from][usize::from(pre)] = (term, last)
                     }
-                    MessageRecord::TimeoutNow => record.protocol.transfer_term = term,
-                    MessageRecord::HeartbeatAck(_) | MessageRecord::Other => {}
+                    CheckerMessageSummary::TimeoutNow => record.protocol.transfer_term = term,
+                    CheckerMessageSummary::HeartbeatAck(_) | CheckerMessageSummary::Other => {}
                 }
             }
             InputSummary::SnapshotInstalled(position) => {

@@ -11,7 +11,7 @@ use crate::fault::Fault;
 use crate::invariant::Invariant;
 use crate::member::RestartPolicy;
 use crate::member_change::MemberChange;
-use crate::on_raft::links::LinkEvent;
+use crate::on_raft::links::RaftWorldEvent;
 use crate::on_raft::recreated_cluster;
 use crate::on_raft::{Raft, Stack};
 use crate::options::SimOptions;
@@ -19,7 +19,7 @@ use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine};
 use crate::world::{Phase, SimEvent, World, id, member_index};
 use consensus::{Chance, Configuration, NodeId, Position};
-use replica::{Event, Token};
+use replica::{Event, RequestToken};
 use std::time::Duration;
 
 /// So many members join at most.
@@ -67,7 +67,7 @@ impl<S: Stack> World<Raft<S>> {
     pub(super) fn schedule_operator(&mut self) {
         let Operator { chance, interval, .. } = &mut self.links.operator;
         let after = chance.between(*interval / 10, *interval * 2);
-        self.after(after, SimEvent::Link(LinkEvent::OperatorActs));
+        self.after(after, SimEvent::Link(RaftWorldEvent::OperatorActs));
     }
 
     pub(super) fn on_operator(&mut self) {
@@ -236,7 +236,7 @@ impl<S: Stack> World<Raft<S>> {
         let member = self.leader().filter(|leader| leads && asked.contains(leader)).unwrap_or(anybody);
         let op = self.workload.number_for_operator();
         self.checker.borrow_mut().protocol.changes.insert(op, change);
-        let token = Token(self.next_transfer_token);
+        let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
         self.fault(Fault::ServerListChange, || format!("{change}, as m{} is told (operation {op})", member + 1));
         let command = Command { op, key: 0, change: Change::Members(change), padding: 0, at: Position::ZERO };

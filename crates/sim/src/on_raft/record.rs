@@ -11,8 +11,8 @@ use std::time::Duration;
 
 /// The record of the cluster.
 #[derive(Debug)]
-pub(crate) struct ProtocolRecord {
-    pub(super) settings: Settings,
+pub(crate) struct RaftCheckerState {
+    pub(super) settings: SettingsForInvariants,
     /// What each operation that changes the members asks for.
     pub(super) changes: HashMap<u64, MemberChange>,
     /// The configurations in force, each from a place of the log on. The first one is that of the plan, from 0 on.
@@ -31,7 +31,7 @@ pub(crate) struct ProtocolRecord {
 
 /// The members' settings that invariants depend on.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub(crate) struct SettingsForInvariants {
     pub(super) pre_vote: bool,
     pub(super) check_quorum: bool,
     pub(super) lease_reads: bool,
@@ -43,7 +43,7 @@ pub(crate) struct Settings {
 
 /// The record of a member.
 #[derive(Debug)]
-pub(crate) struct ProtocolMemberRecord {
+pub(crate) struct RaftMemberCheckerState {
     /// The place up to which its protocol was told what the state machine has applied.
     pub(super) told_applied: u64,
     /// The term that it led when this step began; 0 if none.
@@ -75,13 +75,20 @@ pub(crate) struct ProtocolMemberRecord {
     pub(super) vote_requests: Vec<[(u64, Position); 2]>,
 }
 
-impl ProtocolRecord {
-    pub(super) fn new<S: Stack>(plan: &Plan<Raft<S>>) -> ProtocolRecord {
+impl RaftCheckerState {
+    pub(super) fn new<S: Stack>(plan: &Plan<Raft<S>>) -> RaftCheckerState {
         let raft::Config { pre_vote, check_quorum, lease_reads, early_election, election_timeout, heartbeat_interval, .. } =
             plan.config;
         let early_election = early_election && pre_vote && !lease_reads;
-        ProtocolRecord {
-            settings: Settings { pre_vote, check_quorum, lease_reads, early_election, election_timeout, heartbeat_interval },
+        RaftCheckerState {
+            settings: SettingsForInvariants {
+                pre_vote,
+                check_quorum,
+                lease_reads,
+                early_election,
+                election_timeout,
+                heartbeat_interval,
+            },
             changes: HashMap::new(),
             elections: Vec::new(),
             configurations: vec![(0, plan.configuration())],
@@ -93,7 +100,7 @@ impl ProtocolRecord {
     }
 }
 
-impl ProtocolRecord {
+impl RaftCheckerState {
     /// An entry is committed: it may change the members.
     pub(super) fn on_committed(&mut self, place: u64, logged: EntryRecord) {
         if let Some(change) = self.changes.get(&logged.op) {
@@ -141,9 +148,9 @@ impl ProtocolRecord {
     }
 }
 
-impl ProtocolMemberRecord {
-    pub(super) fn new(members: usize) -> ProtocolMemberRecord {
-        ProtocolMemberRecord {
+impl RaftMemberCheckerState {
+    pub(super) fn new(members: usize) -> RaftMemberCheckerState {
+        RaftMemberCheckerState {
             told_applied: 0,
             leads: 0,
             open_votes: Vec::new(),

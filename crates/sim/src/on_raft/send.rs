@@ -3,7 +3,7 @@
 use crate::fault::Fault;
 use crate::network::Delivery;
 use crate::on_raft::describe::describe_message;
-use crate::on_raft::links::{LinkEvent, Route, StreamKind};
+use crate::on_raft::links::{RaftWorldEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack};
 use crate::world::{Phase, SimEvent, World, id};
 use consensus::Input;
@@ -38,12 +38,14 @@ impl<S: Stack> World<Raft<S>> {
                 if let Some(again) = again.filter(|_| !matches!(message.body, Body::Propose { .. })) {
                     self.faults.count(Fault::Duplicate);
                     let message = message.clone();
-                    self.event_queue
-                        .push(again, SimEvent::Link(LinkEvent::Deliver { from, to, from_incarnation, route: link, message }));
+                    self.event_queue.push(
+                        again,
+                        SimEvent::Link(RaftWorldEvent::Deliver { from, to, from_incarnation, route: link, message }),
+                    );
                 }
                 let (held, route) = self.draw_late_delivery(&message, link).unwrap_or((Duration::ZERO, link));
                 self.event_queue
-                    .push(at + held, SimEvent::Link(LinkEvent::Deliver { from, to, from_incarnation, route, message }));
+                    .push(at + held, SimEvent::Link(RaftWorldEvent::Deliver { from, to, from_incarnation, route, message }));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Sends snapshots between Raft members. A snapshot arrives completely or not at all.
 
-use crate::on_raft::links::{LinkEvent, LinkGeneration};
+use crate::on_raft::links::{LinkGeneration, RaftWorldEvent};
 use crate::on_raft::machine_storage::{MachineStorage, OutgoingSnapshot};
 use crate::on_raft::{Raft, Stack};
 use crate::world::{SimEvent, World, id};
@@ -55,7 +55,7 @@ impl<S: Stack> World<Raft<S>> {
         let Some(OutgoingSnapshot { meta, chunks }) = newest else {
             return self.after(
                 Duration::from_millis(1),
-                SimEvent::Link(LinkEvent::SnapshotTransfer(transfer(Stage::Finished { delivered: false }))),
+                SimEvent::Link(RaftWorldEvent::SnapshotTransfer(transfer(Stage::Finished { delivered: false }))),
             );
         };
         let configuration = meta.configuration.unwrap_or_else(|| self.process(from).replica.standing().configuration);
@@ -70,14 +70,20 @@ impl<S: Stack> World<Raft<S>> {
         });
         self.after(
             travel,
-            SimEvent::Link(LinkEvent::SnapshotTransfer(transfer(Stage::InTransit { message, snapshot, chunks, link }))),
+            SimEvent::Link(RaftWorldEvent::SnapshotTransfer(transfer(Stage::InTransit { message, snapshot, chunks, link }))),
         );
     }
 
     pub(crate) fn on_snapshot_transfer(&mut self, transfer: Box<SnapshotTransfer>) {
         let SnapshotTransfer { from, from_incarnation, to, number, stage } = *transfer;
         let back = |stage| {
-            SimEvent::Link(LinkEvent::SnapshotTransfer(Box::new(SnapshotTransfer { from, from_incarnation, to, number, stage })))
+            SimEvent::Link(RaftWorldEvent::SnapshotTransfer(Box::new(SnapshotTransfer {
+                from,
+                from_incarnation,
+                to,
+                number,
+                stage,
+            })))
         };
         match stage {
             Stage::InTransit { message, snapshot, chunks, link } => {

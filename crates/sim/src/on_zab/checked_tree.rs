@@ -6,12 +6,13 @@
 
 use super::client_ports::PortEvent;
 use super::server_changes::ensemble;
-use super::session_clients::SessionClients;
-use super::snapshot_format::{ZooKeeperFormat, node};
+use super::session_clients::SessionClientsAndPorts;
+use super::snapshot_format::{RegistersAsZnodesFormat, node};
 use super::{Stack, Zab};
 use crate::driver::ReplicaEvent;
 use crate::registers::{
-    ApplyListener, Change, Command, Cursor, InMemoryMachine, RegisterAnswer, RegisterMachine, SnapshotFormat, mix, restore_error,
+    ApplyListener, Change, Command, InMemoryMachine, RegisterAnswer, RegisterMachine, SnapshotFormat, SnapshotWriteCursor, mix,
+    restore_error,
 };
 use crate::system_under_test::ResponseOf;
 use crate::world::World;
@@ -25,17 +26,18 @@ use std::rc::Rc;
 use std::time::Duration;
 use zab::Membership;
 use znodes::{
-    Change as Txn, EnsembleState, Op, OpResponse as TreeAnswer, Query, QueryOp, Reconfig, Request, Response, Settings, Tree,
+    Change as Txn, ClientWriteRequest, EnsembleState, OpResponse as TreeAnswer, Query, QueryOp, Reconfig, Response, Settings,
+    Tree, WriteOp,
 };
 use zookeeper::{Malformed, config, request, txn};
 
 /// The ZooKeeper stack.
-pub(crate) struct ZooKeeper;
+pub(crate) struct ZooKeeperStack;
 
-impl Stack for ZooKeeper {
+impl Stack for ZooKeeperStack {
     type Machine = CheckedTree;
     type Codec = TreeCodec;
-    type Clients = SessionClients;
+    type Clients = SessionClientsAndPorts;
 
     fn codec() -> TreeCodec {
         TreeCodec
@@ -58,43 +60,48 @@ impl Stack for ZooKeeper {
         version.index == 0 || machine.tree.configuration_version() == version.zxid() as i64
     }
 
-    fn start_clients(world: &mut World<Zab<ZooKeeper>>) {
+    fn start_clients(world: &mut World<Zab<ZooKeeperStack>>) {
         world.start_session_clients();
     }
 
-    fn answer_client(world: &mut World<Zab<ZooKeeper>>, member: usize, token: u64, answer: Answer<ResponseOf<Zab<ZooKeeper>>>) {
+    fn answer_client(
+        world: &mut World<Zab<ZooKeeperStack>>,
+        member: usize,
+        token: u64,
+        answer: Answer<ResponseOf<Zab<ZooKeeperStack>>>,
+    ) {
         world.on_client_answer(member, token, answer);
     }
 
-    fn on_machine_events(world: &mut World<Zab<ZooKeeper>>, member: usize, position: Position, events: &[znodes::Event]) {
+    fn on_machine_events(world: &mut World<Zab<ZooKeeperStack>>, member: usize, position: Position, events: &[znodes::Event]) {
         world.on_happened(member, position, events);
     }
 
-    fn on_session_note(world: &mut World<Zab<ZooKeeper>>, member: usize, note: SessionNote) {
+    fn on_session_note(world: &mut World<Zab<ZooKeeperStack>>, member: usize, note: SessionNote) {
         world.on_session(member, note);
     }
 
-    fn on_stack_event(world: &mut World<Zab<ZooKeeper>>, client: usize) {
+    fn on_stack_event(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
         world.on_session_client(client);
     }
 
-    fn on_serving(world: &mut World<Zab<ZooKeeper>>, member: usize, serving: bool) {
+    fn on_serving(world: &mut World<Zab<ZooKeeperStack>>, member: usize, serving: bool) {
         world.on_serving(member, serving);
     }
 
-    fn before_event(world: &mut World<Zab<ZooKeeper>>, member: usize, event: &ReplicaEvent<Zab<ZooKeeper>>) {
+    fn before_event(world: &mut World<Zab<ZooKeeperStack>>, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
         world.before_event(member, event);
     }
 
-    fn after_event(world: &mut World<Zab<ZooKeeper>>, member: usize) {
+    fn after_event(world: &mut World<Zab<ZooKeeperStack>>, member: usize) {
         world.after_event(member);
     }
 
-    fn check_counts(world: &World<Zab<ZooKeeper>>) -> SmallMap<&'static str, u64> {
+    fn check_counts(world: &World<Zab<ZooKeeperStack>>) -> SmallMap<&'static str, u64> {
         world.clients.check_counts.clone()
     }
 
-    fn on_port(world: &mut World<Zab<ZooKeeper>>, at: usize, incarnation: u64, what: PortEvent) {
+    fn on_port(world: &mut World<Zab<ZooKeeperStack>>, at: usize, incarnation: u64, what: PortEvent) {
         world.on_port(at, incarnation, what);
     }
 }
@@ -206,21 +213,21 @@ impl RegisterMachine for CheckedTree {
         self.is_settled().then_some(digest)
     }
 
-    fn request(member: usize, command: Command) -> Request {
+    fn request(member: usize, command: Command) -> ClientWriteRequest {
         let op = match command.change {
             Change::Put(value) => {
                 let mut data = BytesMut::new();
                 data.put_u64(value);
                 data.put_bytes(0, usize::from(command.padding));
-                Op::SetData { path: path(command.key), data: Some(data.freeze()), version: -1 }
+                WriteOp::SetData { path: path(command.key), data: Some(data.freeze()), version: -1 }
             }
             Change::Servers(list) => {
                 let members = Some(ensemble(&list.configuration()).to_string().replace('\n', ","));
-                Op::Reconfig(Reconfig { joining: None, leaving: None, members, from_version: -1 })
+                WriteOp::Reconfig(Reconfig { joining: None, leaving: None, members, from_version: -1 })
             }
             Change::CompareAndSwap { .. } | Change::Members(_) => unreachable!("nobody asks a tree for that"),
         };
-        Request { session: register_session(member), cxid: command.op as i32, ids: Vec::new(), op }
+        ClientWriteRequest { session: register_session(member), cxid: command.op as i32, ids: Vec::new(), op }
     }
 
     fn query(member: usize, key: u16) -> Query {
@@ -249,7 +256,7 @@ impl InMemoryMachine for CheckedTree {
         }
         bytes.put_u32(0);
         let mut nodes = BytesMut::new();
-        let cursor = Cursor {
+        let cursor = SnapshotWriteCursor {
             registers: Rc::new(SmallMap::new()),
             applied: Position::ZERO,
             digest: 0,
@@ -257,15 +264,15 @@ impl InMemoryMachine for CheckedTree {
             next: None,
             end_written: false,
         };
-        ZooKeeperFormat::write_header(&cursor, &mut nodes);
+        RegistersAsZnodesFormat::write_header(&cursor, &mut nodes);
         // The zxid and the empty lists of sessions and ACLs are already written above.
         nodes.advance(16);
         // Where a reconfig puts its list.
         ["/zookeeper", "/zookeeper/config"].iter().for_each(|path| node(path.as_bytes(), 0, &mut nodes));
         for key in 0..REGISTERS {
-            ZooKeeperFormat::write_register(&cursor, key, 0, &mut nodes);
+            RegistersAsZnodesFormat::write_register(&cursor, key, 0, &mut nodes);
         }
-        ZooKeeperFormat::write_end(&mut nodes);
+        RegistersAsZnodesFormat::write_end(&mut nodes);
         bytes.extend_from_slice(&nodes);
         CheckedTree::restore(&mut [bytes.freeze()].into_iter()).expect("the initial snapshot is valid")
     }
@@ -277,7 +284,7 @@ pub(super) fn path(key: u16) -> String {
 }
 
 impl StateMachine for CheckedTree {
-    type Request = Request;
+    type Request = ClientWriteRequest;
     type Command = znodes::Txn;
     type Query = Query;
     type Response = Response;
@@ -289,10 +296,10 @@ impl StateMachine for CheckedTree {
         self.tree.tell_time(now, wall);
     }
 
-    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Request) -> znodes::Txn {
+    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: ClientWriteRequest) -> znodes::Txn {
         match request.op {
-            Op::CreateSession { timeout } => drop(self.last_heard.insert(request.session, (self.now, millis(timeout)))),
-            Op::CloseSession => drop(self.closing.insert(request.session)),
+            WriteOp::CreateSession { timeout } => drop(self.last_heard.insert(request.session, (self.now, millis(timeout)))),
+            WriteOp::CloseSession => drop(self.closing.insert(request.session)),
             _ => {}
         }
         // Register clients never connect anew, which tells a leader that an observer has another master: their sessions stay their server's.
@@ -360,9 +367,9 @@ impl StateMachine for CheckedTree {
     }
 
     /// A session must not expire before its timeout has passed since the leader last heard from it.
-    fn due(&mut self, now: Instant) -> Vec<Request> {
+    fn due(&mut self, now: Instant) -> Vec<ClientWriteRequest> {
         let due = self.tree.due(now);
-        for request in due.iter().filter(|request| request.op == Op::CloseSession) {
+        for request in due.iter().filter(|request| request.op == WriteOp::CloseSession) {
             if self.closing.insert(request.session) {
                 let (last_heard, timeout) = self.last_heard[&request.session];
                 let silent = now.since(last_heard);
@@ -414,15 +421,15 @@ const BUFFER_BYTES_MAX: usize = 1 << 20;
 impl Codec for TreeCodec {
     type Machine = CheckedTree;
 
-    fn id(&mut self, request: &Request) -> RequestId {
+    fn id(&mut self, request: &ClientWriteRequest) -> RequestId {
         RequestId(request::id(request.session, request.cxid))
     }
 
-    fn encode_request(&self, _: RequestId, request: &Request) -> Bytes {
+    fn encode_request(&self, _: RequestId, request: &ClientWriteRequest) -> Bytes {
         request::encode(request)
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Request), Undecodable> {
+    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, ClientWriteRequest), Undecodable> {
         let request = request::decode(data, BUFFER_BYTES_MAX).map_err(undecodable)?;
         Ok((RequestId(request::id(request.session, request.cxid)), request))
     }

@@ -8,7 +8,7 @@
 //! As in the server, a turn ends at once or after some more events, and clients are read between two turns. The order is that of
 //! [`zookeeper_member::turn`]. In half of the runs [`super::client_threads`] stand between the network and the connections.
 
-use super::checked_tree::ZooKeeper;
+use super::checked_tree::ZooKeeperStack;
 use super::client_threads::{ClientThreadCommand, ClientThreads};
 use super::{LinkOrClientEvent, Zab};
 use crate::driver::ReplicaEvent;
@@ -17,10 +17,10 @@ use crate::system_under_test::FIRST_CLIENT_TOKEN;
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, SessionNote, SmallMap, WallTime};
-use replica::{Answer, Event, ProtocolReport, Token};
+use replica::{Answer, Event, ProtocolReport, RequestToken};
 use std::net::SocketAddr;
 use std::time::Duration;
-use znodes::{Request, Response};
+use znodes::{ClientWriteRequest, Response};
 use zookeeper_member::turn::wants_signs_of_life;
 use zookeeper_member::{
     ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit, SendResult, ServerView,
@@ -42,7 +42,7 @@ pub(super) struct ClientPort {
     requests: QueuedReplicaRequests,
     /// Requests that were sent after the session was closed. Our own connections refuse them, but another server of the ensemble
     /// might not.
-    after_close: Vec<(Token, Request)>,
+    after_close: Vec<(RequestToken, ClientWriteRequest)>,
     /// Connections with more requests than fit into one turn.
     unfinished: Vec<ConnectionId>,
 }
@@ -59,7 +59,7 @@ pub(crate) enum PortEvent {
     /// A client has closed its connection.
     Close(ConnectionId),
     /// Requests that a client sent after it closed its session.
-    AfterClose(ConnectionId, Vec<(Token, Request)>),
+    AfterClose(ConnectionId, Vec<(RequestToken, ClientWriteRequest)>),
     /// The turn ends.
     Turn,
 }
@@ -111,7 +111,7 @@ impl ClientPort {
             tree: super::checked_tree::settings(),
         };
         let first_session = super::checked_tree::register_session(member) + 1 + ((incarnation as i64) << 24);
-        let mut connections = Connections::new(settings, first_session, Token(FIRST_CLIENT_TOKEN));
+        let mut connections = Connections::new(settings, first_session, RequestToken(FIRST_CLIENT_TOKEN));
         ClientPort {
             incarnation,
             threads: has_threads.then(|| ClientThreads::new(&mut connections)),
@@ -132,7 +132,7 @@ impl ClientPort {
     }
 }
 
-impl World<Zab<ZooKeeper>> {
+impl World<Zab<ZooKeeperStack>> {
     /// The port of a member. A new process gets a new port.
     pub(super) fn port(&mut self, member: usize) -> &mut ClientPort {
         let (incarnation, has_threads) = (self.members[member].incarnation, self.has_client_threads());
@@ -224,7 +224,7 @@ impl World<Zab<ZooKeeper>> {
     }
 
     /// Called before the replica handles an event.
-    pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeper>>) {
+    pub(super) fn before_event(&mut self, member: usize, event: &ReplicaEvent<Zab<ZooKeeperStack>>) {
         // The server gives the replica the waiting requests before any report. It matters when that report ends the serving.
         if matches!(event, Event::Report(ProtocolReport::Role { .. })) && self.members[member].process.is_some() {
             for event in std::mem::take(&mut self.port(member).requests).into_events() {
@@ -254,7 +254,7 @@ impl World<Zab<ZooKeeper>> {
 
     pub(super) fn on_client_answer(&mut self, member: usize, token: u64, answer: Answer<Response>) {
         if token < AFTER_CLOSE {
-            return self.port(member).connections.on_answer(Token(token), answer);
+            return self.port(member).connections.on_answer(RequestToken(token), answer);
         }
         *self.clients.check_counts.get_or_default("asked too late") += 1;
         if let Answer::Applied(position, Ok(response)) = &answer {

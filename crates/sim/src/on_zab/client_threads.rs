@@ -7,7 +7,7 @@
 //! ```
 
 use super::Zab;
-use super::checked_tree::ZooKeeper;
+use super::checked_tree::ZooKeeperStack;
 use super::client_ports::PortEvent;
 use crate::world::World;
 use bytes::BytesMut;
@@ -61,7 +61,7 @@ impl ClientThreads {
     }
 }
 
-impl World<Zab<ZooKeeper>> {
+impl World<Zab<ZooKeeperStack>> {
     /// Whether the servers of this run have threads for their clients.
     pub(super) fn has_client_threads(&self) -> bool {
         self.plan.seed.is_multiple_of(2)

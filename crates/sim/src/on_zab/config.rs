@@ -35,7 +35,7 @@ pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> Config {
     zab.init_limit = [10, 20][chance.below(2) as usize];
     zab.sync_limit = [4, 8][chance.below(2) as usize];
     zab.notification_interval_max = Duration::from_millis([800, 1_600][chance.below(2) as usize]);
-    zab.early_finalize = options.is_on(crate::Mechanism::EarlyFinalize) && chance.one_in(1, 2);
+    zab.early_finalize = options.is_on(crate::SwitchableMechanism::EarlyFinalize) && chance.one_in(1, 2);
     zab.history_bytes_max = [32 << 20, 16 << 10, 1 << 10][chance.below(3) as usize];
     zab.fetch_bytes_max = [1 << 20, 8 << 10][chance.below(2) as usize];
     zab.inflight_bytes_max = [128 << 20, 256 << 10][chance.below(2) as usize];

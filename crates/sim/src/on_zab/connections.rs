@@ -13,7 +13,7 @@ use crate::on_zab::client_ports::PortEvent;
 use crate::on_zab::lists::ServerListRollout;
 use crate::system_under_test;
 use bytes::Bytes;
-use consensus::{Configuration, Instant, Link, Position};
+use consensus::{Configuration, Instant, LinkKind, Position};
 use std::collections::VecDeque;
 use zab::{Message, ReconfigInfo};
 
@@ -22,7 +22,7 @@ pub(crate) struct ServerConnections {
     /// The server lists.
     pub(super) lists: ServerListRollout,
     members: usize,
-    connections: Vec<Connection>,
+    connections: Vec<ElectionOrQuorumConnection>,
     /// (at, peer, link): the connection that `at` uses now.
     slots: Vec<Option<usize>>,
     /// (at, peer): what waits for an election connection.
@@ -43,8 +43,8 @@ pub(super) struct NotificationSlot {
 
 /// A connection.
 #[derive(Debug)]
-pub(super) struct Connection {
-    pub(super) link: Link,
+pub(super) struct ElectionOrQuorumConnection {
+    pub(super) link: LinkKind,
     /// The end that opened it, and the end that accepted it.
     pub(super) ends: [ConnectionEnd; 2],
 }
@@ -99,7 +99,7 @@ pub(crate) enum LinkOrClientEvent {
     /// A client asks for another list of servers.
     ClientReconfigures,
     /// An attempt to connect has ended.
-    Dialed { at: usize, peer: usize, link: Link, incarnation: u64, attempt: u32, number: u64 },
+    Dialed { at: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64 },
     /// A server with a smaller id asks one with a larger id to open the election connection.
     ConnectionRequest { at: usize, peer: usize, incarnation: u64 },
     /// A process learns that the connection that it has closed is gone.
@@ -139,11 +139,11 @@ impl system_under_test::LinkEvent for LinkOrClientEvent {
     }
 }
 
-fn link_number(link: Link) -> usize {
+fn link_number(link: LinkKind) -> usize {
     match link {
-        Link::Election => 0,
-        Link::Quorum => 1,
-        Link::Peer => unreachable!("only Raft uses peer links"),
+        LinkKind::Election => 0,
+        LinkKind::Quorum => 1,
+        LinkKind::Peer => unreachable!("only Raft uses peer links"),
     }
 }
 
@@ -159,24 +159,24 @@ impl ServerConnections {
         }
     }
 
-    fn slot_number(&self, at: usize, peer: usize, link: Link) -> usize {
+    fn slot_number(&self, at: usize, peer: usize, link: LinkKind) -> usize {
         (at * self.members + peer) * 2 + link_number(link)
     }
 
     /// The connection that `at` uses now, and the number of its own end.
-    pub(super) fn slot(&self, at: usize, peer: usize, link: Link) -> Option<(usize, usize)> {
+    pub(super) fn slot(&self, at: usize, peer: usize, link: LinkKind) -> Option<(usize, usize)> {
         let conn = self.slots[self.slot_number(at, peer, link)]?;
         Some((conn, self.end_of(conn, at)))
     }
 
-    pub(super) fn set_slot(&mut self, at: usize, peer: usize, link: Link, conn: Option<usize>) {
+    pub(super) fn set_slot(&mut self, at: usize, peer: usize, link: LinkKind, conn: Option<usize>) {
         let number = self.slot_number(at, peer, link);
         self.slots[number] = conn;
     }
 
     /// All connections of a member that are not closed, including those that its process does not know yet.
     pub(super) fn connections_of(&self, member: usize) -> Vec<(usize, usize)> {
-        let live = |(number, conn): (usize, &Connection)| {
+        let live = |(number, conn): (usize, &ElectionOrQuorumConnection)| {
             (0..2)
                 .find(|&end| conn.ends[end].member == member && conn.ends[end].state != EndState::Closed)
                 .map(|end| (number, end))
@@ -184,7 +184,7 @@ impl ServerConnections {
         self.connections.iter().enumerate().filter_map(live).collect()
     }
 
-    pub(super) fn open(&mut self, link: Link, from: (usize, u64), to: (usize, u64)) -> usize {
+    pub(super) fn open(&mut self, link: LinkKind, from: (usize, u64), to: (usize, u64)) -> usize {
         let end = |(member, incarnation), state| ConnectionEnd {
             member,
             incarnation,
@@ -194,14 +194,14 @@ impl ServerConnections {
             delivery_scheduled: false,
             syncing_snapshot: false,
         };
-        self.connections.push(Connection { link, ends: [end(from, EndState::Up), end(to, EndState::Pending)] });
+        self.connections.push(ElectionOrQuorumConnection { link, ends: [end(from, EndState::Up), end(to, EndState::Pending)] });
         self.connections.len() - 1
     }
 
     /// Sender, receiver and message, the next to arrive first.
     pub(super) fn messages_under_way(&self) -> Vec<(usize, usize, &Message)> {
         let mut under_way = Vec::new();
-        for Connection { ends: [one, other], .. } in &self.connections {
+        for ElectionOrQuorumConnection { ends: [one, other], .. } in &self.connections {
             for (from, to) in [(one, other), (other, one)] {
                 under_way.extend(to.inbox.iter().filter_map(|(at, payload)| match payload {
                     Payload::Message(message, _) | Payload::Snapshot { message, .. } => {
@@ -215,7 +215,7 @@ impl ServerConnections {
         under_way.into_iter().map(|(_, from, to, message)| (from, to, message)).collect()
     }
 
-    pub(super) fn conn(&self, number: usize) -> &Connection {
+    pub(super) fn conn(&self, number: usize) -> &ElectionOrQuorumConnection {
         &self.connections[number]
     }
 
@@ -259,8 +259,8 @@ impl ServerConnections {
     pub(super) fn reset_member(&mut self, member: usize) {
         for peer in 0..self.members {
             *self.outbox(member, peer) = NotificationSlot::default();
-            self.set_slot(member, peer, Link::Election, None);
-            self.set_slot(member, peer, Link::Quorum, None);
+            self.set_slot(member, peer, LinkKind::Election, None);
+            self.set_slot(member, peer, LinkKind::Quorum, None);
             self.end_dial(member, peer);
         }
     }

@@ -2,13 +2,13 @@
 
 use crate::on_zab::{Stack, Zab};
 use crate::world::{World, id};
-use consensus::{Input, Link, LinkLoss};
+use consensus::{Input, LinkKind, LinkLoss};
 
 impl<S: Stack> World<Zab<S>> {
     /// The server's rule (`Quorum::is_elsewhere`): the existing link stays. Without a link, a copy looks like a server that has
     /// moved with its folder, and would be accepted. So in the simulation copies connect only while there is a link.
     pub(super) fn accepts_copy_link(&self, at: usize, of: usize) -> bool {
-        let stands = self.links.slot(at, of, Link::Quorum).is_some_and(|(_, end)| end == 1);
+        let stands = self.links.slot(at, of, LinkKind::Quorum).is_some_and(|(_, end)| end == 1);
         #[cfg(feature = "mutants")]
         let newest_wins = self.plan.mutant == Some(crate::options::Mutant::NewestLinkWins);
         #[cfg(not(feature = "mutants"))]
@@ -18,9 +18,9 @@ impl<S: Stack> World<Zab<S>> {
 
     /// Closes a link in favour of a newer one.
     pub(super) fn give_up_link(&mut self, at: usize, of: usize) {
-        if let Some((conn, end)) = self.links.slot(at, of, Link::Quorum) {
+        if let Some((conn, end)) = self.links.slot(at, of, LinkKind::Quorum) {
             self.close(conn, end);
-            self.step(at, Input::Disconnected { peer: id(of), link: Link::Quorum, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(of), link: LinkKind::Quorum, how: LinkLoss::Lost });
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What the checker needs from an input of a ZooKeeper server.
 
 use crate::world::member_index;
-use consensus::{Input, Link, Position};
+use consensus::{Input, LinkKind, Position};
 use zab::{Message, Packet};
 
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ pub(crate) enum InputSummary {
 
 pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
     match input {
-        Input::Connected { peer, link: Link::Quorum, .. } | Input::Disconnected { peer, link: Link::Quorum, .. } => {
+        Input::Connected { peer, link: LinkKind::Quorum, .. } | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => {
             InputSummary::QuorumLinkChanged(member_index(*peer))
         }
         Input::Receive { from, message: Message::Packet(packet) } => match packet {

@@ -5,7 +5,7 @@ use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::describe::describe_message;
 use crate::on_zab::{Stack, Zab};
 use crate::world::{Phase, SimEvent, World, id};
-use consensus::{Input, Instant, Link, LinkLoss};
+use consensus::{Input, Instant, LinkKind, LinkLoss};
 use std::time::Duration;
 use zab::Message;
 
@@ -18,10 +18,10 @@ impl<S: Stack> World<Zab<S>> {
     /// Sends a message. Notifications use the election connection, which is opened on demand. Packets need an open quorum
     /// connection, or are dropped.
     pub(super) fn send_message(&mut self, from: usize, to: usize, message: Message) {
-        if self.is_linked_to_copy(from, to) && message.link() == Link::Quorum {
+        if self.is_linked_to_copy(from, to) && message.link() == LinkKind::Quorum {
             return self.send_to_copy(from, message);
         }
-        if self.has_copy(to) && message.link() == Link::Election {
+        if self.has_copy(to) && message.link() == LinkKind::Election {
             self.send_to_copy(from, message.clone());
         }
         let slot = self.links.slot(from, to, message.link());
@@ -37,15 +37,15 @@ impl<S: Stack> World<Zab<S>> {
         let sender = self.members[from].process.as_ref();
         let beside = sender.map(|process| process.protocol.consensus().core().beside(&message)).unwrap_or_default();
         match (message.link(), slot) {
-            (Link::Election, Some((conn, end))) => {
+            (LinkKind::Election, Some((conn, end))) => {
                 self.links.outbox(from, to).last_sent = Some((message.clone(), beside.clone()));
                 self.transmit(conn, end, Payload::Message(message, beside), Duration::ZERO);
             }
-            (Link::Election, None) => {
+            (LinkKind::Election, None) => {
                 let outbox = self.links.outbox(from, to);
                 outbox.waiting = Some((message, beside));
                 if !std::mem::replace(&mut outbox.dialing, true) {
-                    self.dial(from, to, Link::Election);
+                    self.dial(from, to, LinkKind::Election);
                 }
             }
             (_, Some((conn, end))) => self.transmit(conn, end, Payload::Message(message, beside), Duration::ZERO),
@@ -53,14 +53,15 @@ impl<S: Stack> World<Zab<S>> {
         }
     }
 
-    pub(super) fn dial(&mut self, at: usize, peer: usize, link: Link) {
+    pub(super) fn dial(&mut self, at: usize, peer: usize, link: LinkKind) {
         let (incarnation, number) = (self.members[at].incarnation, self.links.dial_number(at, peer));
         let after = self.network.delay(at, peer) + self.network.delay(peer, at);
         self.after(after, SimEvent::Link(LinkOrClientEvent::Dialed { at, peer, link, incarnation, attempt: 0, number }));
     }
 
-    pub(super) fn on_dialed(&mut self, at: usize, peer: usize, link: Link, incarnation: u64, attempt: u32, number: u64) {
-        let given_up = link == Link::Quorum && !(self.links.is_dialing(at, peer) && self.links.dial_number(at, peer) == number);
+    pub(super) fn on_dialed(&mut self, at: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64) {
+        let given_up =
+            link == LinkKind::Quorum && !(self.links.is_dialing(at, peer) && self.links.dial_number(at, peer) == number);
         if !self.is_running(at, incarnation) || given_up {
             return;
         }
@@ -73,24 +74,24 @@ impl<S: Stack> World<Zab<S>> {
         }
         // The port for observers is open only while a follower serves them.
         let core = |member: usize| self.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
-        let wants_master = link == Link::Quorum && core(at).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
+        let wants_master = link == LinkKind::Quorum && core(at).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
         if core(peer).is_none_or(|zab| wants_master && !zab.is_observer_master()) {
             return self.dial_failed(at, peer, link, LinkLoss::Refused);
         }
         match link {
-            Link::Election if at < peer => {
+            LinkKind::Election if at < peer => {
                 self.links.outbox(at, peer).dialing = false;
                 let after = self.network.delay(at, peer);
                 let incarnation = self.members[peer].incarnation;
                 self.after(after, SimEvent::Link(LinkOrClientEvent::ConnectionRequest { at: peer, peer: at, incarnation }));
             }
-            Link::Election if self.links.slot(at, peer, link).is_some() => self.links.outbox(at, peer).dialing = false,
+            LinkKind::Election if self.links.slot(at, peer, link).is_some() => self.links.outbox(at, peer).dialing = false,
             _ => self.connected(at, peer, link),
         }
     }
 
-    fn dial_failed(&mut self, at: usize, peer: usize, link: Link, how: LinkLoss) {
-        if link == Link::Quorum {
+    fn dial_failed(&mut self, at: usize, peer: usize, link: LinkKind, how: LinkLoss) {
+        if link == LinkKind::Quorum {
             self.links.end_dial(at, peer);
         } else {
             self.links.outbox(at, peer).dialing = false;
@@ -111,18 +112,18 @@ impl<S: Stack> World<Zab<S>> {
         if !self.is_running(at, incarnation) {
             return;
         }
-        if let Some((conn, end)) = self.links.slot(at, peer, Link::Election) {
+        if let Some((conn, end)) = self.links.slot(at, peer, LinkKind::Election) {
             self.close(conn, end);
-            self.step(at, Input::Disconnected { peer: id(peer), link: Link::Election, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Election, how: LinkLoss::Lost });
         }
-        let missing = self.is_running(at, incarnation) && self.links.slot(at, peer, Link::Election).is_none();
+        let missing = self.is_running(at, incarnation) && self.links.slot(at, peer, LinkKind::Election).is_none();
         if missing && !std::mem::replace(&mut self.links.outbox(at, peer).dialing, true) {
-            self.dial(at, peer, Link::Election);
+            self.dial(at, peer, LinkKind::Election);
         }
     }
 
-    fn connected(&mut self, at: usize, peer: usize, link: Link) {
-        if link == Link::Quorum {
+    fn connected(&mut self, at: usize, peer: usize, link: LinkKind) {
+        if link == LinkKind::Quorum {
             self.links.end_dial(at, peer);
         }
         let conn = self.links.open(link, (at, self.members[at].incarnation), (peer, self.members[peer].incarnation));
@@ -131,7 +132,7 @@ impl<S: Stack> World<Zab<S>> {
         self.trace.note(self.now, (at << 8 | peer << 16 | 12) as u64, || {
             format!("m{} is connected to m{} ({link:?})", at + 1, peer + 1)
         });
-        if link == Link::Election {
+        if link == LinkKind::Election {
             self.transmit(conn, 0, Payload::Hello, Duration::ZERO);
             self.flush(at, peer, conn, 0);
         }
@@ -154,12 +155,12 @@ impl<S: Stack> World<Zab<S>> {
     fn accept(&mut self, conn: usize, end: usize) {
         let (at, peer) = (self.links.end(conn, end).member, self.links.end(conn, 1 - end).member);
         let link = self.links.conn(conn).link;
-        if link == Link::Quorum && self.follows(at, peer) {
+        if link == LinkKind::Quorum && self.follows(at, peer) {
             // Both servers try to follow each other, which cannot work: this one refuses.
             return self.close(conn, end);
         }
         let incarnation = self.members[at].incarnation;
-        if link == Link::Quorum {
+        if link == LinkKind::Quorum {
             self.unlink_copy(at, peer);
         }
         if !self.is_running(at, incarnation) {
@@ -171,7 +172,7 @@ impl<S: Stack> World<Zab<S>> {
         self.links.set_slot(at, peer, link, Some(conn));
         self.trace
             .note(self.now, (at << 8 | peer << 16 | 21) as u64, || format!("m{} takes m{}'s call ({link:?})", at + 1, peer + 1));
-        if link == Link::Election {
+        if link == LinkKind::Election {
             self.flush(at, peer, conn, end);
         }
         if replaced {
@@ -184,21 +185,21 @@ impl<S: Stack> World<Zab<S>> {
 
     /// Whether a server has opened, or is opening, a connection to this peer as its leader.
     fn follows(&self, at: usize, peer: usize) -> bool {
-        let outgoing = self.links.slot(at, peer, Link::Quorum).is_some_and(|(_, end)| end == 0);
+        let outgoing = self.links.slot(at, peer, LinkKind::Quorum).is_some_and(|(_, end)| end == 0);
         outgoing || self.links.is_dialing(at, peer)
     }
 
     /// A process connects to its leader.
     pub(super) fn connect_to_leader(&mut self, at: usize, peer: usize) {
-        self.drop_silently(at, peer, Link::Quorum);
+        self.drop_silently(at, peer, LinkKind::Quorum);
         self.links.begin_dial(at, peer);
-        self.dial(at, peer, Link::Quorum);
+        self.dial(at, peer, LinkKind::Quorum);
     }
 
     /// A process closes a connection to its leader, or stops trying to open one.
     pub(super) fn disconnect_from(&mut self, at: usize, peer: usize) {
         self.links.end_dial(at, peer);
-        let Some((conn, end)) = self.links.slot(at, peer, Link::Quorum) else { return self.close_link_to_copy(at, peer) };
+        let Some((conn, end)) = self.links.slot(at, peer, LinkKind::Quorum) else { return self.close_link_to_copy(at, peer) };
         self.close(conn, end);
         let incarnation = self.members[at].incarnation;
         self.after(Duration::ZERO, SimEvent::Link(LinkOrClientEvent::Closed { at, peer, incarnation }));
@@ -206,7 +207,7 @@ impl<S: Stack> World<Zab<S>> {
 
     pub(super) fn on_closed(&mut self, at: usize, peer: usize, incarnation: u64) {
         if self.is_running(at, incarnation) {
-            self.step(at, Input::Disconnected { peer: id(peer), link: Link::Quorum, how: LinkLoss::Lost });
+            self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
         }
     }
 
@@ -276,7 +277,7 @@ impl<S: Stack> World<Zab<S>> {
                 self.trace.note(self.now, (peer << 8 | member << 16 | 2 << 24) as u64, || {
                     format!("m{} hears m{}: {}", member + 1, peer + 1, describe_message(&message))
                 });
-                if message.link() == Link::Election {
+                if message.link() == LinkKind::Election {
                     self.hear_list(member, peer);
                 }
                 if let Some(process) = &mut self.members[member].process {
@@ -291,7 +292,7 @@ impl<S: Stack> World<Zab<S>> {
     // ---- closing ----
 
     /// Closes a connection without telling its own process. The other end notices it.
-    fn drop_silently(&mut self, at: usize, peer: usize, link: Link) {
+    fn drop_silently(&mut self, at: usize, peer: usize, link: LinkKind) {
         if let Some((conn, end)) = self.links.slot(at, peer, link) {
             self.close(conn, end);
         }
@@ -390,7 +391,7 @@ impl<S: Stack> World<Zab<S>> {
     /// One direction is cut: after some time an end gives up.
     pub(super) fn cut_between(&mut self, one: usize, other: usize) {
         for (at, peer) in [(one, other), (other, one)] {
-            for link in [Link::Election, Link::Quorum] {
+            for link in [LinkKind::Election, LinkKind::Quorum] {
                 if let Some((conn, end)) = self.links.slot(at, peer, link) {
                     self.give_up_later(conn, end, at);
                 }
@@ -401,7 +402,7 @@ impl<S: Stack> World<Zab<S>> {
     /// Resets all connections between two servers. Messages on their way are lost in both directions.
     pub(super) fn reset_between(&mut self, one: usize, other: usize) {
         for (at, peer) in [(one, other), (other, one)] {
-            for link in [Link::Election, Link::Quorum] {
+            for link in [LinkKind::Election, LinkKind::Quorum] {
                 let Some((conn, end)) = self.links.slot(at, peer, link) else { continue };
                 self.links.end_mut(conn, end).inbox.clear();
                 let after = self.network.delay(peer, at);

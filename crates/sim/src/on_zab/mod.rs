@@ -30,20 +30,20 @@ use crate::invariant::durable::RecoveredState;
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::registers::{InMemoryMachine, RegisterMap};
-use crate::system_under_test::{CoreOutput, EventOf, ResponseOf, SystemUnderTest};
+use crate::system_under_test::{CoreOutput, MachineEventOf, ResponseOf, SystemUnderTest};
 use crate::world::{World, id};
 use bytes::Bytes;
 use client_ports::PortEvent;
 use config::Config;
 use connections::{LinkOrClientEvent, ServerConnections};
-use consensus::{Chance, Configuration, Entry, Input, Instant, Link, Position, Promise, SessionNote, SmallMap, Snapshot};
+use consensus::{Chance, Configuration, Entry, Input, Instant, LinkKind, Position, Promise, SessionNote, SmallMap, Snapshot};
 use input_record::InputSummary;
-use record::{ProtocolMemberRecord, ProtocolRecord};
+use record::{ZabCheckerState, ZabMemberCheckerState};
 use replica::{Answer, ProtocolEffects, ProtocolRunner};
-use snapshot_format::{TxnCodec, ZooKeeperFormat};
+use snapshot_format::{RegisterTxnCodec, RegistersAsZnodesFormat};
 use std::marker::PhantomData;
 use std::time::Duration;
-use storage::zookeeper::SealedSnapshot;
+use storage::zookeeper::SyncedTemporarySnapshot;
 use store::ZabStore;
 use zab::{Membership, Message};
 
@@ -78,7 +78,13 @@ pub(crate) trait Stack: Sized + 'static {
     /// See [`SystemUnderTest::answer_client`].
     fn answer_client(_world: &mut World<Zab<Self>>, _member: usize, _token: u64, _answer: Answer<ResponseOf<Zab<Self>>>) {}
     /// See [`SystemUnderTest::on_machine_events`].
-    fn on_machine_events(_world: &mut World<Zab<Self>>, _member: usize, _position: Position, _events: &[EventOf<Zab<Self>>]) {}
+    fn on_machine_events(
+        _world: &mut World<Zab<Self>>,
+        _member: usize,
+        _position: Position,
+        _events: &[MachineEventOf<Zab<Self>>],
+    ) {
+    }
     /// See [`SystemUnderTest::on_session_note`].
     fn on_session_note(_world: &mut World<Zab<Self>>, _member: usize, _note: SessionNote) {}
     /// See [`SystemUnderTest::on_serving`].
@@ -98,16 +104,16 @@ pub(crate) trait Stack: Sized + 'static {
 }
 
 /// The register map.
-pub(crate) struct Registers;
-pub(crate) use checked_tree::ZooKeeper;
+pub(crate) struct ZabRegisterStack;
+pub(crate) use checked_tree::ZooKeeperStack;
 
-impl Stack for Registers {
-    type Machine = RegisterMap<ZooKeeperFormat>;
-    type Codec = TxnCodec;
+impl Stack for ZabRegisterStack {
+    type Machine = RegisterMap<RegistersAsZnodesFormat>;
+    type Codec = RegisterTxnCodec;
     type Clients = ();
 
-    fn codec() -> TxnCodec {
-        TxnCodec
+    fn codec() -> RegisterTxnCodec {
+        RegisterTxnCodec
     }
 
     fn op_of(entry: &Entry) -> u64 {
@@ -127,8 +133,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     type Clients = S::Clients;
     type Config = Config;
     type InputSummary = InputSummary;
-    type ProtocolRecord = ProtocolRecord;
-    type ProtocolMemberRecord = ProtocolMemberRecord;
+    type ProtocolRecord = ZabCheckerState;
+    type ProtocolMemberRecord = ZabMemberCheckerState;
     type Links = ServerConnections;
     type LinkEvent = LinkOrClientEvent;
     type Store = ZabStore;
@@ -138,7 +144,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     // A learner gets all missing transactions from the leader's memory at once. Their size is limited, but not their number.
     const OUTPUTS_MAX: usize = 500_000;
     const SNAPSHOTS_ARE_COMMITTED: bool = false;
-    const LINK: Link = Link::Quorum;
+    const LINK: LinkKind = LinkKind::Quorum;
 
     fn describe_message(message: &Message) -> String {
         describe::describe_message(message)
@@ -194,7 +200,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::answer_client(world, member, token, answer);
     }
 
-    fn on_machine_events(world: &mut World<Zab<S>>, member: usize, position: Position, events: &[EventOf<Zab<S>>]) {
+    fn on_machine_events(world: &mut World<Zab<S>>, member: usize, position: Position, events: &[MachineEventOf<Zab<S>>]) {
         S::on_machine_events(world, member, position, events);
     }
 
@@ -270,7 +276,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn install(
         world: &mut World<Zab<S>>,
         member: usize,
-        arrived: SealedSnapshot,
+        arrived: SyncedTemporarySnapshot,
         entries: Vec<Entry>,
     ) -> Option<(Snapshot, S::Machine)> {
         store::install(world, member, arrived, &entries)
@@ -304,14 +310,14 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         world.send_snapshot(from, to, message);
     }
 
-    fn connect(world: &mut World<Zab<S>>, from: usize, to: usize, link: Link) {
-        if link == Link::Quorum {
+    fn connect(world: &mut World<Zab<S>>, from: usize, to: usize, link: LinkKind) {
+        if link == LinkKind::Quorum {
             world.connect_to_leader(from, to);
         }
     }
 
-    fn disconnect(world: &mut World<Zab<S>>, from: usize, to: usize, link: Link) {
-        if link == Link::Quorum {
+    fn disconnect(world: &mut World<Zab<S>>, from: usize, to: usize, link: LinkKind) {
+        if link == LinkKind::Quorum {
             world.disconnect_from(from, to);
         }
     }
@@ -353,7 +359,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
 
     fn hears_without_link(world: &mut World<Zab<S>>, at: usize, of: usize, copy: &zab::Zab, message: &Message) -> bool {
         // Notifications are only hints, and any process may send them. What counts goes to the leader over the quorum port.
-        let votes = message.link() == Link::Election;
+        let votes = message.link() == LinkKind::Election;
         if votes {
             world.hear_lists(at, of, &lists::of(copy));
         }
@@ -393,12 +399,12 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         world.finish_lists();
     }
 
-    fn protocol_record(plan: &Plan<Zab<S>>) -> ProtocolRecord {
-        ProtocolRecord { in_force: plan.config.reconfigures.then(|| plan.configuration()), ..ProtocolRecord::default() }
+    fn protocol_record(plan: &Plan<Zab<S>>) -> ZabCheckerState {
+        ZabCheckerState { in_force: plan.config.reconfigures.then(|| plan.configuration()), ..ZabCheckerState::default() }
     }
 
-    fn protocol_member_record(members: usize) -> ProtocolMemberRecord {
-        ProtocolMemberRecord::new(members)
+    fn protocol_member_record(members: usize) -> ZabMemberCheckerState {
+        ZabMemberCheckerState::new(members)
     }
 
     fn input_record(input: &Input<Message>) -> InputSummary {
@@ -444,7 +450,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn on_start(checker: &mut Checker<Zab<S>>, member: usize, _found: &RecoveredState) {
-        checker.members[member].protocol = ProtocolMemberRecord::new(checker.members.len());
+        checker.members[member].protocol = ZabMemberCheckerState::new(checker.members.len());
     }
 
     fn on_committed(checker: &mut Checker<Zab<S>>, place: u64, logged: EntryRecord) {

@@ -3,7 +3,7 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::on_zab::input_record::InputSummary;
-use crate::on_zab::record::{LearnerSync, SentToLearner};
+use crate::on_zab::record::{ReceivedFromLeader, SentToLearner};
 use crate::on_zab::{Stack, Zab};
 use consensus::{Consensus, NodeId, Output, Position, Role};
 use zab::{Decision, Message, Packet, StepDownReason};
@@ -52,7 +52,7 @@ impl<S: Stack> Checker<Zab<S>> {
         match input_record {
             InputSummary::QuorumLinkChanged(peer) => {
                 protocol.sent[peer] = SentToLearner::default();
-                protocol.sync = LearnerSync::default();
+                protocol.sync = ReceivedFromLeader::default();
             }
             InputSummary::LearnerInfo(peer, observes) => protocol.sent[peer].to_observer = observes,
             InputSummary::Extended(position) | InputSummary::Truncated(position) => protocol.sync.history_end = Some(position),

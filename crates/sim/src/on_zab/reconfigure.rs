@@ -10,16 +10,16 @@ use crate::on_zab::{Stack, Zab};
 use crate::registers::{Change, Command, RegisterMachine, ServerList};
 use crate::world::{Phase, SimEvent, World, member_index};
 use consensus::{Configuration, Position};
-use replica::{Event, Token};
+use replica::{Event, RequestToken};
 use std::time::Duration;
-use zab::{Membership, Reconfiguration};
+use zab::{Membership, ReconfigSetup};
 
 /// So many lists are tried until one has a quorum.
 const DRAWS: u32 = 8;
 
 impl<S: Stack> World<Zab<S>> {
     /// By which lists a server goes when it starts.
-    pub(super) fn reconfiguration(&self, member: usize) -> Option<Reconfiguration> {
+    pub(super) fn reconfiguration(&self, member: usize) -> Option<ReconfigSetup> {
         if !self.plan.config.reconfigures {
             return None;
         }
@@ -28,7 +28,7 @@ impl<S: Stack> World<Zab<S>> {
             Membership { version: Position::ZERO, text: S::describe_list(&configuration), configuration }
         };
         let mut kept = self.links.lists.members[member].memberships.iter().cloned();
-        Some(Reconfiguration { read: S::read_membership, present: kept.next().unwrap_or_else(first), pending: kept.collect() })
+        Some(ReconfigSetup { read: S::read_membership, present: kept.next().unwrap_or_else(first), pending: kept.collect() })
     }
 
     /// They are on the disk before anything that follows from them is done.
@@ -77,7 +77,7 @@ impl<S: Stack> World<Zab<S>> {
         let voters: Vec<String> = configuration.voters.iter().map(|voter| format!("m{voter}")).collect();
         self.fault(Fault::ServerListChange, || format!("m{} is told that {} are to vote", leader + 1, voters.join(", ")));
         let op = self.workload.number_for_operator();
-        let token = Token(self.next_transfer_token);
+        let token = RequestToken(self.next_transfer_token);
         self.next_transfer_token -= 1;
         let command = Command { op, key: 0, change: Change::Servers(list), padding: 0, at: Position::ZERO };
         self.feed(leader, Event::Requests(vec![(token, S::Machine::request(leader, command))]));

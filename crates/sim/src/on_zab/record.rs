@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 /// The record of the cluster.
 #[derive(Debug, Default)]
-pub(crate) struct ProtocolRecord {
+pub(crate) struct ZabCheckerState {
     /// (epoch, leader): the length of the epoch's initial history, and its last entry.
     pub(super) initial: HashMap<(u64, NodeId), (u64, Option<EntryRecord>)>,
     /// (epoch, leader, server): the server has acknowledged NEWLEADER, with that history on its disk.
@@ -21,11 +21,11 @@ pub(crate) struct ProtocolRecord {
 
 /// The record of a member.
 #[derive(Debug)]
-pub(crate) struct ProtocolMemberRecord {
+pub(crate) struct ZabMemberCheckerState {
     /// As a leader: what it has sent to each member over the current connection.
     pub(super) sent: Vec<SentToLearner>,
     /// As a learner: what it has received and sent over the current connection.
-    pub(super) sync: LearnerSync,
+    pub(super) sync: ReceivedFromLeader,
     /// It led at the start of the current step. If it stops in this step, some of its messages may still be a leader's.
     pub(super) led_before_step: bool,
     /// It may serve observers in its leader's place, and the same at the start of the current step.
@@ -51,7 +51,7 @@ pub(super) struct SentToLearner {
 
 /// What a learner has received from its leader, and acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LearnerSync {
+pub(super) struct ReceivedFromLeader {
     /// The last position that the leader has sent.
     pub(super) history_end: Option<Position>,
     /// The same, at the time of NEWLEADER.
@@ -60,11 +60,11 @@ pub(super) struct LearnerSync {
     pub(super) acknowledged: Position,
 }
 
-impl ProtocolMemberRecord {
-    pub(super) fn new(members: usize) -> ProtocolMemberRecord {
-        ProtocolMemberRecord {
+impl ZabMemberCheckerState {
+    pub(super) fn new(members: usize) -> ZabMemberCheckerState {
+        ZabMemberCheckerState {
             sent: vec![SentToLearner::default(); members],
-            sync: LearnerSync::default(),
+            sync: ReceivedFromLeader::default(),
             led_before_step: false,
             is_master: false,
             was_master: false,

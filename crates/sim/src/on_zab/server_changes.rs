@@ -1,30 +1,30 @@
 //! Clients of ZooKeeper change the list of servers (`reconfig`): servers come and go, and change between voter and observer.
 
 use super::Zab;
-use super::checked_tree::ZooKeeper;
+use super::checked_tree::ZooKeeperStack;
 use super::lists::VOTERS_MIN;
 use crate::world::{Phase, World};
 use consensus::{Chance, Configuration, NodeId};
 use znodes::{ErrorCode, Reconfig};
-use zookeeper::config::{Address, Ensemble, HostPort, Server, servers};
+use zookeeper::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, servers};
 
 /// A change of the server list that a client requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct ServerChange {
+pub(super) struct RequestedReconfig {
     leaves: Option<NodeId>,
     /// Who comes, or gets another part, and whether it only observes.
     joins: Option<(NodeId, bool)>,
 }
 
-impl ServerChange {
-    pub(super) fn draw(chance: &mut Chance, members: usize) -> ServerChange {
+impl RequestedReconfig {
+    pub(super) fn draw(chance: &mut Chance, members: usize) -> RequestedReconfig {
         let mut any = || NodeId(1 + chance.below(members as u64));
         let (one, other) = (any(), any());
         let joins = (other, chance.one_in(1, 3));
         match chance.below(4) {
-            0 => ServerChange { leaves: Some(one), joins: None },
-            1 => ServerChange { leaves: Some(one), joins: Some(joins) },
-            _ => ServerChange { leaves: None, joins: Some(joins) },
+            0 => RequestedReconfig { leaves: Some(one), joins: None },
+            1 => RequestedReconfig { leaves: Some(one), joins: Some(joins) },
+            _ => RequestedReconfig { leaves: None, joins: Some(joins) },
         }
     }
 
@@ -43,7 +43,7 @@ pub(super) fn is_refusal(code: i32) -> bool {
 fn server(id: NodeId, observer: bool) -> Server {
     let host = format!("m{id}");
     let client = Some(HostPort { host: host.clone(), port: 2181 });
-    Server { addresses: vec![Address { host, quorum_port: 2888, election_port: 3888 }], observer, client }
+    Server { addresses: vec![QuorumAndElectionAddress { host, quorum_port: 2888, election_port: 3888 }], observer, client }
 }
 
 /// A list as ZooKeeper has it.
@@ -53,7 +53,7 @@ pub(super) fn ensemble(configuration: &Configuration) -> Ensemble {
     Ensemble { servers: voters.chain(observers).collect(), ..Ensemble::default() }
 }
 
-impl World<Zab<ZooKeeper>> {
+impl World<Zab<ZooKeeperStack>> {
     /// Shows a leader's tree the ensemble, as the server does before each event. After the chaos nobody changes it any more.
     pub(super) fn show_servers(&mut self, member: usize) {
         let is_calm = self.phase != Phase::Chaos;

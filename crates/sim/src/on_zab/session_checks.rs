@@ -9,7 +9,7 @@
 //!   session.
 
 use super::Zab;
-use super::checked_tree::ZooKeeper;
+use super::checked_tree::ZooKeeperStack;
 use super::server_changes::is_refusal;
 use super::session_clients::{PendingRequest, SessionClient, SessionOperation};
 use crate::invariant::Invariant;
@@ -17,12 +17,12 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::Position;
 use znodes::{ErrorCode, Event, MultiOpResult, OpResponse as TreeAnswer};
-use zookeeper::client::{ConnectResponse, FRAME_LIMIT, Incoming, Reply, decode, frame};
+use zookeeper::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
 
 /// A violation: the invariant and a description.
 type CheckError = (Invariant, String);
 
-impl World<Zab<ZooKeeper>> {
+impl World<Zab<ZooKeeperStack>> {
     /// A client reads the frames that have arrived.
     pub(super) fn read(&mut self, client: usize) {
         while let Some(connection) = &mut self.clients.session_clients[client].connection {
@@ -57,8 +57,8 @@ impl World<Zab<ZooKeeper>> {
         let (word, now) = (client as u64 ^ frame.len() as u64, self.now);
         self.trace.note(now, word << 8 | 17, || format!("client {client} hears in session {:x}: {heard:?}", it.session));
         let (what, told) = match heard {
-            Incoming::Event { zxid, path, .. } => ("watch events", it.on_event(zxid, &path)),
-            Incoming::Reply { xid, zxid, reply } => ("answers", it.on_reply(xid, zxid, reply)),
+            FrameFromServer::Event { zxid, path, .. } => ("watch events", it.on_event(zxid, &path)),
+            FrameFromServer::Reply { xid, zxid, reply } => ("answers", it.on_reply(xid, zxid, reply)),
         };
         *self.clients.check_counts.get_or_default(what) += 1;
         match told {
@@ -102,7 +102,7 @@ impl SessionClient {
     }
 
     /// An answer to a request. Returns whether the session is still open.
-    fn on_reply(&mut self, xid: i32, zxid: i64, reply: Result<Reply, i32>) -> Result<bool, CheckError> {
+    fn on_reply(&mut self, xid: i32, zxid: i64, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
         let pending = self.pending.pop_front().filter(|pending| pending.xid == xid);
         let Some(PendingRequest { operation, .. }) = pending else {
             let what = format!("request {xid} was answered out of its turn, before {:?}", self.pending.front());
@@ -122,15 +122,16 @@ impl SessionClient {
             }
             self.seen_zxid = zxid;
         }
-        if let (SessionOperation::ReadRegister { .. }, Ok(Reply::Answer(TreeAnswer::Data { stat, .. }))) = (operation, &reply) {
+        if let (SessionOperation::ReadRegister { .. }, Ok(ReplyBody::Answer(TreeAnswer::Data { stat, .. }))) = (operation, &reply)
+        {
             self.check_moment(zxid, stat.mzxid)?;
         }
         self.check_reply(operation, reply)
     }
 
-    fn check_reply(&mut self, operation: SessionOperation, reply: Result<Reply, i32>) -> Result<bool, CheckError> {
+    fn check_reply(&mut self, operation: SessionOperation, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
         let answer = match reply {
-            Ok(Reply::Answer(answer)) => Some(answer),
+            Ok(ReplyBody::Answer(answer)) => Some(answer),
             Ok(_) => None,
             Err(code) if ends_session(code) => return Ok(false),
             // The server did nothing.

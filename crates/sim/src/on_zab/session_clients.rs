@@ -3,24 +3,24 @@
 //!
 //! [`super::session_checks`] checks what they receive.
 
-use super::checked_tree::{ZooKeeper, path};
+use super::checked_tree::{ZooKeeperStack, path};
 use super::client_ports::{AFTER_CLOSE, ClientPort, PortEvent};
-use super::server_changes::ServerChange;
+use super::server_changes::RequestedReconfig;
 use super::{LinkOrClientEvent, Zab};
 use crate::world::{SimEvent, World};
 use bytes::{Bytes, BytesMut};
 use consensus::{Chance, Instant, SmallMap};
-use replica::Token;
+use replica::RequestToken;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
-use znodes::{Acl, CreateMode, Id, Op, Permissions, QueryOp, Request, SetWatches};
+use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, QueryOp, SetWatches, WriteOp};
 use zookeeper::client::{ConnectRequest, RequestBody, RequestWithHeader, xid};
 use zookeeper::{opcode, session};
 use zookeeper_member::ConnectionId;
 
 /// All session clients, and the ports of the servers.
-pub(crate) struct SessionClients {
+pub(crate) struct SessionClientsAndPorts {
     pub(super) ports: Vec<ClientPort>,
     pub(super) session_clients: Vec<SessionClient>,
     pub(super) chance: Chance,
@@ -30,9 +30,9 @@ pub(crate) struct SessionClients {
     pub(super) check_counts: SmallMap<&'static str, u64>,
 }
 
-impl Default for SessionClients {
-    fn default() -> SessionClients {
-        SessionClients {
+impl Default for SessionClientsAndPorts {
+    fn default() -> SessionClientsAndPorts {
+        SessionClientsAndPorts {
             ports: Vec::new(),
             session_clients: Vec::new(),
             chance: Chance::new(0),
@@ -119,7 +119,7 @@ pub(super) enum SessionOperation {
     /// Creates a node that the client never uses again.
     CreateAndForget,
     /// Changes the list of servers.
-    Reconfigure(ServerChange),
+    Reconfigure(RequestedReconfig),
     /// The end of its session.
     CloseSession,
     /// A request after the session was closed, as from another thread of the client.
@@ -136,7 +136,7 @@ impl SessionClient {
     }
 }
 
-impl World<Zab<ZooKeeper>> {
+impl World<Zab<ZooKeeperStack>> {
     pub(super) fn start_session_clients(&mut self) {
         self.clients.chance = self.chance.fork();
         let count = 3 + self.clients.chance.below(4) as usize;
@@ -275,7 +275,7 @@ impl World<Zab<ZooKeeper>> {
         let which = self.clients.chance.below(nodes.max(1) as u64) as usize;
         let watch = self.clients.chance.one_in(2, 3);
         if self.plan.config.reconfigures && self.clients.chance.one_in(1, 60) {
-            let change = ServerChange::draw(&mut self.clients.chance, self.members.len());
+            let change = RequestedReconfig::draw(&mut self.clients.chance, self.members.len());
             return self.send_all(client, &[SessionOperation::Reconfigure(change)]);
         }
         let operations: &[SessionOperation] = match self.clients.chance.below(100) {
@@ -342,7 +342,7 @@ impl World<Zab<ZooKeeper>> {
             self.add_request(client, SessionOperation::AfterClose, &mut bytes);
             let SessionClient { session, xid, .. } = self.clients.session_clients[client];
             let (count, op) = (self.clients.count, create_forgotten(self.clients.count));
-            behind.push((Token(AFTER_CLOSE + count), Request { session, cxid: xid, ids: Vec::new(), op }));
+            behind.push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
         }
         self.send_bytes(client, bytes);
         let Some(ClientConnection { to: (member, incarnation, id), arrives, .. }) =
@@ -362,24 +362,24 @@ impl World<Zab<ZooKeeper>> {
         let number = it.xid;
         let node = |which: usize| it.nodes[which].0.clone();
         let data = Some(Bytes::copy_from_slice(&count.to_be_bytes()));
-        let set = |which: usize| Op::SetData { path: node(which), data: data.clone(), version: it.nodes[which].1 };
+        let set = |which: usize| WriteOp::SetData { path: node(which), data: data.clone(), version: it.nodes[which].1 };
         let call = match operation {
             SessionOperation::Ping => RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping },
             SessionOperation::Sync => RequestWithHeader::read(number, QueryOp::Sync { path: Some(it.register.clone()) }, false),
             SessionOperation::Create { ephemeral } => {
                 let sequential = count.is_multiple_of(2);
                 let mode = if ephemeral { CreateMode::Ephemeral { sequential } } else { CreateMode::Persistent { sequential } };
-                let op = Op::Create { path: format!("/v{count:x}-"), data, acl: vec![open()], mode, op: opcode::CREATE2 };
+                let op = WriteOp::Create { path: format!("/v{count:x}-"), data, acl: vec![open()], mode, op: opcode::CREATE2 };
                 RequestWithHeader::write(number, op)
             }
             SessionOperation::Set(which) => RequestWithHeader::write(number, set(which)),
             SessionOperation::Delete(which) => {
-                RequestWithHeader::write(number, Op::Delete { path: node(which), version: it.nodes[which].1 })
+                RequestWithHeader::write(number, WriteOp::Delete { path: node(which), version: it.nodes[which].1 })
             }
             SessionOperation::Read(which) => RequestWithHeader::read(number, QueryOp::GetData { path: node(which) }, false),
             SessionOperation::CheckAndSet(which) => {
-                let check = Op::Check { path: node(which), version: it.nodes[which].1 };
-                RequestWithHeader::write(number, Op::Multi(vec![check, set(which)]))
+                let check = WriteOp::Check { path: node(which), version: it.nodes[which].1 };
+                RequestWithHeader::write(number, WriteOp::Multi(vec![check, set(which)]))
             }
             SessionOperation::ReadRegister { watch } => {
                 RequestWithHeader::read(number, QueryOp::GetData { path: it.register.clone() }, watch)
@@ -392,7 +392,7 @@ impl World<Zab<ZooKeeper>> {
             SessionOperation::CreateAndForget | SessionOperation::AfterClose => {
                 RequestWithHeader::write(number, create_forgotten(count))
             }
-            SessionOperation::CloseSession => RequestWithHeader::write(number, Op::CloseSession),
+            SessionOperation::CloseSession => RequestWithHeader::write(number, WriteOp::CloseSession),
             SessionOperation::Reconfigure(change) => {
                 RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
             }
@@ -422,13 +422,13 @@ impl World<Zab<ZooKeeper>> {
     }
 }
 
-fn create_forgotten(count: u64) -> Op {
+fn create_forgotten(count: u64) -> WriteOp {
     let mode = if count.is_multiple_of(3) {
         CreateMode::Persistent { sequential: false }
     } else {
         CreateMode::Ephemeral { sequential: false }
     };
-    Op::Create { path: format!("/m{count:x}"), data: None, acl: vec![open()], mode, op: opcode::CREATE }
+    WriteOp::Create { path: format!("/m{count:x}"), data: None, acl: vec![open()], mode, op: opcode::CREATE }
 }
 
 fn open() -> Acl {

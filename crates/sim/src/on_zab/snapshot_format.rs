@@ -2,7 +2,7 @@
 
 use crate::codec::RegisterMapCodec;
 use crate::registers::Command;
-use crate::registers::{Cursor, RegisterMap, SnapshotContent, SnapshotFormat, restore_error};
+use crate::registers::{RegisterMap, SnapshotContent, SnapshotFormat, SnapshotWriteCursor, restore_error};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{Entry, EntryKind, Position, RestoreError, SmallMap};
 use replica::{Codec, DecodedEntry, RequestId, Undecodable};
@@ -17,7 +17,7 @@ use zab::Membership;
 /// "/"                                   the end
 /// ```
 #[derive(Debug)]
-pub(crate) struct ZooKeeperFormat;
+pub(crate) struct RegistersAsZnodesFormat;
 
 /// Bytes of a node's ACL and stat.
 const STAT_BYTES: usize = 8 + 60;
@@ -34,17 +34,17 @@ pub(super) fn node(path: &[u8], data: u64, chunk: &mut BytesMut) {
     chunk.put_bytes(0, STAT_BYTES - 8);
 }
 
-impl SnapshotFormat for ZooKeeperFormat {
+impl SnapshotFormat for RegistersAsZnodesFormat {
     const REGISTER_BYTES_MAX: usize = 4 + PATH_BYTES + 4 + 8 + STAT_BYTES;
 
-    fn write_header(cursor: &Cursor, chunk: &mut BytesMut) {
+    fn write_header(cursor: &SnapshotWriteCursor, chunk: &mut BytesMut) {
         chunk.put_u64(cursor.applied.zxid());
         chunk.put_u32(0);
         chunk.put_u32(0);
         node(b"", cursor.digest, chunk);
     }
 
-    fn write_register(_cursor: &Cursor, key: u16, value: u64, chunk: &mut BytesMut) {
+    fn write_register(_cursor: &SnapshotWriteCursor, key: u16, value: u64, chunk: &mut BytesMut) {
         node(format!("/r{key:05}").as_bytes(), value, chunk);
     }
 
@@ -92,14 +92,14 @@ fn buffer(rest: &mut Bytes) -> Option<Bytes> {
 /// session: 8 | cxid: 4 | zxid: 8 | time: 8 | type: 4 | command
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TxnCodec;
+pub(crate) struct RegisterTxnCodec;
 
 /// Bytes of a transaction's header.
 const HEADER_BYTES: usize = 32;
 /// The type of a setData transaction.
 const SET_DATA: u32 = 5;
 
-impl TxnCodec {
+impl RegisterTxnCodec {
     fn read(data: &Bytes) -> Result<(Position, Command), Undecodable> {
         if data.len() < HEADER_BYTES {
             return Err(Undecodable("no transaction: too short".into()));
@@ -120,8 +120,8 @@ pub(super) fn read_membership(entry: &Entry) -> Option<Membership> {
     Some(Membership { version: entry.position, configuration: list.configuration(), text: Bytes::new() })
 }
 
-impl Codec for TxnCodec {
-    type Machine = RegisterMap<ZooKeeperFormat>;
+impl Codec for RegisterTxnCodec {
+    type Machine = RegisterMap<RegistersAsZnodesFormat>;
 
     fn id(&mut self, request: &Command) -> RequestId {
         RequestId(u128::from(request.op))
@@ -148,7 +148,7 @@ impl Codec for TxnCodec {
     }
 
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
-        let (position, command) = TxnCodec::read(&entry.data)?;
+        let (position, command) = RegisterTxnCodec::read(&entry.data)?;
         if position != entry.position {
             return Err(Undecodable(format!("the transaction at {} says that it stands at {position}", entry.position)));
         }
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_map_survives_zookeepers_format() {
-        let mut map = RegisterMap::<ZooKeeperFormat>::new();
+        let mut map = RegisterMap::<RegistersAsZnodesFormat>::new();
         for op in 1..=30 {
             let command = Command { op, key: op as u16, change: Change::Put(op * 7), padding: 0, at: Position::new(3, op) };
             map.apply(command.at, command, &mut Vec::new());
@@ -172,21 +172,21 @@ mod tests {
         let mut cursor = map.begin_snapshot();
         let chunks: Vec<Bytes> = std::iter::from_fn(|| map.snapshot_chunk(&mut cursor, 300)).collect();
         assert!(chunks.len() > 5);
-        let restored = RegisterMap::<ZooKeeperFormat>::restore(&mut chunks.into_iter()).unwrap();
+        let restored = RegisterMap::<RegistersAsZnodesFormat>::restore(&mut chunks.into_iter()).unwrap();
         assert_eq!((restored.applied(), restored.digest(), restored.read(4)), (map.applied(), map.digest(), map.read(4)));
     }
 
     #[test]
     fn a_transaction_says_where_it_stands() {
         let command = Command { op: 9, key: 1, change: Change::Put(5), padding: 3, at: Position::new(2, 7) };
-        let request = TxnCodec.encode_request(RequestId(9), &command);
+        let request = RegisterTxnCodec.encode_request(RequestId(9), &command);
         let entry = |position| Entry {
             position,
             kind: consensus::EntryKind::Command,
-            data: TxnCodec.encode(RequestId(9), &command, request.clone()),
+            data: RegisterTxnCodec.encode(RequestId(9), &command, request.clone()),
         };
-        assert!(TxnCodec.decode(&entry(Position::new(2, 7))).is_ok());
-        assert!(TxnCodec.decode(&entry(Position::new(2, 8))).is_err());
+        assert!(RegisterTxnCodec.decode(&entry(Position::new(2, 7))).is_ok());
+        assert!(RegisterTxnCodec.decode(&entry(Position::new(2, 8))).is_err());
         assert_eq!(op_of(&entry(Position::new(2, 7))), 9);
     }
 }

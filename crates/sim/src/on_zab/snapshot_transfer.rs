@@ -4,7 +4,7 @@ use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::{Stack, Zab};
 use crate::world::{SimEvent, World, id};
 use bytes::{Bytes, BytesMut};
-use consensus::{Input, Link, Position};
+use consensus::{Input, LinkKind, Position};
 use std::time::Duration;
 use storage::zookeeper::SnapshotError;
 use zab::{Message, Packet};
@@ -16,7 +16,7 @@ impl<S: Stack> World<Zab<S>> {
             return self
                 .violate(crate::Invariant::MessagesAreLegal, format!("member {} sends no snapshot: {message:?}", from + 1));
         };
-        let Some((conn, end)) = self.links.slot(from, to, Link::Quorum) else {
+        let Some((conn, end)) = self.links.slot(from, to, LinkKind::Quorum) else {
             // The process was already told that the link is lost.
             return;
         };

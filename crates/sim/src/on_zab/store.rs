@@ -11,8 +11,8 @@ use bytes::Bytes;
 use consensus::{Entry, Fetch, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
 use replica::{Codec, Undecodable};
 use storage::zookeeper::{
-    DurableSnapshot, Lock, Log, LogError, LogReader, MergeError, OpenError, Recovered, SealedSnapshot, SnapshotError,
-    SnapshotReceiver, SnapshotWriter, Snapshots,
+    Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered, SnapshotError, SnapshotReceiver,
+    SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
 };
 use storage::{Fault, FileSystem};
 
@@ -24,7 +24,7 @@ pub(crate) struct ZabStore {
     log: Log,
     reader: LogReader,
     snapshots: Snapshots,
-    newest: Option<DurableSnapshot>,
+    newest: Option<PublishedSnapshot>,
     taking: Option<(Position, SnapshotWriter)>,
     receiving: Option<SnapshotReceiver>,
     /// The recovered state, until the protocol takes it.
@@ -57,13 +57,13 @@ impl ZabStore {
     }
 
     /// Syncs the snapshot from the leader.
-    pub(super) fn sync_received(&mut self) -> Result<SealedSnapshot, Fault> {
+    pub(super) fn sync_received(&mut self) -> Result<SyncedTemporarySnapshot, Fault> {
         self.receiving.take().expect("a snapshot was received").finish()
     }
 }
 
 impl Store for ZabStore {
-    type ArrivedSnapshot = SealedSnapshot;
+    type ArrivedSnapshot = SyncedTemporarySnapshot;
 
     fn write(&mut self, batch: &[Persist]) -> Result<(), Fault> {
         self.log.write(batch)
@@ -111,7 +111,7 @@ impl Store for ZabStore {
     }
 }
 
-fn read_all(durable: &DurableSnapshot) -> Result<Vec<Bytes>, SnapshotError> {
+fn read_all(durable: &PublishedSnapshot) -> Result<Vec<Bytes>, SnapshotError> {
     let mut reader = durable.read()?;
     let mut chunks = Vec::new();
     while let Some(chunk) = reader.next_chunk()? {
@@ -145,7 +145,7 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
             return None;
         }
     };
-    let storage::zookeeper::Store { recovered, log, newest, snapshots, lock, .. } = store;
+    let storage::zookeeper::OpenedStoreParts { recovered, log, newest, snapshots, lock, .. } = store;
     let reader = log.reader();
     // All entries, to compare the disk with what was written.
     let entries = match reader.read(recovered.base.zxid(), recovered.last.zxid(), usize::MAX) {
@@ -212,7 +212,7 @@ pub(super) fn restore<S: Stack>(world: &mut World<Zab<S>>, member: usize, store:
 pub(super) fn install<S: Stack>(
     world: &mut World<Zab<S>>,
     member: usize,
-    arrived: SealedSnapshot,
+    arrived: SyncedTemporarySnapshot,
     entries: &[Entry],
 ) -> Option<(Snapshot, S::Machine)> {
     let configuration = world.plan.configuration();

@@ -14,7 +14,7 @@
 //! Each flush is one transaction, in two phases and with what redb needs to open the file at once after a crash (its "quick
 //! repair"). So the file always holds the machine of one moment, and says of which.
 
-use super::DataOptions;
+use super::DataMemoryLimits;
 use super::error::DataError;
 use super::marks;
 use super::pages::{CheckedPages, FORMAT, PagesOpenError};
@@ -23,7 +23,7 @@ use crate::fault::DiskOperation;
 use crate::identity::Identity;
 use bytes::Bytes;
 use consensus::Position;
-use keyspace::{ChangeList, Flush, Revision, SnapshotHead, UnwrittenChanges, row};
+use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
     Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction,
 };
@@ -107,7 +107,7 @@ impl Drop for OpenDatabase {
 
 impl DataFile {
     /// Makes a file without rows where there is none. It is unfinished until the first flush.
-    pub(super) fn create(disk: &Disk, identity: Identity, path: &str, options: DataOptions) -> Result<DataFile, DataError> {
+    pub(super) fn create(disk: &Disk, identity: Identity, path: &str, options: DataMemoryLimits) -> Result<DataFile, DataError> {
         let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
         let data = DataFile::over(disk, path, CheckedPages::create(file, identity), options)?;
         data.try_to(|| {
@@ -119,7 +119,7 @@ impl DataFile {
     }
 
     /// Opens a file.
-    pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataOptions) -> Result<DataFile, DataError> {
+    pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataMemoryLimits) -> Result<DataFile, DataError> {
         let file = disk.open(path).map_err(fault(disk, DiskOperation::Open, path))?;
         let pages = CheckedPages::open(file, identity).map_err(|unreadable| {
             let file = disk.describe(path);
@@ -135,7 +135,7 @@ impl DataFile {
         Ok(data)
     }
 
-    fn over(disk: &Disk, path: &str, pages: CheckedPages, options: DataOptions) -> Result<DataFile, DataError> {
+    fn over(disk: &Disk, path: &str, pages: CheckedPages, options: DataMemoryLimits) -> Result<DataFile, DataError> {
         let database = Builder::new().set_cache_size(options.cache_bytes).create_with_backend(pages.clone());
         let database = database.map_err(|error| trouble(&pages, disk.describe(path), &error.into()))?;
         let (disk, path) = (disk.clone(), Mutex::new(path.to_owned()));
@@ -151,12 +151,12 @@ impl DataFile {
     }
 
     /// Writes what changed, durably.
-    pub fn write(&self, flush: &Flush) -> Result<DurablePosition, DataError> {
+    pub fn write(&self, flush: &FlushBatch) -> Result<DurablePosition, DataError> {
         self.write_whole(flush, false)
     }
 
     /// Writes what is left of a snapshot that the file was made of, durably.
-    pub(super) fn complete(&self, flush: &Flush) -> Result<DurablePosition, DataError> {
+    pub(super) fn complete(&self, flush: &FlushBatch) -> Result<DurablePosition, DataError> {
         self.write_whole(flush, true)
     }
 
@@ -165,11 +165,11 @@ impl DataFile {
         Ok(self.view()?.rest(RECEIVED)?.is_some())
     }
 
-    fn write_whole(&self, flush: &Flush, received: bool) -> Result<DurablePosition, DataError> {
+    fn write_whole(&self, flush: &FlushBatch, received: bool) -> Result<DurablePosition, DataError> {
         self.change(true, |tables, sums| {
             tables.write(&flush.changes, &[], sums)?;
             let before = sums.bytes;
-            tables.write(&ChangeList::default(), &flush.removed, sums)?;
+            tables.write(&KeyChangeList::default(), &flush.removed, sums)?;
             self.0.removed_bytes.fetch_add(before - sums.bytes, Ordering::Relaxed);
             for (id, terms) in &flush.leases {
                 let before = match terms {
@@ -306,9 +306,9 @@ impl<'t> Tables<'t> {
         })
     }
 
-    fn write(&mut self, changes: &ChangeList, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
+    fn write(&mut self, changes: &KeyChangeList, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
         let mut row = Vec::new();
-        let mut marks = marks::RowBuilder::default();
+        let mut marks = marks::IndexMarksRowBuilder::default();
         for (at, change) in changes.iter() {
             row.clear();
             row::encode_change(change, &mut row);
@@ -330,7 +330,7 @@ impl<'t> Tables<'t> {
         self.remove_marks(removed)
     }
 
-    fn put_marks(&mut self, marks: &mut marks::RowBuilder) -> Result<(), redb::Error> {
+    fn put_marks(&mut self, marks: &mut marks::IndexMarksRowBuilder) -> Result<(), redb::Error> {
         let mut result = Ok(());
         marks.take(|first, bytes| result = self.marks.insert(number(first), bytes).map(drop));
         Ok(result?)
@@ -376,14 +376,14 @@ impl FileView {
     }
 
     /// The change at `at`.
-    pub(super) fn get(&self, at: Revision) -> Result<keyspace::Change, DataError> {
+    pub(super) fn get(&self, at: Revision) -> Result<keyspace::KeyChange, DataError> {
         let found = self.file.try_to(|| Ok(self.changes.get(number(at))?));
         let found = found.map_err(|source| DataError::Unreadable { at, source: Box::new(source) })?;
         let found = found.ok_or_else(|| DataError::Missing { file: self.file.describe(), at })?;
         self.decode(at, found.value())
     }
 
-    pub(super) fn decode(&self, at: Revision, bytes: &[u8]) -> Result<keyspace::Change, DataError> {
+    pub(super) fn decode(&self, at: Revision, bytes: &[u8]) -> Result<keyspace::KeyChange, DataError> {
         row::decode_change(at, Bytes::copy_from_slice(bytes)).ok_or_else(|| {
             let error = keyspace::RowError { at: Some(at), expected: "a change".to_owned() };
             DataError::Senseless { file: self.file.describe(), error }

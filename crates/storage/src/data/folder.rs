@@ -9,13 +9,13 @@
 use super::error::DataError;
 use super::file::{DataFile, DurablePosition};
 use super::values::DataValues;
-use super::{DataOptions, Machine};
+use super::{DataMemoryLimits, Machine};
 use crate::disk::{Disk, fault};
 use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
 use bytes::Bytes;
 use consensus::{Position, RestoreError, StateMachine};
-use keyspace::{Flush, Keyspace, KeyspaceBuilder, Revision};
+use keyspace::{FlushBatch, Keyspace, KeyspaceBuilder, Revision};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,7 +29,7 @@ const UNFINISHED: &str = ".tmp";
 pub struct DataFolder {
     disk: Disk,
     identity: Identity,
-    options: DataOptions,
+    options: DataMemoryLimits,
     /// How many files were begun: gives each unfinished one a name of its own.
     begun: Arc<AtomicU64>,
 }
@@ -58,7 +58,7 @@ pub struct SealedData {
 
 impl DataFolder {
     /// Opens the folder, creates it if it is not there, and removes what is left of unfinished files.
-    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataOptions) -> Result<DataFolder, Fault> {
+    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataMemoryLimits) -> Result<DataFolder, Fault> {
         disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
         disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
         for name in names(disk)?.iter().filter(|name| name.ends_with(UNFINISHED)) {
@@ -121,7 +121,7 @@ pub(crate) fn names(disk: &Disk) -> Result<Vec<String>, Fault> {
     }
 }
 
-fn load(file: &DataFile, options: DataOptions) -> Result<Machine, DataError> {
+fn load(file: &DataFile, options: DataMemoryLimits) -> Result<Machine, DataError> {
     let view = file.view()?;
     let (bytes, _) = view.head()?;
     let senseless = |error| DataError::Senseless { file: file.describe(), error };
@@ -138,7 +138,7 @@ fn load(file: &DataFile, options: DataOptions) -> Result<Machine, DataError> {
     builder.finish(DataValues::over(file, newest, options)?).map_err(senseless)
 }
 
-fn fill(file: &DataFile, options: DataOptions, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<SealedData, ReceiveError> {
+fn fill(file: &DataFile, options: DataMemoryLimits, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<SealedData, ReceiveError> {
     let values = DataValues::filling(file, options)?;
     let mut machine = Keyspace::restore_into(values, chunks)?.map_values(DataValues::filled);
     if let Some(error) = machine.values_mut().take_fault() {
@@ -151,7 +151,7 @@ fn fill(file: &DataFile, options: DataOptions, chunks: &mut dyn Iterator<Item = 
 /// Writes what a machine has not handed over yet.
 fn settle(
     machine: &mut Machine,
-    write: impl FnOnce(&DataFile, &Flush) -> Result<DurablePosition, DataError>,
+    write: impl FnOnce(&DataFile, &FlushBatch) -> Result<DurablePosition, DataError>,
 ) -> Result<DurablePosition, DataError> {
     let flush = machine.flush();
     let durable = write(machine.values().file(), &flush)?;

@@ -3,7 +3,7 @@
 use super::error::DataError;
 use super::file::{FileView, Rows};
 use super::memory::RecentChanges;
-use keyspace::{Change, KeyValue, ReadValues, Revision};
+use keyspace::{KeyChange, KeyValue, ReadValues, Revision};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -40,7 +40,7 @@ impl FrozenValues {
 }
 
 impl ReadValues for FrozenValues {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         if at > self.memory.floor() {
             return self.memory.get(at).cloned();
         }
@@ -48,12 +48,12 @@ impl ReadValues for FrozenValues {
             Ok(change) => Some(change),
             Err(error) => {
                 self.note(error);
-                Some(Change::Put(KeyValue::default()))
+                Some(KeyChange::Put(KeyValue::default()))
             }
         }
     }
 
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<Change>> {
+    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
         let missing = ats.iter().filter(|at| **at <= self.memory.floor()).count();
         if missing < MANY {
             return ats.iter().map(|at| self.get(*at)).collect();
@@ -61,8 +61,8 @@ impl ReadValues for FrozenValues {
         // Keys' order is none to the file: read in its own, so that each page is read once and not once for each row.
         let mut order: Vec<usize> = (0..ats.len()).collect();
         order.sort_unstable_by_key(|number| ats[*number]);
-        let mut reader = Reader { view: &self.view, upto: self.memory.floor(), rows: None };
-        let mut found: Vec<Option<Change>> = ats.iter().map(|_| None).collect();
+        let mut reader = SequentialFileReader { view: &self.view, upto: self.memory.floor(), rows: None };
+        let mut found: Vec<Option<KeyChange>> = ats.iter().map(|_| None).collect();
         for number in order {
             let at = ats[number];
             found[number] = if at > self.memory.floor() {
@@ -71,14 +71,14 @@ impl ReadValues for FrozenValues {
                 let change = reader.get(at);
                 Some(change.unwrap_or_else(|error| {
                     self.note(error);
-                    Change::Put(KeyValue::default())
+                    KeyChange::Put(KeyValue::default())
                 }))
             };
         }
         found
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         let floor = self.memory.floor();
         let rows = if from > floor { None } else { self.view.rows(from, floor).map_err(|error| self.note(error)).ok() };
         OnDiskChangesIter { values: self, rows }.chain(self.memory.range(from).cloned())
@@ -101,9 +101,9 @@ struct OnDiskChangesIter<'a> {
 }
 
 impl Iterator for OnDiskChangesIter<'_> {
-    type Item = (Revision, Change);
+    type Item = (Revision, KeyChange);
 
-    fn next(&mut self) -> Option<(Revision, Change)> {
+    fn next(&mut self) -> Option<(Revision, KeyChange)> {
         let view = &self.values.view;
         let change = view.next(self.rows.as_mut()?)?.and_then(|(at, row)| Ok((at, view.decode(at, row.value())?)));
         change
@@ -122,15 +122,15 @@ const MANY: usize = 16;
 const PASSED: i64 = 32;
 
 /// Reads changes in order, going on from one to the next where they are near each other.
-struct Reader<'a> {
+struct SequentialFileReader<'a> {
     view: &'a FileView,
     upto: Revision,
     /// Where the last one was, and what follows it.
     rows: Option<(Revision, Rows)>,
 }
 
-impl Reader<'_> {
-    fn get(&mut self, at: Revision) -> Result<Change, DataError> {
+impl SequentialFileReader<'_> {
+    fn get(&mut self, at: Revision) -> Result<KeyChange, DataError> {
         // Few numbers between two revisions are few rows.
         if let Some((last, mut rows)) = self.rows.take()
             && at.main - last.main <= PASSED

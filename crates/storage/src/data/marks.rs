@@ -8,27 +8,27 @@
 //! What is swept up is taken out of its row; a row without marks goes.
 
 use keyspace::varint::{put_varint, take_varint};
-use keyspace::{Change, Revision, row};
+use keyspace::{KeyChange, Revision, row};
 
 /// A row of so many bytes takes no more marks. So a page of redb's holds one, and little is left over.
 const FULL: usize = 3_000;
 
 /// A row that is being built.
 #[derive(Default)]
-pub(super) struct RowBuilder {
+pub(super) struct IndexMarksRowBuilder {
     first: Option<Revision>,
     last: Revision,
     bytes: Vec<u8>,
     mark: Vec<u8>,
 }
 
-impl RowBuilder {
+impl IndexMarksRowBuilder {
     pub(super) fn is_full(&self) -> bool {
         self.bytes.len() >= FULL
     }
 
     /// Adds the mark of a change that follows those that are there.
-    pub(super) fn push(&mut self, at: Revision, change: &Change) {
+    pub(super) fn push(&mut self, at: Revision, change: &KeyChange) {
         let mut mark = std::mem::take(&mut self.mark);
         mark.clear();
         row::encode_mark(change, &mut mark);
@@ -83,8 +83,8 @@ fn next<'a>(rest: &mut &'a [u8], before: i64) -> Option<(Revision, &'a [u8])> {
 
 /// What is left of a row when the first of `gone`, which are in order, are taken out of it; and how many of them were for this row.
 /// `None` if the row cannot be understood.
-pub(super) fn without(first: Revision, row: &[u8], gone: &[Revision]) -> Option<(RowBuilder, usize)> {
-    let mut left = RowBuilder::default();
+pub(super) fn without(first: Revision, row: &[u8], gone: &[Revision]) -> Option<(IndexMarksRowBuilder, usize)> {
+    let mut left = IndexMarksRowBuilder::default();
     let mut done = 0;
     for mark in each(first, row) {
         let (at, mark) = mark?;
@@ -108,9 +108,9 @@ mod tests {
         [Revision::new(7, 2), Revision::new(7, 3), Revision::new(8, 0), Revision::new(500, 0), Revision::new(1 << 40, 9)];
 
     fn row(revisions: &[Revision]) -> (Revision, Vec<u8>) {
-        let mut row = RowBuilder::default();
+        let mut row = IndexMarksRowBuilder::default();
         for at in revisions {
-            row.push(*at, &Change::Delete { key: Bytes::from(at.to_string()) });
+            row.push(*at, &KeyChange::Delete { key: Bytes::from(at.to_string()) });
         }
         let mut made = None;
         row.take(|first, bytes| made = Some((first, bytes.to_vec())));

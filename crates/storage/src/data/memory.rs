@@ -1,6 +1,6 @@
 //! The newest changes, in memory: all that are not durable yet, and those before them as far as there is room.
 
-use keyspace::{Change, ChangeList, Revision, SharedMap};
+use keyspace::{KeyChange, KeyChangeList, Revision, SharedMap};
 
 /// At most so many durable changes stay. Small ones are cheap to read from the file: many share a cached page.
 const CHANGES_KEPT: usize = 10_000;
@@ -8,7 +8,7 @@ const CHANGES_KEPT: usize = 10_000;
 /// A run of changes without gaps, up to the newest. A clone costs nothing, and stays as it is.
 #[derive(Clone, Default)]
 pub(super) struct RecentChanges {
-    changes: SharedMap<Revision, Change>,
+    changes: SharedMap<Revision, KeyChange>,
     count: usize,
     bytes: usize,
     /// Everything after this is here.
@@ -33,7 +33,7 @@ impl RecentChanges {
     }
 
     /// Adds the newest change; returns what it takes.
-    pub(super) fn push(&mut self, at: Revision, change: Change) -> usize {
+    pub(super) fn push(&mut self, at: Revision, change: KeyChange) -> usize {
         assert!(self.last < at, "changes go forward: {at} after {}", self.last);
         let bytes = size(&change);
         (self.count, self.bytes, self.last) = (self.count + 1, self.bytes + bytes, at);
@@ -42,7 +42,7 @@ impl RecentChanges {
     }
 
     /// The change at `at`, which must be after the floor.
-    pub(super) fn get(&self, at: Revision) -> Option<&Change> {
+    pub(super) fn get(&self, at: Revision) -> Option<&KeyChange> {
         self.changes.get(&at).map(|(_, change)| change)
     }
 
@@ -53,13 +53,13 @@ impl RecentChanges {
     }
 
     /// The changes from `from` on, in order.
-    pub(super) fn range(&self, from: Revision) -> impl Iterator<Item = &(Revision, Change)> {
+    pub(super) fn range(&self, from: Revision) -> impl Iterator<Item = &(Revision, KeyChange)> {
         self.changes.from(&from)
     }
 
     /// The same for another thread, without a copy.
-    pub(super) fn share(&self, from: Revision) -> ChangeList {
-        ChangeList::shared_with(&self.changes, from)
+    pub(super) fn share(&self, from: Revision) -> KeyChangeList {
+        KeyChangeList::shared_with(&self.changes, from)
     }
 
     /// Lets the oldest go, up to `durable`, until no more than `keep` bytes and [`CHANGES_KEPT`] changes are left.
@@ -83,7 +83,7 @@ impl RecentChanges {
     }
 }
 
-fn size(change: &Change) -> usize {
+fn size(change: &KeyChange) -> usize {
     change.bytes() as usize
 }
 
@@ -97,11 +97,11 @@ mod tests {
         let at = |main| Revision::new(main, 0);
         let mut memory = RecentChanges::default();
         for main in 1..=100 {
-            memory.push(at(main), Change::Delete { key: "key".into() });
+            memory.push(at(main), KeyChange::Delete { key: "key".into() });
         }
         let shared = memory.share(at(41));
         assert!(shared.iter().zip(memory.range(at(41))).all(|(flushed, kept)| std::ptr::eq(flushed, kept)));
-        memory.push(at(101), Change::Delete { key: "key".into() });
+        memory.push(at(101), KeyChange::Delete { key: "key".into() });
         memory.remove(at(50));
         memory.shrink(at(60), 0);
         assert!(shared.iter().map(|(at, _)| at.main).eq(41..=100));
@@ -112,7 +112,7 @@ mod tests {
         let mut memory = RecentChanges::default();
         let at = |main: usize| Revision::new(main as i64, 0);
         for main in 1..=CHANGES_KEPT + 100 {
-            memory.push(at(main), Change::Delete { key: Bytes::from_static(b"key") });
+            memory.push(at(main), KeyChange::Delete { key: Bytes::from_static(b"key") });
         }
         memory.remove(at(500));
         memory.shrink(memory.last(), usize::MAX);
@@ -124,7 +124,7 @@ mod tests {
         let mut memory = RecentChanges::default();
         let at = |main| Revision::new(main, 0);
         for main in 2..100 {
-            memory.push(at(main), Change::Delete { key: Bytes::from_static(b"key") });
+            memory.push(at(main), KeyChange::Delete { key: Bytes::from_static(b"key") });
         }
         memory.remove(at(50));
         assert!(memory.get(at(50)).is_none() && memory.get(at(51)).is_some());

@@ -3,10 +3,10 @@
 use super::error::DataError;
 use super::file::{DataFile, FileView, Rows};
 use super::stream::LAST;
-use keyspace::{Change, LeaseTerms, Revision, SnapshotHead, row};
+use keyspace::{KeyChange, LeaseTerms, Revision, SnapshotHead, row};
 
 /// A point-in-time view of a data file, while the member continues. As long as this is held, the file keeps what it refers to.
-pub struct PinnedSnapshot {
+pub struct DataFileExportReader {
     view: FileView,
     head: SnapshotHead,
     changes: Rows,
@@ -14,15 +14,15 @@ pub struct PinnedSnapshot {
 
 impl DataFile {
     /// What the file holds now.
-    pub fn moment(&self) -> Result<PinnedSnapshot, DataError> {
+    pub fn moment(&self) -> Result<DataFileExportReader, DataError> {
         let view = self.view()?;
         let (_, head) = view.head()?;
         let changes = view.rows(Revision::default(), LAST)?;
-        Ok(PinnedSnapshot { view, head, changes })
+        Ok(DataFileExportReader { view, head, changes })
     }
 }
 
-impl PinnedSnapshot {
+impl DataFileExportReader {
     /// Everything small.
     pub fn head(&self) -> &SnapshotHead {
         &self.head
@@ -37,7 +37,7 @@ impl PinnedSnapshot {
     }
 
     /// The next change, by revision; `None` after the last.
-    pub fn next_change(&mut self) -> Result<Option<(Revision, Change)>, DataError> {
+    pub fn next_change(&mut self) -> Result<Option<(Revision, KeyChange)>, DataError> {
         let Some((at, row)) = self.view.next(&mut self.changes).transpose()? else { return Ok(None) };
         Ok(Some((at, self.view.decode(at, row.value())?)))
     }

@@ -47,9 +47,9 @@ const HEADER_AT: usize = 32;
 const SUM_AT: usize = SECTOR - 4;
 
 /// The pages of a file. Clones are the same pages.
-pub(super) struct CheckedPages(Arc<SharedPages>);
+pub(super) struct CheckedPages(Arc<CheckedPagesInner>);
 
-struct SharedPages {
+struct CheckedPagesInner {
     file: File,
     /// CRC-32C of the identity, with which every checksum begins.
     seed: u32,
@@ -138,7 +138,7 @@ impl CheckedPages {
             filler: None,
         };
         let seed = crc32c::crc32c(&identity.0);
-        CheckedPages(Arc::new(SharedPages {
+        CheckedPages(Arc::new(CheckedPagesInner {
             file,
             seed,
             batch: Mutex::default(),

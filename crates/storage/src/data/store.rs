@@ -1,26 +1,26 @@
 //! The folder of a member that keeps its keyspace in a data file.
 
 use super::folder::DataFolder;
-use super::{DataError, DataOptions, Machine, ReceiveError};
+use super::{DataError, DataMemoryLimits, Machine, ReceiveError};
 use crate::disk::Lock;
 use crate::identity::Identity;
 use crate::journal::Journal;
 use crate::log::{Log, LogOptions, Recovered};
 use crate::log_folder::Folders;
-use crate::store::{BlankFolder, LockedFolder, LockedMemberFolders, OpenError, claim};
+use crate::store::{BlankFolder, BlankOrMemberFolder, LockedMemberFolders, OpenError, claim};
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise, StateMachine};
 
 /// The result of opening a folder: blank, or a member's store.
-pub enum OpenedKeyspace {
+pub enum BlankOrKeyspaceFolder {
     /// No member yet.
     Blank(BlankFolder),
     /// A member.
-    Member(Box<KeyspaceStore>),
+    Member(Box<OpenedMemberFolder>),
 }
 
 /// The parts of an opened member's folder, for the caller to distribute.
-pub struct KeyspaceStore {
+pub struct OpenedMemberFolder {
     /// Whose data it is.
     pub identity: Identity,
     /// What was found in the log.
@@ -46,15 +46,21 @@ pub struct KeyspaceStore {
 pub fn open_keyspace(
     folders: impl Into<Folders>,
     options: LogOptions,
-    data_options: DataOptions,
-) -> Result<OpenedKeyspace, OpenError> {
+    data_options: DataMemoryLimits,
+) -> Result<BlankOrKeyspaceFolder, OpenError> {
     match claim(folders.into(), options)? {
-        LockedFolder::Blank(blank) => Ok(OpenedKeyspace::Blank(blank)),
-        LockedFolder::Member(member) => Ok(OpenedKeyspace::Member(Box::new(reopen(member, options, data_options)?))),
+        BlankOrMemberFolder::Blank(blank) => Ok(BlankOrKeyspaceFolder::Blank(blank)),
+        BlankOrMemberFolder::Member(member) => {
+            Ok(BlankOrKeyspaceFolder::Member(Box::new(reopen(member, options, data_options)?)))
+        }
     }
 }
 
-fn reopen(member: LockedMemberFolders, options: LogOptions, data_options: DataOptions) -> Result<KeyspaceStore, OpenError> {
+fn reopen(
+    member: LockedMemberFolders,
+    options: LogOptions,
+    data_options: DataMemoryLimits,
+) -> Result<OpenedMemberFolder, OpenError> {
     let LockedMemberFolders { disk, lock, identity, home } = member;
     let mut log = home.open(&disk, options, identity)?;
     let folder = DataFolder::open(&disk, identity, data_options)?;
@@ -78,7 +84,7 @@ fn reopen(member: LockedMemberFolders, options: LogOptions, data_options: DataOp
     }
     let log = home.settle(&disk, log)?;
     let journal = Journal::open(&disk)?;
-    Ok(KeyspaceStore { identity, recovered: log.contents(), log, machine, folder, journal, lock })
+    Ok(OpenedMemberFolder { identity, recovered: log.contents(), log, machine, folder, journal, lock })
 }
 
 /// Whether a machine holds what its log need not know of: a peer's snapshot, and nothing after it. What a flush wrote was synced in
@@ -94,8 +100,8 @@ impl BlankFolder {
         identity: Identity,
         promise: Promise,
         entries: Vec<Entry>,
-        options: DataOptions,
-    ) -> Result<KeyspaceStore, DataError> {
+        options: DataMemoryLimits,
+    ) -> Result<OpenedMemberFolder, DataError> {
         let (mut folder, mut machine) = (None, None);
         let made = self.bear(identity, promise, entries, |disk| {
             let made = DataFolder::open(disk, identity, options)?;
@@ -107,7 +113,7 @@ impl BlankFolder {
         let journal = Journal::open(&disk)?;
         let machine = machine.expect("it was made before the log");
         let folder = folder.expect("it was made before the log");
-        Ok(KeyspaceStore { identity, recovered: log.contents(), log, machine, folder, journal, lock })
+        Ok(OpenedMemberFolder { identity, recovered: log.contents(), log, machine, folder, journal, lock })
     }
 
     /// Makes a member here that begins with what a snapshot holds, from its pieces; its log goes on after that. Durable when it returns.
@@ -116,7 +122,7 @@ impl BlankFolder {
         identity: Identity,
         promise: Promise,
         chunks: &mut dyn Iterator<Item = Bytes>,
-        options: DataOptions,
+        options: DataMemoryLimits,
     ) -> Result<Machine, ReceiveError> {
         let (machine, log) = self.begin_with(identity, promise, chunks, None, options)?;
         log.close()?;
@@ -131,7 +137,7 @@ impl BlankFolder {
         promise: Promise,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Position,
-        options: DataOptions,
+        options: DataMemoryLimits,
     ) -> Result<(Machine, Log), ReceiveError> {
         self.begin_with(identity, promise, chunks, Some(base), options)
     }
@@ -142,7 +148,7 @@ impl BlankFolder {
         promise: Promise,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Option<Position>,
-        options: DataOptions,
+        options: DataMemoryLimits,
     ) -> Result<(Machine, Log), ReceiveError> {
         let mut machine = None;
         let (_, _lock, mut log) = self.bear(identity, promise, Vec::new(), |disk| {

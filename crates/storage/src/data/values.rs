@@ -1,11 +1,11 @@
 //! The changes of a machine: the newest in memory, the rest in a data file.
 
-use super::DataOptions;
+use super::DataMemoryLimits;
 use super::error::DataError;
 use super::file::DataFile;
 use super::frozen::{FrozenValues, after};
 use super::memory::RecentChanges;
-use keyspace::{Change, Page, PageRequest, ReadValues, Revision, SharedValues, UnwrittenChanges, Values};
+use keyspace::{FreezableValueStore, KeyChange, Page, PageRequest, ReadValues, Revision, UnwrittenChanges, ValueStore};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub struct DataValues {
 
 impl DataValues {
     /// Over a file, all of whose changes come before whatever is put.
-    pub(super) fn over(file: &DataFile, newest: Revision, options: DataOptions) -> Result<DataValues, DataError> {
+    pub(super) fn over(file: &DataFile, newest: Revision, options: DataMemoryLimits) -> Result<DataValues, DataError> {
         Ok(DataValues {
             now: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
             filling: false,
@@ -57,7 +57,7 @@ impl DataValues {
     }
 
     /// Over a file that is being made: what is put is written as soon as it is more than there is room for.
-    pub(super) fn filling(file: &DataFile, options: DataOptions) -> Result<DataValues, DataError> {
+    pub(super) fn filling(file: &DataFile, options: DataMemoryLimits) -> Result<DataValues, DataError> {
         let values = DataValues::over(file, Revision::default(), options)?;
         Ok(DataValues { filling: true, ..values })
     }
@@ -97,17 +97,17 @@ impl DataValues {
 }
 
 impl ReadValues for DataValues {
-    fn get(&self, at: Revision) -> Option<Change> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
         self.asked.set(self.asked.get() + 1);
         self.now.get(at)
     }
 
-    fn get_all(&self, ats: &[Revision]) -> Vec<Option<Change>> {
+    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
         self.asked.set(self.asked.get() + ats.len() as u64);
         self.now.get_all(ats)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, Change)> {
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         self.now.scan(from).filter(|(at, _)| !self.removed.contains(at) && !self.leaving.contains(at))
     }
 
@@ -116,7 +116,7 @@ impl ReadValues for DataValues {
     }
 }
 
-impl SharedValues for DataValues {
+impl FreezableValueStore for DataValues {
     type Frozen = FrozenValues;
 
     fn freeze(&self) -> FrozenValues {
@@ -124,10 +124,10 @@ impl SharedValues for DataValues {
     }
 }
 
-impl Values for DataValues {
+impl ValueStore for DataValues {
     const WRITES_BEHIND: bool = true;
 
-    fn put(&mut self, at: Revision, change: Change) {
+    fn put(&mut self, at: Revision, change: KeyChange) {
         if self.filling && !self.is_whole() {
             // Nobody will want it.
             return;
@@ -204,7 +204,7 @@ impl Clone for HistoryReader {
 
 impl HistoryReader {
     /// The page that is wanted: everything that is still held of the revisions from `want.from` on, up to `want.upto` or until the budget is
-    /// spent, or to the end of what is durable, but no less than the first revision. Asked only for what [`Values::page`] does not have in memory.
+    /// spent, or to the end of what is durable, but no less than the first revision. Asked only for what [`ValueStore::page`] does not have in memory.
     pub fn read(&self, want: PageRequest) -> Result<Page, DataError> {
         let view = self.file.view()?;
         let (_, head) = view.head()?;

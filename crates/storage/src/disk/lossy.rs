@@ -23,11 +23,11 @@ const PAGE: usize = 4096;
 /// soon as they are created.
 pub(crate) struct LossyOverlay {
     real: RealFiles,
-    memory: Arc<Mutex<Memory>>,
+    memory: Arc<Mutex<UnsyncedFolderState>>,
 }
 
 #[derive(Default)]
-struct Memory {
+struct UnsyncedFolderState {
     /// The folders that were looked into.
     folders: SmallSet<String>,
     /// The files in them, as this process sees them.
@@ -54,7 +54,7 @@ impl LossyOverlay {
     }
 
     /// The state of memory, with the files of `folder` in it.
-    fn look_into(&self, folder: &str) -> io::Result<MutexGuard<'_, Memory>> {
+    fn look_into(&self, folder: &str) -> io::Result<MutexGuard<'_, UnsyncedFolderState>> {
         let mut memory = self.memory();
         if !memory.folders.contains(folder) {
             for name in self.real.list(folder)? {
@@ -70,12 +70,12 @@ impl LossyOverlay {
         Ok(memory)
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
+    fn memory(&self) -> MutexGuard<'_, UnsyncedFolderState> {
         self.memory.lock().expect("the lossy disk is sound")
     }
 
     /// Where the next created file waits for its name.
-    fn scratch(&self, memory: &mut Memory) -> io::Result<String> {
+    fn scratch(&self, memory: &mut UnsyncedFolderState) -> io::Result<String> {
         if memory.created == 0 {
             self.real.create_dir(SCRATCH)?;
             // What an earlier process left there had no name that would have lasted.

@@ -31,7 +31,7 @@ pub(super) struct Index<F = File> {
 }
 
 /// A stretch of records to read: where it begins, its file, and the last entry to take from it.
-pub(super) type RecordSpan<F> = (IndexPoint, Arc<F>, u64);
+pub(super) type RecordsToRead<F> = (IndexPoint, Arc<F>, u64);
 
 impl<F> Index<F> {
     /// The index of a log without entries.
@@ -79,7 +79,7 @@ impl<F> Index<F> {
     }
 
     /// How to read the entries from `first` to `last`, or those of them that come first. Empty if `first` is not held.
-    pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<RecordSpan<F>> {
+    pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<RecordsToRead<F>> {
         let mut plan = Vec::new();
         let last = last.min(self.last);
         if first <= self.base || first > last {

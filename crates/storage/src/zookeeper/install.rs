@@ -1,6 +1,6 @@
 //! Merges a leader's snapshot and the transactions after it into one snapshot.
 
-use super::snapshot::{SealedSnapshot, SnapshotError, Snapshots};
+use super::snapshot::{SnapshotError, Snapshots, SyncedTemporarySnapshot};
 use crate::fault::Fault;
 use bytes::Bytes;
 use consensus::{Entry, RestoreError, StateMachine};
@@ -27,11 +27,11 @@ pub enum MergeError<E> {
 /// entry and applies it. May take long; needs nothing of the log.
 pub fn merge<M: StateMachine, E>(
     snapshots: &Snapshots,
-    arrived: SealedSnapshot,
+    arrived: SyncedTemporarySnapshot,
     entries: &[Entry],
     restore: impl FnOnce(&mut dyn Iterator<Item = Bytes>) -> Result<M, RestoreError>,
     mut apply: impl FnMut(&mut M, &Entry) -> Result<(), E>,
-) -> Result<(SealedSnapshot, M), MergeError<E>> {
+) -> Result<(SyncedTemporarySnapshot, M), MergeError<E>> {
     let mut machine = read(&arrived, restore)?;
     let Some(last) = entries.last() else {
         return Ok((arrived, machine));
@@ -51,7 +51,7 @@ pub fn merge<M: StateMachine, E>(
 }
 
 fn read<M, E>(
-    arrived: &SealedSnapshot,
+    arrived: &SyncedTemporarySnapshot,
     restore: impl FnOnce(&mut dyn Iterator<Item = Bytes>) -> Result<M, RestoreError>,
 ) -> Result<M, MergeError<E>> {
     let mut reader = arrived.read()?;

@@ -31,7 +31,7 @@ pub use set_aside::SetAsideData;
 
 use super::epochs::Epochs;
 use super::folder::{self, FOLDER, log_path, sync_folder};
-use super::snapshot::{DurableSnapshot, SealedSnapshot, Snapshots};
+use super::snapshot::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
 use super::store::{OpenError, Options, Warning};
 use crate::disk::{Disk, File, fault};
 use crate::fault::{DiskOperation, Fault};
@@ -181,7 +181,7 @@ impl Log {
     }
 
     /// A snapshot of this server's own is durable: the next entry begins a new file, as with Java.
-    pub fn cut(&mut self, covered: &DurableSnapshot) -> Result<(), Fault> {
+    pub fn cut(&mut self, covered: &PublishedSnapshot) -> Result<(), Fault> {
         self.whole = self.whole.max(covered.position());
         self.damaged.retain(|&damaged| damaged != covered.position());
         self.unless_failed(Log::end_file)
@@ -191,7 +191,7 @@ impl Log {
     /// old log files. Durable when it returns; a crash on the way leaves the old state or the new one.
     ///
     /// The snapshot is known to have come of this server's own history up to `shared`. What that holds beyond is set aside first.
-    pub fn install(&mut self, sealed: SealedSnapshot, shared: Position) -> Result<DurableSnapshot, Fault> {
+    pub fn install(&mut self, sealed: SyncedTemporarySnapshot, shared: Position) -> Result<PublishedSnapshot, Fault> {
         // What was promised comes first: a start that finds the new state must not find an older promise.
         self.sync()?;
         self.unless_failed(|log| {

@@ -20,8 +20,8 @@ mod source;
 mod writer;
 
 pub(super) use catalog::SnapshotSearch;
-pub use catalog::{DurableSnapshot, SealedSnapshot, Snapshots};
-pub use copy::{SnapshotFile, UploadedSnapshot};
+pub use catalog::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
+pub use copy::{RawSnapshotReader, UploadedSnapshot};
 pub use reader::SnapshotReader;
 pub use writer::{SnapshotReceiver, SnapshotWriter};
 

@@ -3,7 +3,7 @@
 use super::epochs::number;
 use super::folder::{self, FOLDER, JOURNAL, LOCK};
 use super::log::{Log, LogError, RecoveredContents, any};
-use super::snapshot::{DurableSnapshot, SnapshotError, SnapshotSearch, Snapshots};
+use super::snapshot::{PublishedSnapshot, SnapshotError, SnapshotSearch, Snapshots};
 use super::standalone;
 use crate::disk::{self, Disk, fault};
 use crate::fault::{DiskOperation, Fault};
@@ -77,14 +77,14 @@ pub struct Recovered {
 }
 
 /// The parts of a server's opened folders, for the caller to distribute.
-pub struct Store {
+pub struct OpenedStoreParts {
     /// What was found.
     pub recovered: Recovered,
     /// The log itself, for the thread that writes. Readers are to be had of it.
     pub log: Log,
     /// The snapshot that the tree is to be restored from; entries after it are in the log. `None` only if there is nothing to be
     /// trusted: then the tree begins empty.
-    pub newest: Option<DurableSnapshot>,
+    pub newest: Option<PublishedSnapshot>,
     /// Where snapshots are kept.
     pub snapshots: Snapshots,
     /// Where decisions are noted.
@@ -255,7 +255,7 @@ pub fn journal_add(data: &Disk, time: &str, text: &str) -> Result<(), Fault> {
 /// # Errors
 ///
 /// Nothing was changed in folders that are refused, except that a torn tail of the log may have been cut.
-pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec<Bytes>) -> Result<Store, OpenError> {
+pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec<Bytes>) -> Result<OpenedStoreParts, OpenError> {
     let apart = data.describe("") != log.describe("");
     // Before the first file is put there: the folder may not be ours.
     refuse_foreign(&data)?;
@@ -291,7 +291,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
             return Err(OpenError::NoSnapshot { folder: data.describe(FOLDER) });
         }
     }
-    let snapshot = newest.as_ref().map_or(Position::ZERO, DurableSnapshot::position);
+    let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
     let (mut log, contents) = match Log::open(&data, &log, options, snapshots.clone(), snapshot) {
         // What is missing may be what the snapshot held that cannot be read.
         Err(OpenError::Log(LogError::Missing { .. })) if !wrong.is_empty() => return Err(wrong.swap_remove(0).1.into()),
@@ -320,7 +320,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     };
     let warnings = wrong.into_iter().map(snapshot_warning).chain(of_log).collect();
     let lock = Lock { _data: data_lock, _log: log_lock };
-    Ok(Store { recovered, log, newest, snapshots, journal, warnings, lock })
+    Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }
 
 /// Refuses a folder that is not a ZooKeeper server's. Other files than a server's may be there: people keep their zoo.cfg beside the
@@ -368,7 +368,7 @@ fn take_lock(disk: &Disk) -> Result<disk::Lock, OpenError> {
     }
 }
 
-fn first_snapshot(snapshots: &Snapshots, pieces: Vec<Bytes>) -> Result<DurableSnapshot, Fault> {
+fn first_snapshot(snapshots: &Snapshots, pieces: Vec<Bytes>) -> Result<PublishedSnapshot, Fault> {
     let mut writer = snapshots.take(Position::ZERO)?;
     for piece in pieces {
         writer.write(&piece)?;

@@ -5,8 +5,8 @@
 use bytes::Bytes;
 use consensus::{Chance, Position, StateMachine};
 use keyspace::{
-    Answer, Command, CompactRequest, DeleteRangeRequest, Keyspace, LeaseCheckpoint, LeaseGrantRequest, Member, MemberChange, Op,
-    PutRequest, Query, RangeRequest, Response, TxnRequest, Values,
+    Answer, AnswerOrError, Command, CompactRequest, DeleteRangeRequest, Keyspace, LeaseCheckpoint, LeaseGrantRequest, Member,
+    MemberChange, Op, PutRequest, Query, RangeRequest, TxnRequest, ValueStore,
 };
 
 fn key(chance: &mut Chance) -> Bytes {
@@ -48,13 +48,13 @@ pub(crate) fn command(chance: &mut Chance, number: u64, revision: i64) -> Comman
     }
 }
 
-pub(crate) fn apply<V: Values>(machine: &mut Keyspace<V>, command: Command) -> Response {
+pub(crate) fn apply<V: ValueStore>(machine: &mut Keyspace<V>, command: Command) -> AnswerOrError {
     let Position { epoch, index } = machine.applied();
     machine.apply(Position::new(epoch.max(1), index + 1), command, &mut Vec::new())
 }
 
 /// All that can be asked of a machine.
-pub(crate) fn everything<V: Values>(machine: &Keyspace<V>) -> Vec<Response> {
+pub(crate) fn everything<V: ValueStore>(machine: &Keyspace<V>) -> Vec<AnswerOrError> {
     let ask = |query| machine.read(query);
     let mut answers = vec![ask(Query::Members), ask(Query::Leases)];
     for id in 1..5 {

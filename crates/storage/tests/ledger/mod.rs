@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Ticket};
 use storage::Disk;
-use storage::zookeeper::{self, OpenError, Options, SnapshotError, SnapshotReader, SnapshotWriter, Store};
+use storage::zookeeper::{self, OpenError, OpenedStoreParts, Options, SnapshotError, SnapshotReader, SnapshotWriter};
 
 /// Small enough that a short story fills several files.
 pub(crate) const SMALL: Options = Options {
@@ -78,12 +78,12 @@ pub(crate) fn lines(mut reader: SnapshotReader) -> Result<Vec<Line>, SnapshotErr
     Ok(lines.map(|line| (Position::from_zxid(word(&line[..8])), word(&line[8..]))).collect())
 }
 
-pub(crate) fn open(disk: &Disk, options: Options) -> Result<Store, OpenError> {
+pub(crate) fn open(disk: &Disk, options: Options) -> Result<OpenedStoreParts, OpenError> {
     zookeeper::open(disk.clone(), disk.clone(), options, || vec![Bytes::from(stream(Position::ZERO, &[]))])
 }
 
 /// Everything in the log, read back a little at a time.
-pub(crate) fn log_lines(store: &Store, budget: usize) -> Vec<Line> {
+pub(crate) fn log_lines(store: &OpenedStoreParts, budget: usize) -> Vec<Line> {
     let reader = store.log.reader();
     let mut all: Vec<Line> = Vec::new();
     loop {
@@ -101,7 +101,7 @@ pub(crate) fn log_lines(store: &Store, budget: usize) -> Vec<Line> {
 }
 
 /// The whole history of a server: what its newest snapshot holds and what its log holds after that. Where they overlap, they agree.
-pub(crate) fn history(store: &Store) -> Vec<Line> {
+pub(crate) fn history(store: &OpenedStoreParts) -> Vec<Line> {
     let mut all = store.newest.as_ref().map_or_else(Vec::new, |newest| lines(newest.read().unwrap()).unwrap());
     let log = log_lines(store, 700);
     for &line in &log {

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use storage::zookeeper::{LogError, OpenError, Options, Warning};
 use tempfile::TempDir;
-use znodes::{Acl, Change, Header, Id, Kind, Permissions, Txn};
+use znodes::{Acl, Change, Header, Id, Permissions, Txn, TxnOpCode};
 
 /// What a server writes that stands alone.
 const ALONE: Options = Options {
@@ -110,7 +110,7 @@ impl Folder {
     }
 }
 
-fn payload(zxid: u64, kind: Kind, change: Change) -> Vec<u8> {
+fn payload(zxid: u64, kind: TxnOpCode, change: Change) -> Vec<u8> {
     let header = Header { session: 7, cxid: 3, position: Position::from_zxid(zxid), time: 1_700_000_000_000, kind };
     ::zookeeper::txn::encode(&Txn { header, change, digest: None }).to_vec()
 }
@@ -122,12 +122,12 @@ fn create(zxid: u64, path: &str) -> Vec<u8> {
 fn create_for(zxid: u64, path: &str, scheme: &str, id: &str) -> Vec<u8> {
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: scheme.into(), id: id.into() } }];
     let change = Change::Create { path: path.into(), data: None, acl, ephemeral: false, parent_cversion: zxid as i32, ttl: None };
-    payload(zxid, Kind::CREATE, change)
+    payload(zxid, TxnOpCode::CREATE, change)
 }
 
 /// What Java makes of a request that it cannot read: MARSHALLINGERROR.
 fn unreadable(zxid: u64) -> Vec<u8> {
-    payload(zxid, Kind::ERROR, Change::Error { code: -5 })
+    payload(zxid, TxnOpCode::ERROR, Change::Error { code: -5 })
 }
 
 fn damage(file: &Path, place: usize) {

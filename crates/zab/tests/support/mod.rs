@@ -9,8 +9,8 @@ pub mod single;
 
 use bytes::Bytes;
 use consensus::{
-    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, Link, LinkLoss, NodeId, Output, Persist, Position,
-    ReadId, SideMessage, Snapshot,
+    Chance, Configuration, Consensus as _, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
+    Position, ReadId, SideMessage, Snapshot,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -210,7 +210,7 @@ impl World {
                     self.elections.entry((node, to)).or_default().push_back(message);
                 } else {
                     let how = if self.nodes.contains_key(&to) { LinkLoss::Lost } else { LinkLoss::Refused };
-                    let owed = Input::Disconnected { peer: to, link: Link::Election, how };
+                    let owed = Input::Disconnected { peer: to, link: LinkKind::Election, how };
                     self.node(node).owed.push_back(owed);
                 }
             }
@@ -250,7 +250,7 @@ impl World {
                 self.node(node).owed.push_back(Input::Fetched { reader: fetch.reader, entries });
             }
             Output::Connect { peer, link } => {
-                assert_eq!(link, Link::Quorum);
+                assert_eq!(link, LinkKind::Quorum);
                 if self.reaches(node, peer) {
                     self.drop_conn(node, peer);
                     self.conns.insert((node, peer), Conn::default());

@@ -1,7 +1,7 @@
 //! Links: FIFO, and lost as a whole.
 
 use super::{Item, World};
-use consensus::{Input, Link, LinkLoss, NodeId};
+use consensus::{Input, LinkKind, LinkLoss, NodeId};
 use std::collections::VecDeque;
 use zab::{Message, Packet};
 
@@ -18,13 +18,13 @@ impl World {
         }
         let peer = if left == leader { learner } else { leader };
         if left == leader && !conn.known {
-            self.step(left, Input::Connected { peer, link: Link::Quorum, incarnation: 0 });
+            self.step(left, Input::Connected { peer, link: LinkKind::Quorum, incarnation: 0 });
         }
         for item in items {
             self.deliver_item(peer, left, item);
         }
         let how = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
-        self.step(left, Input::Disconnected { peer, link: Link::Quorum, how });
+        self.step(left, Input::Disconnected { peer, link: LinkKind::Quorum, how });
     }
 
     /// The connection over which `from` speaks to `to`.
@@ -45,7 +45,7 @@ impl World {
             for (side, known) in [(leader, conn.known), (learner, true)] {
                 let peer = if side == leader { learner } else { leader };
                 if known && let Some(node) = self.nodes.get_mut(&side) {
-                    node.owed.push_back(Input::Disconnected { peer, link: Link::Quorum, how: LinkLoss::Lost });
+                    node.owed.push_back(Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost });
                 }
             }
         }
@@ -73,7 +73,7 @@ impl World {
         // Nothing overtakes what a side is owed about this link.
         let (from, to) = if to_leader { (learner, leader) } else { (leader, learner) };
         let about = |input: &Input<Message>| match input {
-            Input::Connected { peer, link: Link::Quorum, .. } | Input::Disconnected { peer, link: Link::Quorum, .. } => {
+            Input::Connected { peer, link: LinkKind::Quorum, .. } | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => {
                 *peer == from
             }
             _ => false,
@@ -86,7 +86,7 @@ impl World {
         let Some(item) = queue.pop_front() else { return false };
         if to_leader && !conn.known {
             conn.known = true;
-            self.step(to, Input::Connected { peer: from, link: Link::Quorum, incarnation: 0 });
+            self.step(to, Input::Connected { peer: from, link: LinkKind::Quorum, incarnation: 0 });
         }
         self.deliver_item(from, to, item);
         true

@@ -2,7 +2,9 @@
 
 use super::{Durable, Out, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Entry, Fetch, Input, Instant, Link, NodeId, Output, Persist, Position, Snapshot};
+use consensus::{
+    Configuration, Consensus as _, Entry, Fetch, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Snapshot,
+};
 use std::collections::VecDeque;
 use std::time::Duration;
 use zab::{Config, Decision, Message, Notification, Packet, State, Vote, Zab};
@@ -83,7 +85,7 @@ impl Single {
     }
 
     pub fn link(&mut self, peer: u64) {
-        self.step(Input::Connected { peer: id(peer), link: Link::Quorum, incarnation: 0 });
+        self.step(Input::Connected { peer: id(peer), link: LinkKind::Quorum, incarnation: 0 });
     }
 
     /// What was said to `to` over the quorum link since the last time it was asked.
@@ -146,7 +148,7 @@ impl Single {
             }
         }
         assert_eq!(self.zab.leader(), Some(id(leader)));
-        assert!(self.out.contains(&Output::Connect { peer: id(leader), link: Link::Quorum }));
+        assert!(self.out.contains(&Output::Connect { peer: id(leader), link: LinkKind::Quorum }));
         self.out.clear();
         self.link(leader);
     }

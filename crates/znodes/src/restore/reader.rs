@@ -9,15 +9,15 @@ use consensus::RestoreError;
 /// Room made for what a length promises before its bytes were seen.
 const TRUST: usize = 64 << 10;
 
-pub(super) struct Reader<'a> {
+pub(super) struct SnapshotFieldReader<'a> {
     chunks: &'a mut dyn Iterator<Item = Bytes>,
     chunk: Bytes,
     offset: u64,
 }
 
-impl<'a> Reader<'a> {
-    pub(super) fn new(chunks: &'a mut dyn Iterator<Item = Bytes>) -> Reader<'a> {
-        Reader { chunks, chunk: Bytes::new(), offset: 0 }
+impl<'a> SnapshotFieldReader<'a> {
+    pub(super) fn new(chunks: &'a mut dyn Iterator<Item = Bytes>) -> SnapshotFieldReader<'a> {
+        SnapshotFieldReader { chunks, chunk: Bytes::new(), offset: 0 }
     }
 
     /// Bytes read so far.
@@ -36,7 +36,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn error(&self, expected: &str) -> RestoreError {
-        Reader::error_at(self.offset, expected)
+        SnapshotFieldReader::error_at(self.offset, expected)
     }
 
     pub(super) fn error_at(offset: u64, expected: &str) -> RestoreError {
@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
         let at = self.offset;
         match self.i32(what)? {
             -1 => Ok(0),
-            count => u32::try_from(count).map_err(|_| Reader::error_at(at, what)),
+            count => u32::try_from(count).map_err(|_| SnapshotFieldReader::error_at(at, what)),
         }
     }
 
@@ -65,7 +65,7 @@ impl<'a> Reader<'a> {
         let at = self.offset;
         let len = match self.i32(what)? {
             -1 => return Ok(None),
-            len => usize::try_from(len).map_err(|_| Reader::error_at(at, &format!("{what}, not of {len} bytes")))?,
+            len => usize::try_from(len).map_err(|_| SnapshotFieldReader::error_at(at, &format!("{what}, not of {len} bytes")))?,
         };
         let mut bytes = Vec::with_capacity(len.min(TRUST));
         while bytes.len() < len {
@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
     /// A string, which must not be null.
     pub(super) fn string(&mut self, what: &str) -> Result<String, RestoreError> {
         let at = self.offset;
-        let bytes = self.buffer(what)?.ok_or_else(|| Reader::error_at(at, what))?;
+        let bytes = self.buffer(what)?.ok_or_else(|| SnapshotFieldReader::error_at(at, what))?;
         Ok(crate::text(&bytes))
     }
 

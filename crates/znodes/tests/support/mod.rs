@@ -5,7 +5,8 @@ pub(crate) mod model;
 use consensus::{Instant, NodeId, Position, SessionNote, StateMachine, WallTime};
 use core::time::Duration;
 use znodes::{
-    Acl, CreateMode, Event, Id, Op, OpResponse, Permissions, Query, QueryOp, Request, Response, Settings, Stat, Tree, Txn,
+    Acl, ClientWriteRequest, CreateMode, Event, Id, OpResponse, Permissions, Query, QueryOp, Response, Settings, Stat, Tree, Txn,
+    WriteOp,
 };
 
 pub(crate) const ME: NodeId = NodeId(1);
@@ -51,7 +52,7 @@ impl Leader {
         self.tree.tell_time(self.now, self.wall);
     }
 
-    pub(crate) fn prepare(&mut self, from: NodeId, request: Request) -> Txn {
+    pub(crate) fn prepare(&mut self, from: NodeId, request: ClientWriteRequest) -> Txn {
         self.tree.tell_time(self.now, self.wall);
         let txn = self.tree.prepare(self.next, self.wall, from, request);
         assert_eq!(txn.header.position, self.next);
@@ -64,25 +65,25 @@ impl Leader {
         self.tree.apply(txn.header.position, txn, &mut self.events)
     }
 
-    pub(crate) fn request(&mut self, session: i64, ids: &[Id], op: Op) -> Request {
+    pub(crate) fn request(&mut self, session: i64, ids: &[Id], op: WriteOp) -> ClientWriteRequest {
         self.cxid += 1;
-        Request { session, cxid: self.cxid, ids: ids.to_vec(), op }
+        ClientWriteRequest { session, cxid: self.cxid, ids: ids.to_vec(), op }
     }
 
     /// Prepares and applies.
-    pub(crate) fn ask_as(&mut self, session: i64, ids: &[Id], op: Op) -> Response {
+    pub(crate) fn ask_as(&mut self, session: i64, ids: &[Id], op: WriteOp) -> Response {
         let request = self.request(session, ids, op);
         let txn = self.prepare(ME, request);
         self.apply(txn)
     }
 
-    pub(crate) fn ask(&mut self, op: Op) -> Response {
+    pub(crate) fn ask(&mut self, op: WriteOp) -> Response {
         self.ask_as(SESSION, &[], op)
     }
 
     pub(crate) fn begin(&mut self, session: i64) {
         assert_eq!(
-            self.ask_as(session, &[], Op::CreateSession { timeout: 10_000 }),
+            self.ask_as(session, &[], WriteOp::CreateSession { timeout: 10_000 }),
             Ok(OpResponse::SessionCreated { timeout: 10_000 })
         );
     }
@@ -153,41 +154,41 @@ pub(crate) fn open() -> Vec<Acl> {
     vec![entry(Permissions::ALL, "world", "anyone")]
 }
 
-pub(crate) fn create_as(path: &str, data: &str, mode: CreateMode) -> Op {
+pub(crate) fn create_as(path: &str, data: &str, mode: CreateMode) -> WriteOp {
     let op = match mode {
         CreateMode::Container => 19,
         CreateMode::Ttl { .. } => 21,
         _ => 15,
     };
-    Op::Create { path: path.into(), data: Some(data.to_owned().into()), acl: open(), mode, op }
+    WriteOp::Create { path: path.into(), data: Some(data.to_owned().into()), acl: open(), mode, op }
 }
 
-pub(crate) fn create(path: &str, data: &str) -> Op {
+pub(crate) fn create(path: &str, data: &str) -> WriteOp {
     create_as(path, data, CreateMode::Persistent { sequential: false })
 }
 
-pub(crate) fn ephemeral(path: &str) -> Op {
+pub(crate) fn ephemeral(path: &str) -> WriteOp {
     create_as(path, "", CreateMode::Ephemeral { sequential: false })
 }
 
-pub(crate) fn sequential(path: &str) -> Op {
+pub(crate) fn sequential(path: &str) -> WriteOp {
     create_as(path, "", CreateMode::Persistent { sequential: true })
 }
 
-pub(crate) fn delete(path: &str, version: i32) -> Op {
-    Op::Delete { path: path.into(), version }
+pub(crate) fn delete(path: &str, version: i32) -> WriteOp {
+    WriteOp::Delete { path: path.into(), version }
 }
 
-pub(crate) fn set(path: &str, data: &str, version: i32) -> Op {
-    Op::SetData { path: path.into(), data: Some(data.to_owned().into()), version }
+pub(crate) fn set(path: &str, data: &str, version: i32) -> WriteOp {
+    WriteOp::SetData { path: path.into(), data: Some(data.to_owned().into()), version }
 }
 
-pub(crate) fn set_acl(path: &str, acl: Vec<Acl>, version: i32) -> Op {
-    Op::SetAcl { path: path.into(), acl, version }
+pub(crate) fn set_acl(path: &str, acl: Vec<Acl>, version: i32) -> WriteOp {
+    WriteOp::SetAcl { path: path.into(), acl, version }
 }
 
-pub(crate) fn check(path: &str, version: i32) -> Op {
-    Op::Check { path: path.into(), version }
+pub(crate) fn check(path: &str, version: i32) -> WriteOp {
+    WriteOp::Check { path: path.into(), version }
 }
 
 /// The path that was created.

@@ -1,7 +1,7 @@
 //! The tree as simply as it can be said: a map, and rules that know nothing of prepared transactions, slots or keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use znodes::{Acl, CreateMode, ErrorCode, MultiOpResult, Op, OpResponse, Response, Stat};
+use znodes::{Acl, CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, Stat, WriteOp};
 
 #[derive(Clone, Default)]
 pub(crate) struct Model {
@@ -39,19 +39,19 @@ impl Model {
         model
     }
 
-    pub(crate) fn ask(&mut self, zxid: i64, time: i64, session: i64, op: &Op) -> Response {
+    pub(crate) fn ask(&mut self, zxid: i64, time: i64, session: i64, op: &WriteOp) -> Response {
         match op {
-            Op::Multi(ops) => {
+            WriteOp::Multi(ops) => {
                 let before = self.clone();
                 let mut answers = Vec::new();
                 for (at, op) in ops.iter().enumerate() {
                     match self.ask(zxid, time, session, op) {
                         Ok(answer) => {
                             let kind = match op {
-                                Op::Create { op: 1, .. } => 1,
-                                Op::Create { .. } => 15,
-                                Op::Delete { .. } => 2,
-                                Op::SetData { .. } => 5,
+                                WriteOp::Create { op: 1, .. } => 1,
+                                WriteOp::Create { .. } => 15,
+                                WriteOp::Delete { .. } => 2,
+                                WriteOp::SetData { .. } => 5,
                                 _ => 13,
                             };
                             answers.push(MultiOpResult::Done { kind, answer });
@@ -75,11 +75,11 @@ impl Model {
                 }
                 Ok(OpResponse::Multi(answers))
             }
-            Op::CreateSession { timeout } => {
+            WriteOp::CreateSession { timeout } => {
                 self.sessions.insert(session);
                 Ok(OpResponse::SessionCreated { timeout: *timeout })
             }
-            Op::CloseSession => {
+            WriteOp::CloseSession => {
                 self.sessions.remove(&session);
                 let owned = self.nodes.iter().filter(|(_, node)| node.stat.ephemeral_owner == session);
                 for path in owned.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
@@ -89,8 +89,8 @@ impl Model {
                 Ok(OpResponse::SessionClosed)
             }
             _ if !self.sessions.contains(&session) => Err(ErrorCode::SessionExpired),
-            Op::Create { path, data, acl, mode, .. } => self.create(zxid, time, session, path, data.as_deref(), acl, *mode),
-            Op::Delete { path, version } => {
+            WriteOp::Create { path, data, acl, mode, .. } => self.create(zxid, time, session, path, data.as_deref(), acl, *mode),
+            WriteOp::Delete { path, version } => {
                 let parent = self.nodes.get(parent(path)).ok_or(ErrorCode::NoNode)?;
                 permit(parent, DELETE)?;
                 let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
@@ -102,7 +102,7 @@ impl Model {
                 self.parent(path).stat.pzxid = zxid;
                 Ok(OpResponse::Deleted)
             }
-            Op::SetData { path, data, version } => {
+            WriteOp::SetData { path, data, version } => {
                 let node = self.nodes.get_mut(path).ok_or(ErrorCode::NoNode)?;
                 permit(node, WRITE)?;
                 expect(node.stat.version, *version)?;
@@ -110,7 +110,7 @@ impl Model {
                 (node.stat.version, node.stat.mzxid, node.stat.mtime) = (node.stat.version + 1, zxid, time);
                 Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
-            Op::SetAcl { path, acl, version } => {
+            WriteOp::SetAcl { path, acl, version } => {
                 let node = self.nodes.get_mut(path).ok_or(ErrorCode::NoNode)?;
                 permit(node, ADMIN)?;
                 expect(node.stat.aversion, *version)?;
@@ -118,7 +118,7 @@ impl Model {
                 node.stat.aversion += 1;
                 Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
-            Op::Check { path, version } => {
+            WriteOp::Check { path, version } => {
                 let node = self.nodes.get(path).ok_or(ErrorCode::NoNode)?;
                 permit(node, READ)?;
                 expect(node.stat.version, *version)?;

@@ -12,10 +12,10 @@ fn world(upgrades: bool) -> World {
     })
 }
 
-fn ephemeral(path: &str) -> Op {
+fn ephemeral(path: &str) -> WriteOp {
     match create(path, "") {
-        Op::Create { path, data, acl, op, .. } => {
-            Op::Create { path, data, acl, mode: CreateMode::Ephemeral { sequential: false }, op }
+        WriteOp::Create { path, data, acl, op, .. } => {
+            WriteOp::Create { path, data, acl, mode: CreateMode::Ephemeral { sequential: false }, op }
         }
         op => op,
     }
@@ -45,7 +45,7 @@ fn a_local_session_begins_lives_and_ends_without_the_leader() {
     assert_eq!(world.welcome(again).session, session);
     assert!(world.is_closed(id) && world.connections.take_requests().is_empty());
     world.call(again, &RequestWithHeader::write(3, set("/a", "y")));
-    world.call(again, &RequestWithHeader::write(4, Op::CloseSession));
+    world.call(again, &RequestWithHeader::write(4, WriteOp::CloseSession));
     assert!(world.heard(again).is_empty(), "the end has its turn after what was written");
     world.turn();
     assert_eq!(world.heard(again), ["3 ok", "4 ok"]);
@@ -58,7 +58,7 @@ fn a_local_session_begins_lives_and_ends_without_the_leader() {
 
 #[test]
 fn the_whole_ensemble_knows_a_session_before_it_has_an_ephemeral_node() {
-    for wanted in [ephemeral("/e"), Op::Multi(vec![create("/a", ""), ephemeral("/e")])] {
+    for wanted in [ephemeral("/e"), WriteOp::Multi(vec![create("/a", ""), ephemeral("/e")])] {
         let mut world = world(true);
         let id = world.client();
         let session = world.connections.session_of(id).expect("it is open");
@@ -95,11 +95,11 @@ fn without_upgrading_an_ephemeral_node_is_refused() {
     let mut world = world(false);
     let id = world.client();
     world.call(id, &RequestWithHeader::write(1, ephemeral("/e")));
-    world.call(id, &RequestWithHeader::write(2, Op::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
+    world.call(id, &RequestWithHeader::write(2, WriteOp::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
     let heard = world.hear(id);
     let [
-        Incoming::Reply { reply: Err(alone), .. },
-        Incoming::Reply { reply: Ok(Reply::Answer(znodes::OpResponse::Multi(each))), .. },
+        FrameFromServer::Reply { reply: Err(alone), .. },
+        FrameFromServer::Reply { reply: Ok(ReplyBody::Answer(znodes::OpResponse::Multi(each))), .. },
     ] = heard.as_slice()
     else {
         panic!("{heard:?}");

@@ -3,7 +3,7 @@
 use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
 use crate::{ConnectionRelay, PublishedNodes};
-use znodes::SharedNode;
+use znodes::PublishableNode;
 use zookeeper::client::RequestBody;
 use zookeeper::opcode;
 
@@ -54,7 +54,7 @@ impl World {
         (world, client)
     }
 
-    fn change(&mut self, id: ConnectionId, op: Op) {
+    fn change(&mut self, id: ConnectionId, op: WriteOp) {
         self.call(id, &RequestWithHeader::write(1, op));
         self.turn();
         self.output(id);
@@ -111,10 +111,10 @@ fn a_relay_answers_with_the_bytes_of_the_server() {
 #[test]
 fn every_kind_of_change_withdraws_a_node_and_no_other_does() {
     let (mut world, client) = World::with_relays();
-    let delete = |path: &str| Op::Delete { path: path.to_owned(), version: -1 };
+    let delete = |path: &str| WriteOp::Delete { path: path.to_owned(), version: -1 };
     let changes = [
         (set("/a", "two"), true),
-        (Op::SetAcl { path: "/a".to_owned(), acl: everybody(), version: -1 }, true),
+        (WriteOp::SetAcl { path: "/a".to_owned(), acl: everybody(), version: -1 }, true),
         (create("/b", ""), false),
         (create("/a/x", ""), true),
         (create("/a/x/y", ""), false),
@@ -187,7 +187,7 @@ fn a_relay_judges_access_lists_by_whom_its_client_has_shown_to_be() {
     let other = world.client();
     world.call(owner, &log_in("ann:secret"));
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
-    world.change(owner, Op::SetAcl { path: "/a".to_owned(), acl, version: -1 });
+    world.change(owner, WriteOp::SetAcl { path: "/a".to_owned(), acl, version: -1 });
     world.publish(owner, "/a");
     world.call(other, &RequestWithHeader::read(2, get("/a"), false));
     assert_eq!(world.heard(other), [format!("2 error {}", znodes::ErrorCode::NoAuth.number())]);
@@ -201,11 +201,11 @@ fn a_read_that_is_refused_or_has_a_long_answer_publishes_nothing() {
     let other = world.client();
     world.call(owner, &log_in("ann:secret"));
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
-    world.change(owner, Op::SetAcl { path: "/a".to_owned(), acl, version: -1 });
+    world.change(owner, WriteOp::SetAcl { path: "/a".to_owned(), acl, version: -1 });
     assert!(!world.is_relayed(other, "/a") && !world.is_relayed(owner, "/a"));
 
     let data = Some(vec![0; crate::relay::BUFFER_BYTES + 1].into());
-    world.change(owner, Op::SetData { path: "/a".to_owned(), data, version: -1 });
+    world.change(owner, WriteOp::SetData { path: "/a".to_owned(), data, version: -1 });
     let exists = RequestWithHeader::read(2, QueryOp::Exists { path: "/a".to_owned() }, false);
     assert!(!world.ask_relay(owner, &exists).0 && !world.ask_relay(owner, &exists).0);
 }
@@ -215,7 +215,8 @@ fn no_more_than_so_many_nodes_stay_published() {
     let (mut world, client) = World::with_relays();
     world.publish(client, "/a");
     let node = world.tree.share("/a").expect("it is there");
-    let named = |number| PublishedNode { node: SharedNode { path: format!("/{number}").into(), ..node.clone() }, children: None };
+    let named =
+        |number| PublishedNode { node: PublishableNode { path: format!("/{number}").into(), ..node.clone() }, children: None };
     let (nodes, until) = ((0..NODES_MAX).map(named).collect(), Instant::NEVER);
     world.relays.as_mut().expect("there are relays").update(PublishedUpdate(UpdateKind::Publish { nodes, zxid: 0, until }));
     assert!(!world.is_relayed(client, "/a"));

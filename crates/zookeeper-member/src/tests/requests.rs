@@ -112,7 +112,7 @@ fn who_does_not_read_is_not_answered_for_ever() {
     let mut world = World::new();
     let id = world.client();
     let mut big = create("/big", "");
-    if let Op::Create { data, .. } = &mut big {
+    if let WriteOp::Create { data, .. } = &mut big {
         *data = Some(Bytes::from(vec![7; 100_000]));
     }
     world.call(id, &RequestWithHeader::write(1, big));
@@ -185,7 +185,7 @@ fn several_reads_have_one_answer_with_a_bound() {
     let mut world = World::new();
     let id = world.client();
     let mut big = create("/big", "");
-    if let Op::Create { data, .. } = &mut big {
+    if let WriteOp::Create { data, .. } = &mut big {
         *data = Some(Bytes::from(vec![7; 1_000_000]));
     }
     world.call(id, &RequestWithHeader::write(1, big));
@@ -201,7 +201,7 @@ fn answers_that_were_too_long_are_made_one_at_a_time() {
     let mut world = World::new();
     let (id, other) = (world.client(), world.client());
     let mut big = create("/big", "");
-    if let Op::Create { data, .. } = &mut big {
+    if let WriteOp::Create { data, .. } = &mut big {
         *data = Some(Bytes::from(vec![7; 1_000_000]));
     }
     world.call(id, &RequestWithHeader::write(1, big));

@@ -6,7 +6,7 @@ use consensus::{Role, SessionNote};
 use zookeeper::session::password;
 
 /// An input to a replica.
-type ReplicaInput = replica::Event<Tree, Request, znodes::Query>;
+type ReplicaInput = replica::Event<Tree, ClientWriteRequest, znodes::Query>;
 
 #[test]
 fn a_new_session_gets_a_password_and_a_time_out_within_limits() {
@@ -68,7 +68,7 @@ fn the_end_of_a_session_is_answered_before_its_connection_ends() {
     let mut world = World::new();
     let id = world.client();
     world.call(id, &RequestWithHeader::write(1, create("/a", "")));
-    world.call(id, &RequestWithHeader::write(2, Op::CloseSession));
+    world.call(id, &RequestWithHeader::write(2, WriteOp::CloseSession));
     world.call(id, &RequestWithHeader::write(3, create("/b", "")));
     world.turn();
     assert_eq!(world.heard(id), ["1 ok", "2 ok"], "nothing is heard after the end");
@@ -81,7 +81,7 @@ fn an_expired_session_ends_its_connection() {
     let mut world = World::new();
     let id = world.client();
     let session = world.connections.session_of(id).expect("it is open");
-    let (_, ended) = world.apply(Request { session, cxid: 0, ids: Vec::new(), op: Op::CloseSession });
+    let (_, ended) = world.apply(ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op: WriteOp::CloseSession });
     assert!(ended.is_ok());
     world.settle();
     assert!(world.is_closed(id));
@@ -209,7 +209,7 @@ fn a_server_without_a_leader_serves_those_who_only_read() {
     world.call(id, &RequestWithHeader::write(2, set("/a", "y")));
     world.call(id, &RequestWithHeader::read(3, QueryOp::Sync { path: None }, false));
     assert!(world.connections.signs_of_life().is_empty(), "nobody is told of it");
-    world.call(id, &RequestWithHeader::write(4, Op::CloseSession));
+    world.call(id, &RequestWithHeader::write(4, WriteOp::CloseSession));
     assert_eq!(world.heard(id), ["1 x", "2 error -119", "3 error -119", "4 ok"]);
     assert!(world.is_closed(id));
     assert!(world.connections.take_requests().writes.is_empty());

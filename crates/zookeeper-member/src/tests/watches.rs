@@ -30,13 +30,13 @@ fn the_answer_to_a_sync_names_nothing_that_a_watch_is_still_to_tell() {
     let (token, query) = world.connections.take_requests().queries.remove(0);
     world.connections.on_answer(token, Answer::Read(world.tree.applied(), world.tree.read(query)));
     let session = world.connections.session_of(writer).expect("it is open");
-    assert!(world.apply(Request { session, cxid: 1, ids: Vec::new(), op: create("/a", "") }).1.is_ok());
+    assert!(world.apply(ClientWriteRequest { session, cxid: 1, ids: Vec::new(), op: create("/a", "") }).1.is_ok());
     world.settle();
     let zxids: Vec<i64> = world
         .hear(watcher)
         .iter()
         .map(|heard| match heard {
-            Incoming::Event { zxid, .. } | Incoming::Reply { zxid, .. } => *zxid,
+            FrameFromServer::Event { zxid, .. } | FrameFromServer::Reply { zxid, .. } => *zxid,
         })
         .collect();
     // A client that is disconnected in between reports the reply's zxid as seen, and then gets no event from before that zxid.
@@ -91,7 +91,7 @@ fn who_may_not_read_a_node_hears_nothing_of_it() {
     let (watcher, writer) = (world.client(), world.client());
     world.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/secret".to_owned() }, true));
     let mut secret = create("/secret", "");
-    if let Op::Create { acl, .. } = &mut secret {
+    if let WriteOp::Create { acl, .. } = &mut secret {
         *acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "ip".to_owned(), id: "10.9.9.9".to_owned() } }];
     }
     world.call(writer, &RequestWithHeader::write(1, secret));

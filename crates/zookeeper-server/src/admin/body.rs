@@ -1,7 +1,7 @@
 //! HTTP response bodies: a complete text, or one that is generated page by page as the client reads it.
 
 use super::super::clients::Clients;
-use super::super::words::{ListSink, Name, PathListCursor};
+use super::super::words::{ListSink, PathListCursor, SessionOrPath};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::{Body, Frame, SizeHint};
@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use storage::zookeeper::SnapshotFile;
+use storage::zookeeper::RawSnapshotReader;
 use tokio::sync::mpsc;
 use tokio::task::{spawn_blocking, yield_now};
 
@@ -78,7 +78,7 @@ impl ResponseBody {
 
 impl ResponseBody {
     /// A file, read as its reader takes it.
-    pub(super) fn file(mut file: SnapshotFile) -> ResponseBody {
+    pub(super) fn file(mut file: RawSnapshotReader) -> ResponseBody {
         let (feed, pieces) = mpsc::channel(PIECES);
         let left = file.length();
         spawn_blocking(move || {
@@ -160,25 +160,25 @@ impl JsonFieldWriter {
 }
 
 impl ListSink for JsonFieldWriter {
-    fn heading(&mut self, name: Name<'_>) {
+    fn heading(&mut self, name: SessionOrPath<'_>) {
         if self.has_fields {
             self.text += "\n    ],";
         }
         (self.has_fields, self.has_values) = (true, false);
         self.text += "\n    ";
         match name {
-            Name::Session(id) => self.text += &format!("\"{id}\""),
-            Name::Path(path) => self.text += &quoted(path),
+            SessionOrPath::Session(id) => self.text += &format!("\"{id}\""),
+            SessionOrPath::Path(path) => self.text += &quoted(path),
         }
         self.text += " : [";
     }
 
-    fn line(&mut self, name: Name<'_>) {
+    fn line(&mut self, name: SessionOrPath<'_>) {
         self.text += if self.has_values { ",\n      " } else { "\n      " };
         self.has_values = true;
         match name {
-            Name::Session(id) => self.text += &id.to_string(),
-            Name::Path(path) => self.text += &quoted(path),
+            SessionOrPath::Session(id) => self.text += &id.to_string(),
+            SessionOrPath::Path(path) => self.text += &quoted(path),
         }
     }
 
@@ -201,8 +201,8 @@ mod tests {
     fn fields_are_written_as_any_other_json() {
         let mut fields = JsonFieldWriter { text: "{\n  \"paths\" : {".to_owned(), has_fields: false, has_values: false };
         for (path, sessions) in [("/\"a\"\\\u{1}é", vec![1, -2]), ("/b", vec![3])] {
-            fields.heading(Name::Path(path));
-            sessions.into_iter().for_each(|session| fields.line(Name::Session(session)));
+            fields.heading(SessionOrPath::Path(path));
+            sessions.into_iter().for_each(|session| fields.line(SessionOrPath::Session(session)));
         }
         let text = fields.finish("},\n  \"error\": null\n}");
         let value = json!({ "paths": { "/\"a\"\\\u{1}é": [1, -2], "/b": [3] }, "error": null });

@@ -2,7 +2,7 @@
 
 use super::super::clients::Clients;
 use super::super::member::Mode;
-use super::super::metrics::GaugeValue;
+use super::super::metrics::GaugeNumber;
 use super::super::words::{self, NOT_SERVING, PathListCursor, VERSION, folder_bytes, folders};
 use super::backup;
 use super::body::TextWithList;
@@ -11,7 +11,7 @@ use hyper::StatusCode;
 use server::clock::wall;
 use std::fs::read_dir;
 use std::time::UNIX_EPOCH;
-use zookeeper::config::{Address, HostPort};
+use zookeeper::config::{HostPort, QuorumAndElectionAddress};
 use zookeeper_member::{ConnectionSummary, PacketSizes};
 
 /// The HTTP method of the request.
@@ -253,8 +253,8 @@ fn monitor(clients: &Clients, _: &str) -> CommandReply {
     let mut given = fields([("version", VERSION.into()), ("server_state", words::server_state(clients).into())]);
     given.extend(words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
     let value = |gauge| match gauge {
-        GaugeValue::Whole(value) => Json::Whole(value),
-        GaugeValue::Real(value) => Json::Real(value),
+        GaugeNumber::Whole(value) => Json::Whole(value),
+        GaugeNumber::Real(value) => Json::Real(value),
     };
     given.extend(clients.seen(|seen| seen.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))));
     Ok(given)
@@ -330,11 +330,12 @@ fn voting_view(clients: &Clients) -> Fields {
     let servers = clients.core().servers();
     let voters = servers.servers.iter().filter(|(_, server)| !server.observer);
     let view = voters.map(|(id, server)| {
-        let places =
-            |of: fn(&Address) -> HostPort| server.addresses.iter().map(|address| of(address).to_string().into()).collect();
+        let places = |of: fn(&QuorumAndElectionAddress) -> HostPort| {
+            server.addresses.iter().map(|address| of(address).to_string().into()).collect()
+        };
         let server = fields([
-            ("server_addresses", places(Address::quorum)),
-            ("election_addresses", places(Address::election)),
+            ("server_addresses", places(QuorumAndElectionAddress::quorum)),
+            ("election_addresses", places(QuorumAndElectionAddress::election)),
             ("client_address", server.client.as_ref().map_or(String::new(), ToString::to_string).into()),
             ("learner_type", "participant".into()),
         ]);
@@ -355,14 +356,16 @@ fn zab_state(clients: &Clients) -> Fields {
     let Some(me) = servers.servers.get(&config.me()) else {
         return fields([("voting", false.into()), ("zabstate", "".into())]);
     };
-    let place = |of: fn(&Address) -> HostPort| me.addresses.first().map_or(String::new(), |address| of(address).to_string());
+    let place = |of: fn(&QuorumAndElectionAddress) -> HostPort| {
+        me.addresses.first().map_or(String::new(), |address| of(address).to_string())
+    };
     let last = core.last_told();
     let state = if core.serving() { "broadcast" } else { "election" };
     fields([
         ("myid", config.id.into()),
         ("is_leader", (core.mode() == Mode::Leader).into()),
-        ("quorum_address", place(Address::quorum).into()),
-        ("election_address", place(Address::election).into()),
+        ("quorum_address", place(QuorumAndElectionAddress::quorum).into()),
+        ("election_address", place(QuorumAndElectionAddress::election).into()),
         ("client_address", config.client_address.map_or(String::new(), |address| address.to_string()).into()),
         ("voting", (!me.observer).into()),
         ("last_zxid", format!("0x{:x}", last.zxid()).into()),

@@ -16,7 +16,7 @@ const THREADS: usize = 2;
 
 /// Kerberos settings for client logins, and the rules that map principals to user names.
 #[derive(Clone, Debug)]
-pub struct ClientKerberos {
+pub struct ClientKerberosSettings {
     /// The section `Server` of jaas.conf.
     pub acceptor: Acceptor,
     /// `security.auth_to_local`.

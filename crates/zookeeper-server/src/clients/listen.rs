@@ -20,7 +20,7 @@ use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tls::PeerCertificate;
+use tls::VerifiedPeerCertificate;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
@@ -54,16 +54,16 @@ pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
 
 /// The client, admin and metrics ports. They are bound first, so that a server finds out early if another one listens there. (If two start at once,
 /// the second finds out after loading its data.) A client that connects while this server loads its data is refused, and tries another server.
-pub(crate) struct ClientPorts {
+pub(crate) struct ReservedClientHttpPorts {
     clients: Option<ReservedPort>,
     secure_clients: Option<ReservedPort>,
     admin: Option<ReservedPort>,
     metrics: Option<ReservedPort>,
 }
 
-impl ClientPorts {
+impl ReservedClientHttpPorts {
     /// Takes what the configuration names.
-    pub(crate) fn take(config: &Config) -> Result<ClientPorts, StartError> {
+    pub(crate) fn take(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
         let take = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
         let admin = match take(config.admin_address) {
             // Java's servers of an ensemble do without, too.
@@ -74,7 +74,7 @@ impl ClientPorts {
             taken => taken?,
         };
         let (clients, secure_clients) = (take(config.client_address)?, take(config.secure_client_address)?);
-        Ok(ClientPorts { clients, secure_clients, admin, metrics: take(config.metrics_address)? })
+        Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: take(config.metrics_address)? })
     }
 
     /// Lets clients and operators in. To be called on a [`tokio::task::LocalSet`].
@@ -110,27 +110,27 @@ enum Encryption {
 }
 
 /// For each IP address, the number of connections that are not admitted as clients yet.
-type CountByAddress = Rc<RefCell<HashMap<IpAddr, usize>>>;
+type HandshakesPerIp = Rc<RefCell<HashMap<IpAddr, usize>>>;
 
-/// One connection counted in a `CountByAddress`.
-struct AddressSlot(CountByAddress, IpAddr);
+/// One connection counted in a `HandshakesPerIp`.
+struct HandshakeCountGuard(HandshakesPerIp, IpAddr);
 
-impl AddressSlot {
+impl HandshakeCountGuard {
     /// `None`: there are `most` already. 0 is any number.
-    fn new(counts: &CountByAddress, address: IpAddr, most: usize) -> Option<AddressSlot> {
+    fn new(counts: &HandshakesPerIp, address: IpAddr, most: usize) -> Option<HandshakeCountGuard> {
         let mut known = counts.borrow_mut();
         let count = known.entry(address).or_default();
         if most > 0 && *count >= most {
             return None;
         }
         *count += 1;
-        Some(AddressSlot(counts.clone(), address))
+        Some(HandshakeCountGuard(counts.clone(), address))
     }
 }
 
-impl Drop for AddressSlot {
+impl Drop for HandshakeCountGuard {
     fn drop(&mut self) {
-        let AddressSlot(counts, address) = self;
+        let HandshakeCountGuard(counts, address) = self;
         let mut counts = counts.borrow_mut();
         if let Some(count) = counts.get_mut(address) {
             *count -= 1;
@@ -174,7 +174,7 @@ async fn accept(clients: Rc<Clients>, listener: TcpListener, encryption: Encrypt
                 };
                 // Nobody who says nothing keeps others out for long.
                 let of_address = clients.core.config().max_client_connections as usize;
-                let Some(one) = AddressSlot::new(&greeting_of, address.ip(), of_address) else { continue };
+                let Some(one) = HandshakeCountGuard::new(&greeting_of, address.ip(), of_address) else { continue };
                 let place = tokio::select! {
                     _ = stopping.wait_for(|&stopping| stopping) => return,
                     place = greeting.clone().acquire_owned() => place,
@@ -204,7 +204,7 @@ async fn admit(
     address: SocketAddr,
     tls: ClientTls,
     is_optional: bool,
-) -> io::Result<((Reader, Writer), Option<PeerCertificate>)> {
+) -> io::Result<((Reader, Writer), Option<VerifiedPeerCertificate>)> {
     let Some(threads) = &clients.threads else {
         let (stream, shown) = tls.admit(socket, address, is_optional).await?;
         return Ok((halves::of_stream(stream), shown));
@@ -248,8 +248,8 @@ mod tests {
         let other = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let mut config = Config::new("unused");
         config.admin_address = Some(other.local_addr().unwrap());
-        assert!(ClientPorts::take(&config).is_err());
+        assert!(ReservedClientHttpPorts::take(&config).is_err());
         config.ensemble.servers.insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None });
-        assert!(ClientPorts::take(&config).is_ok_and(|ports| ports.admin.is_none()));
+        assert!(ReservedClientHttpPorts::take(&config).is_ok_and(|ports| ports.admin.is_none()));
     }
 }

@@ -5,12 +5,12 @@ use server::clock::Clock;
 use std::io::{self, ErrorKind};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker};
-use tls::PeerCertificate;
+use tls::VerifiedPeerCertificate;
 use tokio::io::ReadBuf;
 use zookeeper_member::{ConnectionRelay, PublishedNodes, ReadPermit, RelayedReads, SendResult};
 
 /// The result of a TLS handshake, with the client's certificate if it presented one.
-pub(super) type HandshakeOutcome = io::Result<Option<PeerCertificate>>;
+pub(super) type HandshakeOutcome = io::Result<Option<VerifiedPeerCertificate>>;
 
 /// The mailbox of one connection.
 #[derive(Default)]

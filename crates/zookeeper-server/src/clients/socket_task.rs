@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
-use tls::PeerCertificate;
+use tls::VerifiedPeerCertificate;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::task::yield_now;
 use zookeeper_member::{ConnectionId, ReadPermit, RelayedReads, SendResult};
@@ -132,7 +132,12 @@ impl SocketWriter {
 }
 
 /// Serves a client until one of the two has had enough.
-pub(super) async fn serve(clients: Rc<Clients>, halves: (Reader, Writer), address: SocketAddr, shown: Option<PeerCertificate>) {
+pub(super) async fn serve(
+    clients: Rc<Clients>,
+    halves: (Reader, Writer),
+    address: SocketAddr,
+    shown: Option<VerifiedPeerCertificate>,
+) {
     let (mut reader, writer) = halves;
     let line = Rc::new(SocketWriter::new(writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &line, shown) else { return };

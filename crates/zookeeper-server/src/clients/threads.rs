@@ -48,7 +48,7 @@ impl SocketThreads {
     /// Serves a socket on one of the threads. With `tls`, which may be optional, the mailbox tells of the client's admission first.
     pub(super) fn serve(&self, socket: TcpStream, address: SocketAddr, tls: Option<(ClientTls, bool)>) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::default());
-        let (end, published, clock) = (ClientEnd(mailbox.clone()), self.published.clone(), self.clock);
+        let (end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
         self.threads.serve(socket, move |socket| {
             Box::pin(async move {
                 let stream = match tls {
@@ -71,9 +71,9 @@ impl SocketThreads {
 }
 
 /// The client thread's end of a mailbox. Dropping it signals to the server's thread that the socket is gone.
-struct ClientEnd(Arc<Mailbox>);
+struct ClientThreadMailboxEnd(Arc<Mailbox>);
 
-impl Drop for ClientEnd {
+impl Drop for ClientThreadMailboxEnd {
     fn drop(&mut self) {
         self.0.end_output();
         self.0.end_input();
@@ -82,7 +82,7 @@ impl Drop for ClientEnd {
 
 struct ClientThreadSocket {
     stream: ClientStream,
-    end: ClientEnd,
+    end: ClientThreadMailboxEnd,
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
     /// What was taken from the mailbox, and how much of it the socket has.

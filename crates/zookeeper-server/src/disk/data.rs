@@ -18,7 +18,7 @@ use zookeeper::{Malformed, txn};
 const READ_BYTES: usize = 8 << 20;
 
 /// A command for the data thread. Commands run in order.
-pub(crate) enum DataCommand {
+pub(crate) enum SnapshotAndFetchCommand {
     /// Read old entries.
     Fetch(Fetch),
     /// Write a piece of the snapshot that this server takes.
@@ -40,19 +40,21 @@ pub(crate) fn start(
     journal: Journal,
     log: Sender<LogCommand>,
     events: UnboundedSender<DiskEvent>,
-) -> std::io::Result<DiskThread<DataCommand>> {
+) -> std::io::Result<DiskThread<SnapshotAndFetchCommand>> {
     let journal = JournalWriter::new(journal);
-    let mut worker = DataWorker { reader, snapshots, journal, taking: None, log, events: events.clone() };
+    let mut worker = SnapshotAndFetchWorker { reader, snapshots, journal, taking: None, log, events: events.clone() };
     DiskThread::start("data".to_owned(), failed(events.clone()), move |commands| {
         if let Err(stop) = worker.run(commands) {
             failed(events)(Some(stop));
-            worker.journal.write_last(commands, |command| if let DataCommand::Note(note) = command { Some(note) } else { None });
+            worker.journal.write_last(commands, |command| {
+                if let SnapshotAndFetchCommand::Note(note) = command { Some(note) } else { None }
+            });
         }
         Ok::<(), FatalError>(())
     })
 }
 
-struct DataWorker {
+struct SnapshotAndFetchWorker {
     reader: LogReader,
     snapshots: Snapshots,
     journal: JournalWriter,
@@ -62,8 +64,8 @@ struct DataWorker {
     events: UnboundedSender<DiskEvent>,
 }
 
-impl DataWorker {
-    fn run(&mut self, commands: &Receiver<DataCommand>) -> Result<(), FatalError> {
+impl SnapshotAndFetchWorker {
+    fn run(&mut self, commands: &Receiver<SnapshotAndFetchCommand>) -> Result<(), FatalError> {
         while let Some(command) = self.journal.next(commands) {
             if let Some(event) = self.carry_out(command)? {
                 // A member that is gone needs no answer.
@@ -73,24 +75,24 @@ impl DataWorker {
         Ok(())
     }
 
-    fn carry_out(&mut self, command: DataCommand) -> Result<Option<DiskEvent>, FatalError> {
+    fn carry_out(&mut self, command: SnapshotAndFetchCommand) -> Result<Option<DiskEvent>, FatalError> {
         match command {
-            DataCommand::Fetch(Fetch { reader, first, last, budget }) => {
+            SnapshotAndFetchCommand::Fetch(Fetch { reader, first, last, budget }) => {
                 let entries = self.reader.read(first, last, budget)?;
                 Ok(Some(DiskEvent::Fetched { reader, entries }))
             }
-            DataCommand::Write { position, chunk } => {
+            SnapshotAndFetchCommand::Write { position, chunk } => {
                 self.writer(position)?.write(&chunk)?;
                 Ok(Some(DiskEvent::ChunkWritten))
             }
-            DataCommand::Finish(position) => {
+            SnapshotAndFetchCommand::Finish(position) => {
                 self.writer(position)?;
                 let (_, writer) = self.taking.take().expect("the writer was there a moment ago");
                 let durable = writer.finish()?.publish()?;
                 info!(zxid = format_args!("{:x}", position.zxid()), "took a snapshot");
                 Ok(Some(DiskEvent::Saved(durable)))
             }
-            DataCommand::Merge { arrived: ReceivedSnapshot { sealed, tree }, entries } => {
+            SnapshotAndFetchCommand::Merge { arrived: ReceivedSnapshot { sealed, tree }, entries } => {
                 self.taking = None;
                 let merged = merge(&self.snapshots, sealed, &entries, |_| Ok(*tree), apply);
                 let (sealed, mut tree) = merged.map_err(|error| FatalError::Data(error.to_string()))?;
@@ -99,12 +101,12 @@ impl DataWorker {
                 let _ = self.log.send(LogCommand::Install { sealed, tree: Box::new(tree), shared });
                 Ok(None)
             }
-            DataCommand::Replace(ReceivedSnapshot { sealed, tree }) => {
+            SnapshotAndFetchCommand::Replace(ReceivedSnapshot { sealed, tree }) => {
                 self.taking = None;
                 let _ = self.log.send(LogCommand::Install { sealed, tree, shared: Position::ZERO });
                 Ok(None)
             }
-            DataCommand::Note(note) => {
+            SnapshotAndFetchCommand::Note(note) => {
                 self.journal.write(note);
                 Ok(None)
             }

@@ -7,7 +7,7 @@ use consensus::{Persist, Position};
 use server::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
-use storage::zookeeper::{DurableSnapshot, Lock, Log, SealedSnapshot, SetAsideData};
+use storage::zookeeper::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
 use storage::{DiskOperation, Fault};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
@@ -18,12 +18,12 @@ pub(crate) enum LogCommand {
     /// Write and sync these.
     Persist(Vec<Persist>),
     /// A snapshot is durable: begin a new file.
-    Cut(DurableSnapshot),
+    Cut(PublishedSnapshot),
     /// Let go what nobody needs, file by file, while there is nothing to write.
     Purge,
     /// What was made of a leader's snapshot takes the place of the log. `tree` is what it holds: everything of the log up to `shared`,
     /// surely, and of the rest nobody knows.
-    Install { sealed: SealedSnapshot, tree: Box<Tree>, shared: Position },
+    Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, shared: Position },
 }
 
 /// Starts the log thread. `lock` keeps other processes out of the folder for as long as the thread may write.

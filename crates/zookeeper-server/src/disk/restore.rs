@@ -12,18 +12,18 @@ use znodes::Settings;
 
 /// Builds trees with this server's settings.
 #[derive(Clone, Debug)]
-pub(crate) struct TreeLoader {
+pub(crate) struct TreeFactory {
     settings: Arc<Settings>,
     /// What `/zookeeper/config` says. `None`: this server stands alone, and says nothing there.
     configuration: Option<Arc<str>>,
 }
 
-impl TreeLoader {
-    pub(crate) fn new(config: &Config, settings: Settings) -> TreeLoader {
+impl TreeFactory {
+    pub(crate) fn new(config: &Config, settings: Settings) -> TreeFactory {
         // Where the log changes the list, the tree has it from there.
         let is_given = !config.is_standalone() && config.reconfig.is_none();
         let configuration = is_given.then(|| config.ensemble.to_string().into());
-        TreeLoader { settings: Arc::new(settings), configuration }
+        TreeFactory { settings: Arc::new(settings), configuration }
     }
 
     /// The tree of a server without any data.

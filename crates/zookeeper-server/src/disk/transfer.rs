@@ -3,11 +3,11 @@
 use super::super::engine::Tree;
 use super::super::error::FatalError;
 use super::super::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
-use super::TreeLoader;
+use super::TreeFactory;
 use bytes::Bytes;
 use consensus::Position;
 use std::sync::{Arc, Mutex};
-use storage::zookeeper::{ReceiveProgress, SealedSnapshot, SnapshotReceiver, Snapshots};
+use storage::zookeeper::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use zookeeper::quorum::snapshot::signature;
@@ -18,7 +18,7 @@ const PIECES: usize = 4;
 /// Receives other servers' snapshots and sends this server's.
 pub(crate) struct SnapshotTransfers {
     snapshots: Snapshots,
-    restorer: TreeLoader,
+    restorer: TreeFactory,
     /// The one that is here whole and not yet in force.
     arrived: Arc<Mutex<Option<ReceivedSnapshot>>>,
 }
@@ -26,12 +26,12 @@ pub(crate) struct SnapshotTransfers {
 /// A fully received snapshot from the leader, and the tree built from it. Once installed it is this server's only data, so the tree is
 /// built before any old data is discarded.
 pub(crate) struct ReceivedSnapshot {
-    pub(crate) sealed: SealedSnapshot,
+    pub(crate) sealed: SyncedTemporarySnapshot,
     pub(crate) tree: Box<Tree>,
 }
 
 impl SnapshotTransfers {
-    pub(crate) fn new(snapshots: Snapshots, restorer: TreeLoader) -> SnapshotTransfers {
+    pub(crate) fn new(snapshots: Snapshots, restorer: TreeFactory) -> SnapshotTransfers {
         SnapshotTransfers { snapshots, restorer, arrived: Arc::default() }
     }
 
@@ -83,7 +83,7 @@ fn read(snapshots: &Snapshots, position: Position, feed: &mpsc::Sender<Result<By
 /// Writes all pieces, as long as they come.
 fn receive(
     mut receiving: SnapshotReceiver,
-    restorer: &TreeLoader,
+    restorer: &TreeFactory,
     arrived: &Mutex<Option<ReceivedSnapshot>>,
     mut pieces: mpsc::Receiver<Bytes>,
     tell: &mpsc::Sender<Result<ReceiveProgress, String>>,
@@ -104,7 +104,11 @@ fn receive(
 }
 
 /// Keeps a whole snapshot that makes sense, in place of an earlier one that the member has not asked for.
-fn keep(receiving: SnapshotReceiver, restorer: &TreeLoader, arrived: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), FatalError> {
+fn keep(
+    receiving: SnapshotReceiver,
+    restorer: &TreeFactory,
+    arrived: &Mutex<Option<ReceivedSnapshot>>,
+) -> Result<(), FatalError> {
     let sealed = receiving.finish()?;
     let tree = match sealed.read() {
         Ok(reader) => restorer.read(reader),

@@ -2,14 +2,14 @@
 //! its own threads.
 
 use super::super::engine::Tree;
-use super::{ReceivedSnapshot, TreeLoader};
+use super::{ReceivedSnapshot, TreeFactory};
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use storage::Fault;
-use storage::zookeeper::{SealedSnapshot, SnapshotWriter, Snapshots, UploadedSnapshot};
+use storage::zookeeper::{SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
-use znodes::ConfigNode;
+use znodes::ConfigZnodeContent;
 
 /// Bytes of a tree that are written at a time.
 const PIECE: usize = 1 << 20;
@@ -17,7 +17,7 @@ const PIECE: usize = 1 << 20;
 /// Builds trees from uploaded files, and snapshots from those trees.
 pub(crate) struct UploadedSnapshotImporter {
     snapshots: Snapshots,
-    restorer: TreeLoader,
+    restorer: TreeFactory,
 }
 
 /// The tree read from a complete upload.
@@ -28,7 +28,7 @@ pub(crate) struct UploadedTree {
 }
 
 impl UploadedSnapshotImporter {
-    pub(crate) fn new(snapshots: Snapshots, restorer: TreeLoader) -> UploadedSnapshotImporter {
+    pub(crate) fn new(snapshots: Snapshots, restorer: TreeFactory) -> UploadedSnapshotImporter {
         UploadedSnapshotImporter { snapshots, restorer }
     }
 
@@ -48,7 +48,7 @@ impl UploadedSnapshotImporter {
         &self,
         upload: UploadedTree,
         position: Position,
-        config: ConfigNode,
+        config: ConfigZnodeContent,
     ) -> JoinHandle<Result<ReceivedSnapshot, Fault>> {
         let snapshots = self.snapshots.clone();
         spawn_blocking(move || {
@@ -60,7 +60,7 @@ impl UploadedSnapshotImporter {
     }
 }
 
-fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer: &TreeLoader) -> Result<Tree, String> {
+fn read(file: &mut UploadedSnapshot, mut pieces: mpsc::Receiver<Bytes>, restorer: &TreeFactory) -> Result<Tree, String> {
     while let Some(piece) = pieces.blocking_recv() {
         file.write(&piece).map_err(|fault| fault.to_string())?;
     }
@@ -82,7 +82,7 @@ fn judge(tree: Tree) -> Result<UploadedTree, String> {
     Ok(UploadedTree { latest: tree.max_zxid(), tree: Box::new(tree) })
 }
 
-fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SealedSnapshot, Fault> {
+fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SyncedTemporarySnapshot, Fault> {
     let mut cursor = tree.begin_snapshot();
     while let Some(piece) = tree.snapshot_chunk(&mut cursor, PIECE) {
         if let Err(fault) = writer.write(&piece) {

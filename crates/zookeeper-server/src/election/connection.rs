@@ -1,11 +1,11 @@
 //! Sends and receives notifications over an established connection.
 
-use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
+use super::super::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use super::super::lists::ServerLists;
 use super::super::socket::Socket;
 use super::{ElectionTransport, node};
 use bytes::{Bytes, BytesMut};
-use consensus::Link;
+use consensus::LinkKind;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,7 +18,7 @@ pub(crate) async fn converse(
     election: Rc<ElectionTransport>,
     sid: i64,
     stranger: bool,
-    connection: ConnectionId,
+    connection: PeerConnectionId,
     socket: Socket,
     unread: BytesMut,
     wake: Rc<Notify>,
@@ -45,7 +45,7 @@ async fn read(
     election: &ElectionTransport,
     sid: i64,
     stranger: bool,
-    connection: ConnectionId,
+    connection: PeerConnectionId,
     mut stream: &Socket,
     mut buffer: BytesMut,
 ) -> io::Error {
@@ -87,7 +87,7 @@ async fn read(
         let messages = vec![Message::Notification(notification)];
         election.inbox.put(PeerEvent::Said {
             peer: node(sid),
-            link: Link::Election,
+            link: LinkKind::Election,
             connection,
             messages,
             also: Vec::new(),

@@ -6,7 +6,7 @@ use super::super::inbox::{Inbox, PeerEvent};
 use super::super::lists::ServerLists;
 use super::ElectionTransport;
 use bytes::BytesMut;
-use consensus::{Link, LinkLoss, NodeId};
+use consensus::{LinkKind, LinkLoss, NodeId};
 use server::panic_watch::PanicWatch;
 use std::future::Future;
 use std::io;
@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use zab::{Message, Notification, State, Vote};
-use zookeeper::config::{Address, HostPort, Server};
+use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server};
 use zookeeper::election::{InitialMessage, encode, frame, notification};
 
 /// What nothing in these tests takes.
@@ -42,7 +42,7 @@ fn in_a_world<F: Future<Output = ()>>(story: impl FnOnce(World) -> F) {
         config.id = 2;
         for (id, listener) in [(1, &one), (2, &own), (3, &three)] {
             let election_port = listener.local_addr().expect("its address").port();
-            let addresses = vec![Address { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port }];
+            let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port }];
             config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
         }
         let (tell, events) = mpsc::unbounded_channel();
@@ -124,7 +124,7 @@ fn the_larger_id_opens_the_connection() {
         world.election.send(1, &vote(7));
         let mut one = world.called_by_two(0).await;
         assert_eq!(one.hear().await, 7);
-        assert!(matches!(world.event().await, PeerEvent::Connected { peer: NodeId(1), link: Link::Election, .. }));
+        assert!(matches!(world.event().await, PeerEvent::Connected { peer: NodeId(1), link: LinkKind::Election, .. }));
         one.write(&encode(&vote(8), b"")).await;
         let PeerEvent::Said { peer: NodeId(1), messages, .. } = world.event().await else { panic!("not what it said") };
         assert_eq!(messages, [Message::Notification(vote(8))]);

@@ -1,13 +1,13 @@
 //! Text formats for metrics.
 
-use super::{GaugeValue, MetricsInput};
+use super::{GaugeNumber, MetricsInput};
 use std::fmt::{self, Write};
 use zookeeper_member::Distribution;
 
 /// A metric's value, as passed to the code that lists the metrics.
-pub(super) enum Value<'a> {
+pub(super) enum MetricValueByType<'a> {
     /// Goes up and down.
-    Gauge(GaugeValue),
+    Gauge(GaugeNumber),
     /// Only goes up.
     Counter(u64),
     /// Of many values: how many, and what they come to.
@@ -23,20 +23,20 @@ const PLAIN: &[f64] = &[0.5];
 const SPREAD: &[f64] = &[0.5, 0.9, 0.99];
 
 /// As `mntr` says it (Java: `AvgMinMaxCounter.values`, `AvgMinMaxPercentileCounter.values`).
-pub(super) fn flatten(name: &str, value: Value<'_>, lines: &mut Vec<(String, GaugeValue)>) {
+pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<(String, GaugeNumber)>) {
     match value {
-        Value::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
-        Value::Counter(count) => lines.push((name.to_owned(), whole(count))),
-        Value::Summary(spread) => {
+        MetricValueByType::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
+        MetricValueByType::Counter(count) => lines.push((name.to_owned(), whole(count))),
+        MetricValueByType::Summary(spread) => {
             let summary = spread.summary();
-            lines.push((format!("avg_{name}"), GaugeValue::Real(summary.mean())));
+            lines.push((format!("avg_{name}"), GaugeNumber::Real(summary.mean())));
             lines.push((format!("min_{name}"), whole(summary.least())));
             lines.push((format!("max_{name}"), whole(summary.greatest())));
             lines.push((format!("cnt_{name}"), whole(summary.count())));
             lines.push((format!("sum_{name}"), whole(summary.sum())));
         }
-        Value::Distribution(spread) => {
-            flatten(name, Value::Summary(spread), lines);
+        MetricValueByType::Distribution(spread) => {
+            flatten(name, MetricValueByType::Summary(spread), lines);
             for (key, share) in QUANTILES {
                 lines.push((format!("{key}_{name}"), whole(spread.quantile(share))));
             }
@@ -44,8 +44,8 @@ pub(super) fn flatten(name: &str, value: Value<'_>, lines: &mut Vec<(String, Gau
     }
 }
 
-fn whole(value: u64) -> GaugeValue {
-    GaugeValue::Whole(i64::try_from(value).unwrap_or(i64::MAX))
+fn whole(value: u64) -> GaugeNumber {
+    GaugeNumber::Whole(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 /// As Prometheus reads it. Counters keep ZooKeeper's names, which do not end in `_total`: its own provider writes them so, and dashboards
@@ -53,10 +53,10 @@ fn whole(value: u64) -> GaugeValue {
 pub(super) fn prometheus(seen: &MetricsInput<'_>) -> String {
     let mut text = String::new();
     seen.each(&mut |name, value| match value {
-        Value::Gauge(gauge) => put(&mut text, format_args!("# TYPE {name} gauge\n{name} {gauge}\n")),
-        Value::Counter(count) => put(&mut text, format_args!("# TYPE {name} counter\n{name} {count}\n")),
-        Value::Summary(spread) => summary(&mut text, name, spread, PLAIN),
-        Value::Distribution(spread) => summary(&mut text, name, spread, SPREAD),
+        MetricValueByType::Gauge(gauge) => put(&mut text, format_args!("# TYPE {name} gauge\n{name} {gauge}\n")),
+        MetricValueByType::Counter(count) => put(&mut text, format_args!("# TYPE {name} counter\n{name} {count}\n")),
+        MetricValueByType::Summary(spread) => summary(&mut text, name, spread, PLAIN),
+        MetricValueByType::Distribution(spread) => summary(&mut text, name, spread, SPREAD),
     });
     text
 }
@@ -77,11 +77,11 @@ fn put(text: &mut String, line: fmt::Arguments<'_>) {
 }
 
 /// As Java prints a long or a double.
-impl fmt::Display for GaugeValue {
+impl fmt::Display for GaugeNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            GaugeValue::Whole(value) => write!(f, "{value}"),
-            GaugeValue::Real(value) => write!(f, "{value:?}"),
+            GaugeNumber::Whole(value) => write!(f, "{value}"),
+            GaugeNumber::Real(value) => write!(f, "{value:?}"),
         }
     }
 }
@@ -90,15 +90,15 @@ impl fmt::Display for GaugeValue {
 mod tests {
     use super::super::MemberCounters;
     use super::*;
-    use zookeeper_member::Counters;
+    use zookeeper_member::MntrCounters;
 
     #[test]
     fn a_monitor_reads_keys_and_values_as_it_is_used_to() {
-        let (mut of_clients, mut of_member) = (Counters::default(), MemberCounters::default());
+        let (mut of_clients, mut of_member) = (MntrCounters::default(), MemberCounters::default());
         of_clients.readlatency.add(3);
         of_member.fsynctime.add(2);
         of_member.fsynctime.add(3);
-        let gauges = vec![("znode_count", GaugeValue::Whole(5)), ("avg_latency", GaugeValue::Real(0.0))];
+        let gauges = vec![("znode_count", GaugeNumber::Whole(5)), ("avg_latency", GaugeNumber::Real(0.0))];
         let lines = MetricsInput { gauges, of_clients: &of_clients, of_member: &of_member }.flat();
         let value = |key: &str| lines.iter().find(|(name, _)| name == key).map(|(_, value)| value.to_string());
         assert_eq!(value("znode_count").as_deref(), Some("5"));
@@ -110,10 +110,10 @@ mod tests {
 
     #[test]
     fn prometheus_finds_what_it_looks_for() {
-        let mut of_clients = Counters::default();
+        let mut of_clients = MntrCounters::default();
         of_clients.readlatency.add(1);
         let of_member = MemberCounters { commit_count: 7, ..MemberCounters::default() };
-        let gauges = vec![("watch_count", GaugeValue::Whole(2))];
+        let gauges = vec![("watch_count", GaugeNumber::Whole(2))];
         let text = MetricsInput { gauges, of_clients: &of_clients, of_member: &of_member }.prometheus();
         for line in [
             "# TYPE commit_count counter\ncommit_count 7\n",
@@ -129,7 +129,7 @@ mod tests {
     fn a_summary_has_javas_quantiles() {
         let mut of_member = MemberCounters::default();
         (1..=100).for_each(|millis| of_member.fsynctime.add(millis));
-        let text = MetricsInput { gauges: Vec::new(), of_clients: &Counters::default(), of_member: &of_member }.prometheus();
+        let text = MetricsInput { gauges: Vec::new(), of_clients: &MntrCounters::default(), of_member: &of_member }.prometheus();
         let quantiles = |name: &str| -> Vec<&str> {
             let begin = format!("{name}{{quantile=\"");
             text.lines().filter_map(|line| line.strip_prefix(&begin)).collect()

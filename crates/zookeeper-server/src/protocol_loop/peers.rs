@@ -1,16 +1,16 @@
 //! Events from other servers. Only the latest connection of each link is believed.
 
-use super::super::disk::DataCommand;
-use super::super::inbox::{ConnectionId, PeerEvent};
+use super::super::disk::SnapshotAndFetchCommand;
+use super::super::inbox::{PeerConnectionId, PeerEvent};
 use super::ProtocolLoop;
-use consensus::{Input, Link, LinkLoss, NodeId, Position};
+use consensus::{Input, LinkKind, LinkLoss, NodeId, Position};
 use tracing::info;
 use zab::{Message, Notification, Packet};
 
 impl ProtocolLoop {
     pub(super) fn on_peer(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Connected { peer, link: Link::Quorum, connection } if self.is_void(peer, connection) => {}
+            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.is_void(peer, connection) => {}
             PeerEvent::Connected { peer, link, connection } => {
                 self.forget(peer, link, LinkLoss::Lost);
                 info!(%peer, ?link, "connected");
@@ -25,14 +25,14 @@ impl ProtocolLoop {
                 }
             }
             // By now another attempt may be on its way.
-            PeerEvent::Unreachable { peer, link: Link::Quorum, .. } if self.quorum.is_dialing(peer) => {}
+            PeerEvent::Unreachable { peer, link: LinkKind::Quorum, .. } if self.quorum.is_dialing(peer) => {}
             PeerEvent::Unreachable { peer, link, how } => {
                 self.status.links.is_gone(peer, link, how);
                 self.handle(Input::Disconnected { peer, link, how });
             }
             PeerEvent::Said { peer, link, connection, messages, also, room } => {
                 drop(room);
-                if link == Link::Election && self.unheard.remove(&peer) {
+                if link == LinkKind::Election && self.unheard.remove(&peer) {
                     self.journal.write(format!("hears {peer} at its election port"));
                 }
                 let mut also = also.into_iter().peekable();
@@ -47,31 +47,31 @@ impl ProtocolLoop {
             }
             PeerEvent::SnapshotComes { peer, connection } => {
                 // It may take longer than silence may last. A PING, which nobody answers at that stage, says that its leader lives.
-                if self.believes(peer, Link::Quorum, connection) {
+                if self.believes(peer, LinkKind::Quorum, connection) {
                     let alive = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
                     self.handle(Input::Receive { from: peer, message: Message::Packet(alive) });
                 }
             }
             PeerEvent::SnapshotArrived { peer, connection, message } => {
-                if self.believes(peer, Link::Quorum, connection) {
+                if self.believes(peer, LinkKind::Quorum, connection) {
                     self.handle(Input::SnapshotArrived { from: peer, message });
                 }
             }
             PeerEvent::SnapshotSent { to, connection, delivered } => {
-                if self.believes(to, Link::Quorum, connection) {
+                if self.believes(to, LinkKind::Quorum, connection) {
                     self.handle(Input::SnapshotSent { to, delivered });
                 }
             }
             PeerEvent::Drained { peer, connection } => {
-                if self.believes(peer, Link::Quorum, connection)
+                if self.believes(peer, LinkKind::Quorum, connection)
                     && let Some(fetch) = self.fetches.remove(&peer)
                 {
-                    self.tell_data(DataCommand::Fetch(fetch));
+                    self.tell_data(SnapshotAndFetchCommand::Fetch(fetch));
                 }
             }
             PeerEvent::GoesBy { peer, lists, from, is_quorate } => {
                 self.hear_lists(peer, &lists, from);
-                if self.connections.contains_key(&(peer, Link::Election)) {
+                if self.connections.contains_key(&(peer, LinkKind::Election)) {
                     self.status.peer_infos.hear(peer, is_quorate, lists);
                 }
             }
@@ -92,22 +92,22 @@ impl ProtocolLoop {
     }
 
     /// Whether a link was closed before this server heard of it.
-    fn is_void(&self, peer: NodeId, connection: ConnectionId) -> bool {
+    fn is_void(&self, peer: NodeId, connection: PeerConnectionId) -> bool {
         self.closed_through.get(&peer).is_some_and(|&void| connection <= void)
     }
 
-    fn believes(&self, peer: NodeId, link: Link, connection: ConnectionId) -> bool {
+    fn believes(&self, peer: NodeId, link: LinkKind, connection: PeerConnectionId) -> bool {
         self.connections.get(&(peer, link)) == Some(&connection)
     }
 
     /// A connection is believed in no more.
-    pub(super) fn forget(&mut self, peer: NodeId, link: Link, how: LinkLoss) {
+    pub(super) fn forget(&mut self, peer: NodeId, link: LinkKind, how: LinkLoss) {
         if self.connections.remove(&(peer, link)).is_some() {
             self.status.links.is_gone(peer, link, how);
-            if link == Link::Election {
+            if link == LinkKind::Election {
                 self.peer_lists.remove(&peer);
             }
-            let fetch = if link == Link::Quorum { self.fetches.remove(&peer) } else { None };
+            let fetch = if link == LinkKind::Quorum { self.fetches.remove(&peer) } else { None };
             self.handle(Input::Disconnected { peer, link, how });
             // What was not read yet is answered all the same: until then nothing more is asked for this peer, come back or not.
             if let Some(consensus::Fetch { reader, .. }) = fetch {

@@ -14,12 +14,12 @@
 
 use super::super::assemble;
 use super::super::config::Config;
-use super::super::disk::{DataCommand, DiskEvent, LogCommand, ReceivedSnapshot};
+use super::super::disk::{DiskEvent, LogCommand, ReceivedSnapshot, SnapshotAndFetchCommand};
 use super::super::engine::{Replica, Tree};
 use super::super::error::FatalError;
 use super::super::replica_loop::MessageFromProtocol;
 use super::ProtocolLoop;
-use consensus::{Input, Link, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
+use consensus::{Input, LinkKind, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
 use std::sync::atomic::Ordering;
 use storage::zookeeper::Recovered;
 use tokio::sync::{mpsc, oneshot};
@@ -114,7 +114,7 @@ impl ProtocolLoop {
         // tree has too.
         let promise = Promise { epoch: accepted.max(beyond), current, ..Promise::default() };
         self.tell_log(LogCommand::Persist(vec![Persist { ticket: Ticket(0), promise: Some(promise), append: None }]));
-        self.tell_data(DataCommand::Replace(snapshot));
+        self.tell_data(SnapshotAndFetchCommand::Replace(snapshot));
         // It goes through both threads, so whatever they had to say to the old replica comes before.
         let (position, tree) = loop {
             match disk.recv().await.ok_or(FatalError::Panicked)? {
@@ -146,7 +146,7 @@ impl ProtocolLoop {
         (self.protocol, self.drops_old_commands) = (protocol, true);
         self.fetches.clear();
         for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {
-            if link == Link::Quorum {
+            if link == LinkKind::Quorum {
                 self.closed_through.insert(peer, self.quorum.newest());
                 self.quorum.close(peer);
                 self.connections.remove(&(peer, link));

@@ -4,7 +4,7 @@ use super::super::error::FatalError;
 use super::super::replica_loop::MessageFromProtocol;
 use super::super::status::lock;
 use super::ProtocolLoop;
-use consensus::{Link, NodeId, Position};
+use consensus::{LinkKind, NodeId, Position};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tracing::warn;
@@ -85,7 +85,7 @@ impl ProtocolLoop {
             );
         }
         // An unknown server has no vote here, so its lists decide nothing. Once a voter names it, it reconnects and sends them again.
-        if !self.connections.contains_key(&(peer, Link::Election)) {
+        if !self.connections.contains_key(&(peer, LinkKind::Election)) {
             return;
         }
         if self.files.is_some() {

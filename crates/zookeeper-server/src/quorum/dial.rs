@@ -3,7 +3,7 @@
 use super::super::address::connect;
 use super::super::socket::Socket;
 use super::QuorumTransport;
-use super::wire::QuorumSocket;
+use super::wire::SocketWithCutSwitch;
 use consensus::{LinkLoss, NodeId};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
@@ -20,7 +20,7 @@ pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, places: Vec<
     };
     let known = timeout(quorum.connect_timeout, make_known(&quorum, stream, &places)).await;
     match known.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-        Ok(socket) => quorum.on_dialed(peer, QuorumSocket::opened(socket)),
+        Ok(socket) => quorum.on_dialed(peer, SocketWithCutSwitch::opened(socket)),
         Err(error) => {
             warn!(leader = %peer, "the leader's quorum port: {error}");
             quorum.on_unreachable(peer, LinkLoss::Lost);

@@ -1,9 +1,9 @@
 //! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is read from the link meanwhile.
 
-use super::super::inbox::{ConnectionId, PeerEvent};
+use super::super::inbox::{PeerConnectionId, PeerEvent};
 use super::QuorumTransport;
 use super::link::fill;
-use super::wire::QuorumSocket;
+use super::wire::SocketWithCutSwitch;
 use bytes::{Bytes, BytesMut};
 use consensus::{NodeId, Position};
 use std::io::{self, ErrorKind};
@@ -29,9 +29,9 @@ pub(crate) type BeginSnapshot = Box<dyn Fn(NodeId, Position) -> IncomingSnapshot
 /// Receives a whole snapshot. What `buffer` holds afterwards is what follows it.
 pub(crate) async fn receive(
     quorum: &QuorumTransport,
-    (peer, connection): (NodeId, ConnectionId),
+    (peer, connection): (NodeId, PeerConnectionId),
     position: Position,
-    stream: &QuorumSocket,
+    stream: &SocketWithCutSwitch,
     buffer: &mut BytesMut,
 ) -> io::Result<()> {
     let mut arriving = (quorum.begin)(peer, position);
@@ -67,7 +67,7 @@ pub(crate) async fn receive(
 }
 
 /// The words that end the transfer.
-async fn take_signature(stream: &QuorumSocket, buffer: &mut BytesMut) -> io::Result<()> {
+async fn take_signature(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
     let signature = signature();
     while buffer.len() < signature.len() {
         fill(stream, buffer).await?;

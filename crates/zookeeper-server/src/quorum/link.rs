@@ -1,11 +1,11 @@
 //! Reads and writes packets on an established link.
 
-use super::super::inbox::{ConnectionId, PeerEvent, UnreadLimit};
+use super::super::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use super::outbox::{Outbox, OutboxWriteResult, OutgoingSnapshot};
-use super::wire::QuorumSocket;
+use super::wire::SocketWithCutSwitch;
 use super::{QuorumTransport, incoming_snapshot};
 use bytes::{Bytes, BytesMut};
-use consensus::{Link as LinkKind, LinkLoss, NodeId};
+use consensus::{LinkKind, LinkLoss, NodeId};
 use std::cell::{Cell, RefCell};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -25,9 +25,9 @@ const READ_BYTES_MIN: usize = 4 << 10;
 const PACKET_BYTES_USUAL: usize = 128;
 
 /// One connection to a peer.
-pub(crate) struct Link {
-    pub(crate) id: ConnectionId,
-    stream: QuorumSocket,
+pub(crate) struct QuorumConnection {
+    pub(crate) id: PeerConnectionId,
+    stream: SocketWithCutSwitch,
     outbox: RefCell<Outbox>,
     /// The writer waits for the socket or for a snapshot's next piece: whatever is pushed is its business.
     writing: Cell<bool>,
@@ -39,9 +39,9 @@ pub(crate) struct Link {
     heard: Cell<u64>,
 }
 
-impl Link {
-    pub(crate) fn new(id: ConnectionId, stream: QuorumSocket) -> Link {
-        Link {
+impl QuorumConnection {
+    pub(crate) fn new(id: PeerConnectionId, stream: SocketWithCutSwitch) -> QuorumConnection {
+        QuorumConnection {
             id,
             stream,
             outbox: RefCell::default(),
@@ -120,7 +120,13 @@ impl Link {
 
 /// Reads and writes until the link ends. `unread` was read already, and `first` is what a learner began with; a leader says nothing
 /// before it is spoken to.
-pub(crate) async fn live(quorum: Rc<QuorumTransport>, peer: NodeId, link: Rc<Link>, unread: BytesMut, first: Option<Message>) {
+pub(crate) async fn live(
+    quorum: Rc<QuorumTransport>,
+    peer: NodeId,
+    link: Rc<QuorumConnection>,
+    unread: BytesMut,
+    first: Option<Message>,
+) {
     let why = tokio::select! {
         why = read(&quorum, peer, &link, unread, first) => why,
         why = write(&quorum, peer, &link) => why,
@@ -133,7 +139,7 @@ pub(crate) async fn live(quorum: Rc<QuorumTransport>, peer: NodeId, link: Rc<Lin
     quorum.on_end(peer, link.id, LinkLoss::Lost);
 }
 
-async fn write(quorum: &QuorumTransport, peer: NodeId, link: &Link) -> io::Error {
+async fn write(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) -> io::Error {
     loop {
         link.writing.set(false);
         link.wake.notified().await;
@@ -145,7 +151,7 @@ async fn write(quorum: &QuorumTransport, peer: NodeId, link: &Link) -> io::Error
 }
 
 /// Writes until nothing waits.
-async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &Link) -> io::Result<()> {
+async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) -> io::Result<()> {
     loop {
         let written = link.outbox.borrow_mut().write(&link.stream)?;
         if link.tells_drained() {
@@ -169,7 +175,13 @@ async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &Link) -> io::R
     }
 }
 
-async fn read(quorum: &QuorumTransport, peer: NodeId, link: &Link, mut buffer: BytesMut, first: Option<Message>) -> io::Error {
+async fn read(
+    quorum: &QuorumTransport,
+    peer: NodeId,
+    link: &QuorumConnection,
+    mut buffer: BytesMut,
+    first: Option<Message>,
+) -> io::Error {
     let unread = UnreadLimit::new();
     let decode = if first.is_some() { decode } else { decode_from_leader };
     let mut messages: Vec<Message> = first.into_iter().collect();
@@ -229,7 +241,7 @@ fn check(packet: &Packet, is_changed_by_log: bool) -> Result<(), String> {
 }
 
 /// Reads more; an error at the end.
-pub(crate) async fn fill(stream: &QuorumSocket, buffer: &mut BytesMut) -> io::Result<()> {
+pub(crate) async fn fill(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
     // Transactions are kept in the memory that they were read into: many share one piece of it, and little of it is lost.
     if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
         buffer.reserve(READ_BYTES);

@@ -3,7 +3,7 @@
 use super::super::address::accept;
 use super::super::socket::Socket;
 use super::link::fill;
-use super::wire::QuorumSocket;
+use super::wire::SocketWithCutSwitch;
 use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
 use bytes::BytesMut;
 use consensus::NodeId;
@@ -60,7 +60,7 @@ async fn first_packet(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Soc
     if let Some(logins) = &quorum.logins {
         logins.admit(&socket, &mut unread).await?;
     }
-    let stream = QuorumSocket::accepted(socket);
+    let stream = SocketWithCutSwitch::accepted(socket);
     let first = loop {
         match decode(&mut unread, FIRST_LENGTH_MAX) {
             Ok(Some(first)) => break first,

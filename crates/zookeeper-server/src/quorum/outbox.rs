@@ -1,6 +1,6 @@
 //! The queue of outgoing data for a peer.
 
-use super::wire::QuorumSocket;
+use super::wire::SocketWithCutSwitch;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -92,7 +92,7 @@ impl Outbox {
     }
 
     /// Writes what the socket takes.
-    pub(crate) fn write(&mut self, stream: &QuorumSocket) -> io::Result<OutboxWriteResult> {
+    pub(crate) fn write(&mut self, stream: &SocketWithCutSwitch) -> io::Result<OutboxWriteResult> {
         self.seal();
         loop {
             match self.queue.pop_front() {

@@ -2,7 +2,7 @@
 
 use super::super::address::{listen, take};
 use super::super::config::Config;
-use super::super::inbox::{ConnectionId, Inbox, PeerEvent};
+use super::super::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use super::super::lists::ServerLists;
 use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
 use bytes::{Bytes, BytesMut};
@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 use zab::{Message, Packet};
-use znodes::{Change, Header, Kind, Txn};
-use zookeeper::config::{Address, HostPort, Server};
+use znodes::{Change, Header, Txn, TxnOpCode};
+use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server};
 use zookeeper::quorum::snapshot::signature;
 use zookeeper::quorum::{SenderInfo, decode};
 
@@ -45,7 +45,7 @@ fn with_two<F: Future<Output = ()>>(story: impl FnOnce(Port, Port) -> F) {
         let (one, two) = (free_port().await, free_port().await);
         let mut config = Config::new("/nowhere");
         for (id, quorum_port) in [(1, one), (2, two)] {
-            let addresses = vec![Address { host: "127.0.0.1".to_owned(), quorum_port, election_port: 1 }];
+            let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port: 1 }];
             config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None });
         }
         let (one, two) = (open(&config, 1, one).await, open(&config, 2, two).await);
@@ -97,7 +97,7 @@ impl Port {
         timeout(PATIENCE, self.events.recv()).await.expect("in time").expect("the port lives")
     }
 
-    async fn connected(&mut self) -> ConnectionId {
+    async fn connected(&mut self) -> PeerConnectionId {
         match self.event().await {
             PeerEvent::Connected { connection, .. } => connection,
             other => panic!("not connected: {other:?}"),
@@ -131,14 +131,14 @@ fn learner_info() -> Packet {
 /// A transaction that sets so many bytes.
 fn entry(index: u64, size: usize) -> Entry {
     let position = Position::new(1, index);
-    let header = Header { session: 7, cxid: 1, position, time: 0, kind: Kind::SET_DATA };
+    let header = Header { session: 7, cxid: 1, position, time: 0, kind: TxnOpCode::SET_DATA };
     let change = Change::SetData { path: "/a".to_owned(), data: Some(Bytes::from(vec![1; size])), version: 1 };
     let data = zookeeper::txn::encode(&Txn { header, change, digest: None });
     Entry { position, kind: EntryKind::Command, data }
 }
 
 /// Server 1 becomes a learner of server 2.
-async fn join(one: &mut Port, two: &mut Port) -> (ConnectionId, ConnectionId) {
+async fn join(one: &mut Port, two: &mut Port) -> (PeerConnectionId, PeerConnectionId) {
     one.quorum.connect(NodeId(2));
     let here = one.connected().await;
     one.say(2, &[learner_info()]);

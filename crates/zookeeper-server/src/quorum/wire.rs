@@ -11,23 +11,23 @@ use std::net::SocketAddr;
 const PIECE: usize = 16 << 10;
 
 /// A socket, and its cut switch if it can be cut.
-pub(crate) struct QuorumSocket {
+pub(crate) struct SocketWithCutSwitch {
     /// There until it is dropped.
     socket: Option<Socket>,
     way: Option<CutSwitch>,
 }
 
-impl QuorumSocket {
+impl SocketWithCutSwitch {
     /// One that another server has opened.
-    pub(crate) fn accepted(socket: Socket) -> QuorumSocket {
-        QuorumSocket { socket: Some(socket), way: None }
+    pub(crate) fn accepted(socket: Socket) -> SocketWithCutSwitch {
+        SocketWithCutSwitch { socket: Some(socket), way: None }
     }
 
     /// One that this server has opened.
-    pub(crate) fn opened(socket: Socket) -> QuorumSocket {
+    pub(crate) fn opened(socket: Socket) -> SocketWithCutSwitch {
         // `quorate dev`, which cuts ways, encrypts nothing.
         let way = if let Socket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(way) } else { None };
-        QuorumSocket { socket: Some(socket), way }
+        SocketWithCutSwitch { socket: Some(socket), way }
     }
 
     pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
@@ -82,7 +82,7 @@ impl QuorumSocket {
     }
 }
 
-impl Drop for QuorumSocket {
+impl Drop for SocketWithCutSwitch {
     fn drop(&mut self) {
         if let (Some(way), Some(Socket::Plain(socket))) = (&self.way, self.socket.take()) {
             way.close(socket);

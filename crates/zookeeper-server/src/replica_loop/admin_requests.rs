@@ -3,13 +3,13 @@
 use super::super::engine::Event;
 use super::super::protocol_loop::{MessageFromReplica, PreparedRestore};
 use super::ReplicaLoop;
-use storage::zookeeper::DurableSnapshot;
+use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::oneshot;
 
 /// A request from an operator.
 pub(crate) enum AdminRequest {
     /// A snapshot, once it is durable.
-    Snapshot(oneshot::Sender<DurableSnapshot>),
+    Snapshot(oneshot::Sender<PublishedSnapshot>),
     /// That this server leads.
     Lead,
     /// That this takes the place of all that this leader has.
@@ -21,9 +21,9 @@ pub(crate) enum AdminRequest {
 pub(super) struct AdminRequests {
     new: Vec<AdminRequest>,
     /// For the next snapshot: one that was begun before they asked may lack what they want to keep.
-    waiting: Vec<oneshot::Sender<DurableSnapshot>>,
+    waiting: Vec<oneshot::Sender<PublishedSnapshot>>,
     /// For the snapshot that is being taken.
-    begun: Vec<oneshot::Sender<DurableSnapshot>>,
+    begun: Vec<oneshot::Sender<PublishedSnapshot>>,
 }
 
 impl AdminRequests {
@@ -32,7 +32,7 @@ impl AdminRequests {
     }
 
     /// The snapshot is durable. Who went away meanwhile is not missed.
-    pub(super) fn done(&mut self, durable: &DurableSnapshot) {
+    pub(super) fn done(&mut self, durable: &PublishedSnapshot) {
         for tell in self.begun.drain(..) {
             let _ = tell.send(durable.clone());
         }

@@ -16,19 +16,19 @@ const PAGE_BYTES: usize = 64 << 10;
 /// A list, and the position up to which it was written.
 pub(crate) enum PathListCursor {
     /// Each session with the paths that it watches.
-    Watchers(ListCursor<ConnectionId>),
+    Watchers(LastWrittenPath<ConnectionId>),
     /// Each path with the sessions that watch it.
     Watched(Option<Arc<str>>),
     /// Each session with its ephemeral nodes.
-    Ephemerals(ListCursor<i64>),
+    Ephemerals(LastWrittenPath<i64>),
 }
 
 /// The last path that was written, and the watcher or session it was listed under.
-type ListCursor<K> = Option<(K, Arc<str>)>;
+type LastWrittenPath<K> = Option<(K, Arc<str>)>;
 
 /// An item of a list: a session or a path.
 #[derive(Clone, Copy)]
-pub(crate) enum Name<'a> {
+pub(crate) enum SessionOrPath<'a> {
     Session(i64),
     Path(&'a str),
 }
@@ -36,8 +36,8 @@ pub(crate) enum Name<'a> {
 /// The output to which a list is written.
 pub(crate) trait ListSink {
     /// What follows belongs to this one.
-    fn heading(&mut self, name: Name<'_>);
-    fn line(&mut self, name: Name<'_>);
+    fn heading(&mut self, name: SessionOrPath<'_>);
+    fn line(&mut self, name: SessionOrPath<'_>);
     /// Bytes on it.
     fn len(&self) -> usize;
 }
@@ -56,9 +56,9 @@ impl PathListCursor {
                 for (path, watchers) in connections.watches().by_path(last.as_deref()) {
                     let mut sessions = watchers.filter_map(|id| connections.session_of(id)).peekable();
                     if sessions.peek().is_some() {
-                        sheet.heading(Name::Path(path));
+                        sheet.heading(SessionOrPath::Path(path));
                     }
-                    sessions.for_each(|session| sheet.line(Name::Session(session)));
+                    sessions.for_each(|session| sheet.line(SessionOrPath::Session(session)));
                     if sheet.len() >= PAGE_BYTES {
                         *place = Some(path.clone());
                         return true;
@@ -74,7 +74,7 @@ impl PathListCursor {
 fn paths<K: Ord + Copy, P>(
     all: &BTreeMap<K, P>,
     set: fn(&P) -> &BTreeSet<Arc<str>>,
-    place: &mut ListCursor<K>,
+    place: &mut LastWrittenPath<K>,
     session: impl Fn(K) -> Option<i64>,
     sheet: &mut impl ListSink,
 ) -> bool {
@@ -83,11 +83,11 @@ fn paths<K: Ord + Copy, P>(
         let last = place.take().filter(|(begun, _)| *begun == key).map(|(_, path)| path);
         let Some(session) = session(key) else { continue };
         if last.is_none() {
-            sheet.heading(Name::Session(session));
+            sheet.heading(SessionOrPath::Session(session));
         }
         let behind = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         for path in set(paths).range::<str, _>((behind, Bound::Unbounded)) {
-            sheet.line(Name::Path(path));
+            sheet.line(SessionOrPath::Path(path));
             if sheet.len() >= PAGE_BYTES {
                 *place = Some((key, path.clone()));
                 return true;

@@ -3,7 +3,7 @@
 use super::super::clients::Clients;
 use super::super::member::Mode;
 use super::date::date;
-use super::list_cursor::{ListSink, Name, PathListCursor};
+use super::list_cursor::{ListSink, PathListCursor, SessionOrPath};
 use consensus::Instant;
 use server::clock::wall;
 use std::collections::BTreeMap;
@@ -149,22 +149,22 @@ struct TextListWriter {
 }
 
 impl TextListWriter {
-    fn write(&mut self, name: Name<'_>) {
+    fn write(&mut self, name: SessionOrPath<'_>) {
         match name {
-            Name::Session(id) => self.text += &format!("0x{id:x}"),
-            Name::Path(path) => self.text += path,
+            SessionOrPath::Session(id) => self.text += &format!("0x{id:x}"),
+            SessionOrPath::Path(path) => self.text += path,
         }
     }
 }
 
 impl ListSink for TextListWriter {
-    fn heading(&mut self, name: Name<'_>) {
+    fn heading(&mut self, name: SessionOrPath<'_>) {
         self.write(name);
         self.text += self.colon;
         self.text.push('\n');
     }
 
-    fn line(&mut self, name: Name<'_>) {
+    fn line(&mut self, name: SessionOrPath<'_>) {
         self.text.push('\t');
         self.write(name);
         self.text.push('\n');

@@ -2,7 +2,7 @@
 
 use super::super::clients::Clients;
 use super::super::member::Mode;
-use super::super::metrics::{GaugeValue, Gauges};
+use super::super::metrics::{GaugeNumber, Gauges};
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;
@@ -45,11 +45,11 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     let (core, connections) = (clients.core(), clients.connections());
     let tree = core.tree();
     let totals = connections.totals();
-    let whole = |value: u64| GaugeValue::Whole(i64::try_from(value).unwrap_or(i64::MAX));
+    let whole = |value: u64| GaugeNumber::Whole(i64::try_from(value).unwrap_or(i64::MAX));
     let size = |value: usize| whole(value as u64);
     let PacketSizes { last, least, greatest } = totals.response_bytes;
     let mut gauges = vec![
-        ("avg_latency", GaugeValue::Real(totals.latency.mean())),
+        ("avg_latency", GaugeNumber::Real(totals.latency.mean())),
         ("max_latency", whole(totals.latency.greatest())),
         ("min_latency", whole(totals.latency.least())),
         ("packets_received", whole(totals.received)),
@@ -65,15 +65,15 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("local_sessions", size(connections.local_sessions().len())),
         ("open_file_descriptor_count", whole(open_files())),
         ("max_file_descriptor_count", whole(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))),
-        ("connection_drop_probability", GaugeValue::Real(0.0)),
-        ("last_client_response_size", GaugeValue::Whole(last)),
-        ("min_client_response_size", GaugeValue::Whole(least)),
-        ("max_client_response_size", GaugeValue::Whole(greatest)),
+        ("connection_drop_probability", GaugeNumber::Real(0.0)),
+        ("last_client_response_size", GaugeNumber::Whole(last)),
+        ("min_client_response_size", GaugeNumber::Whole(least)),
+        ("max_client_response_size", GaugeNumber::Whole(greatest)),
         ("auth_failed_count", whole(totals.auth_failed)),
         // Of connections with TLS, and of others where both are let in.
-        ("outstanding_tls_handshake", GaugeValue::Whole(0)),
-        ("non_mtls_remote_conn_count", GaugeValue::Whole(0)),
-        ("non_mtls_local_conn_count", GaugeValue::Whole(0)),
+        ("outstanding_tls_handshake", GaugeNumber::Whole(0)),
+        ("non_mtls_remote_conn_count", GaugeNumber::Whole(0)),
+        ("non_mtls_local_conn_count", GaugeNumber::Whole(0)),
         ("digest_mismatches_count", whole(tree.digest_mismatches().0)),
     ];
     let mode = core.mode();
@@ -93,13 +93,13 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         gauges.extend([
             ("learners", size(learners.len())),
             ("synced_followers", synced(false)),
-            ("synced_non_voting_followers", GaugeValue::Whole(0)),
+            ("synced_non_voting_followers", GaugeNumber::Whole(0)),
             ("synced_observers", synced(true)),
             ("pending_syncs", size(core.protocol().learners.iter().map(|(_, learner)| learner.pending_syncs).sum())),
             ("leader_uptime", whole(clients.served_for())),
-            ("last_proposal_size", GaugeValue::Whole(last)),
-            ("min_proposal_size", GaugeValue::Whole(least)),
-            ("max_proposal_size", GaugeValue::Whole(greatest)),
+            ("last_proposal_size", GaugeNumber::Whole(last)),
+            ("min_proposal_size", GaugeNumber::Whole(least)),
+            ("max_proposal_size", GaugeNumber::Whole(greatest)),
         ]);
     }
     gauges

@@ -6,7 +6,7 @@ use crate::operation::{
 };
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
-use znodes::{AddMode, ErrorCode, Op, QueryOp, Reconfig, SetWatches, WatcherType};
+use znodes::{AddMode, ErrorCode, QueryOp, Reconfig, SetWatches, WatcherType, WriteOp};
 
 /// A request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,8 +22,8 @@ pub struct RequestWithHeader {
 /// The content of a client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RequestBody {
-    /// A write, closeSession among them. One that is [`Op::Refused`] is answered through the log.
-    Write(Op),
+    /// A write, closeSession among them. One that is [`WriteOp::Refused`] is answered through the log.
+    Write(WriteOp),
     /// A read.
     Read {
         /// What it wants to know.
@@ -76,7 +76,7 @@ pub enum RequestBody {
 
 impl RequestWithHeader {
     /// A write.
-    pub fn write(xid: i32, op: Op) -> RequestWithHeader {
+    pub fn write(xid: i32, op: WriteOp) -> RequestWithHeader {
         RequestWithHeader { xid, op: number_of(&op), request: RequestBody::Write(op) }
     }
 
@@ -86,7 +86,7 @@ impl RequestWithHeader {
     }
 
     /// What a frame says. After an error the connection is to be closed; requests that can be answered are [`RequestBody::Refused`] or
-    /// [`Op::Refused`] instead. `limit` is [`crate::jute::length_limit`].
+    /// [`WriteOp::Refused`] instead. `limit` is [`crate::jute::length_limit`].
     pub fn decode(frame: &Bytes, limit: usize) -> Result<RequestWithHeader, Malformed> {
         let mut reader = Reader::new(frame, limit);
         let (xid, op) = (reader.int()?, reader.int()?);
@@ -158,7 +158,7 @@ fn answerable(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
             None => match try_write(op, &reader.rest(), limit) {
                 // A multi has its zxid before it is read (Java: PrepRequestProcessor).
                 Some(Err(_)) if op == opcode::MULTI => {
-                    Ok(RequestBody::Write(Op::Refused { op, error: ErrorCode::MarshallingError }))
+                    Ok(RequestBody::Write(WriteOp::Refused { op, error: ErrorCode::MarshallingError }))
                 }
                 Some(op) => op.map(RequestBody::Write),
                 // Java: UnimplementedRequestProcessor.

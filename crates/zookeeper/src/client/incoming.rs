@@ -9,7 +9,7 @@ use znodes::{ClientInfo, MultiOpResult, OpResponse, Stat, WatchEventKind};
 
 /// A frame from the server, after its first.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Incoming {
+pub enum FrameFromServer {
     /// A watch's.
     Event {
         /// The transaction; −1 from servers before 3.9.
@@ -26,13 +26,13 @@ pub enum Incoming {
         /// The last transaction that the server had applied.
         zxid: i64,
         /// The reply, or an error's number.
-        reply: Result<Reply, i32>,
+        reply: Result<ReplyBody, i32>,
     },
 }
 
 /// The content of a reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Reply {
+pub enum ReplyBody {
     /// That it was done: pings, setWatches, removeWatches, delete, closeSession, …
     Done,
     /// What was done or found. Where the server does not tell a Stat (create, getChildren), it is all zeros.
@@ -42,7 +42,7 @@ pub enum Reply {
 }
 
 /// What a frame says. `operation` is asked for the number of the operation that a xid belongs to: the frame does not tell.
-pub fn decode(frame: &Bytes, operation: impl FnOnce(i32) -> Option<i32>) -> Result<Incoming, Malformed> {
+pub fn decode(frame: &Bytes, operation: impl FnOnce(i32) -> Option<i32>) -> Result<FrameFromServer, Malformed> {
     let mut reader = Reader::new(frame, frame.len());
     let (xid, zxid, err) = (reader.int()?, reader.long()?, reader.int()?);
     if xid == xid::EVENT {
@@ -56,10 +56,10 @@ pub fn decode(frame: &Bytes, operation: impl FnOnce(i32) -> Option<i32>) -> Resu
     };
     let Some(op) = op else { return Err(Malformed::number(0, "the xid of a request", xid.into())) };
     let reply = if err == 0 { Ok(reply(op, &mut reader)?) } else { Err(err) };
-    Ok(Incoming::Reply { xid, zxid, reply })
+    Ok(FrameFromServer::Reply { xid, zxid, reply })
 }
 
-fn event(zxid: i64, reader: &mut Reader<'_>) -> Result<Incoming, Malformed> {
+fn event(zxid: i64, reader: &mut Reader<'_>) -> Result<FrameFromServer, Malformed> {
     let event = match reader.int()? {
         1 => WatchEventKind::Created,
         2 => WatchEventKind::Deleted,
@@ -68,14 +68,14 @@ fn event(zxid: i64, reader: &mut Reader<'_>) -> Result<Incoming, Malformed> {
         _ => return reader.refuse("a kind of event, 1 to 4, before this"),
     };
     let _state = reader.int()?;
-    Ok(Incoming::Event { zxid, event, path: reader.text("a path")? })
+    Ok(FrameFromServer::Event { zxid, event, path: reader.text("a path")? })
 }
 
-fn reply(op: i32, reader: &mut Reader<'_>) -> Result<Reply, Malformed> {
+fn reply(op: i32, reader: &mut Reader<'_>) -> Result<ReplyBody, Malformed> {
     match op {
-        opcode::SASL => Ok(Reply::Sasl(reader.buffer()?)),
-        opcode::CLOSE_SESSION => Ok(Reply::Answer(OpResponse::SessionClosed)),
-        _ => Ok(answer(op, reader)?.map_or(Reply::Done, Reply::Answer)),
+        opcode::SASL => Ok(ReplyBody::Sasl(reader.buffer()?)),
+        opcode::CLOSE_SESSION => Ok(ReplyBody::Answer(OpResponse::SessionClosed)),
+        _ => Ok(answer(op, reader)?.map_or(ReplyBody::Done, ReplyBody::Answer)),
     }
 }
 

@@ -12,7 +12,7 @@ use std::fmt;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Server {
     /// Where it is reached, in the order of the hosts; more than one with `multiAddress.enabled`.
-    pub addresses: Vec<Address>,
+    pub addresses: Vec<QuorumAndElectionAddress>,
     /// It is never counted.
     pub observer: bool,
     /// Where its clients reach it, if the line says so.
@@ -21,7 +21,7 @@ pub struct Server {
 
 /// Where a server's peers reach it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Address {
+pub struct QuorumAndElectionAddress {
     /// The host; an IPv6 address without its brackets.
     pub host: String,
     /// The port at which it serves learners while it leads.
@@ -30,7 +30,7 @@ pub struct Address {
     pub election_port: u16,
 }
 
-impl Address {
+impl QuorumAndElectionAddress {
     /// Where it serves learners while it leads.
     pub fn quorum(&self) -> HostPort {
         HostPort { host: self.host.clone(), port: self.quorum_port }
@@ -70,7 +70,7 @@ impl Server {
     }
 }
 
-fn parse_address(text: &str) -> Result<(Address, Option<bool>), String> {
+fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>), String> {
     let wrong = || format!("{text}: should be host:port:port or host:port:port:participant, or …:observer");
     let Some((host, Some(rest))) = host_and_rest(text) else { return Err(wrong()) };
     let mut parts = rest.split(':');
@@ -87,7 +87,7 @@ fn parse_address(text: &str) -> Result<(Address, Option<bool>), String> {
         Some("observer") => Some(true),
         Some(other) => return Err(format!("{other}: should be participant or observer")),
     };
-    Ok((Address { host: host.to_owned(), quorum_port, election_port }, observer))
+    Ok((QuorumAndElectionAddress { host: host.to_owned(), quorum_port, election_port }, observer))
 }
 
 /// `port`, or `host:port`.

@@ -8,7 +8,7 @@ use super::write::OpContext;
 use super::{DecodeResult, query, write};
 use crate::jute::{Reader, Writer};
 use crate::{Malformed, opcode};
-use znodes::{Op, QueryOp};
+use znodes::{QueryOp, WriteOp};
 
 /// The header before each operation, before each result, and at the end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,7 +39,7 @@ impl MultiHeader {
 }
 
 /// The operations of a multi. One that is not allowed in it spoils them all (Java: `MultiOperationRecord.deserialize`).
-pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<Op> {
+pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let ops = each(reader, |kind, reader| match kind {
         opcode::CREATE
         | opcode::CREATE2
@@ -48,12 +48,12 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<Op> {
         | opcode::DELETE
         | opcode::SET_DATA
         | opcode::CHECK => match write::single(kind, OpContext::InMulti, reader) {
-            Some(Ok(Op::Refused { .. })) | None => None,
+            Some(Ok(WriteOp::Refused { .. })) | None => None,
             read => read,
         },
         _ => None,
     })?;
-    Ok(Op::Multi(ops))
+    Ok(WriteOp::Multi(ops))
 }
 
 /// The operations of a multiRead.
@@ -65,7 +65,7 @@ pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<QueryOp> {
     Ok(QueryOp::MultiRead(ops))
 }
 
-pub(super) fn write_writes(ops: &[Op], writer: &mut Writer) {
+pub(super) fn write_writes(ops: &[WriteOp], writer: &mut Writer) {
     for op in ops {
         MultiHeader::of(write::number_of(op)).write(writer);
         write::write_write(op, writer);

@@ -4,25 +4,25 @@ use super::{DecodeResult, multi};
 use crate::jute::{Reader, Writer};
 use crate::opcode;
 use bytes::Bytes;
-use znodes::{Acl, CreateMode, ErrorCode, Id, Op, Permissions, Reconfig};
+use znodes::{Acl, CreateMode, ErrorCode, Id, Permissions, Reconfig, WriteOp};
 
 /// The write `number` that another server forwards, whose record is `record`. `None` if there is no such write.
 ///
-/// Where the record does not make sense the operation is [`Op::Refused`]: it is answered through the log, as Java does (a transaction
+/// Where the record does not make sense the operation is [`WriteOp::Refused`]: it is answered through the log, as Java does (a transaction
 /// of type error is made of it in `PrepRequestProcessor.pRequestHelper`).
-pub(crate) fn read_write(number: i32, record: &Bytes, limit: usize) -> Option<Op> {
+pub(crate) fn read_write(number: i32, record: &Bytes, limit: usize) -> Option<WriteOp> {
     let read = try_write(number, record, limit)?;
-    Some(read.unwrap_or_else(|_| Op::Refused { op: number, error: refusal(record) }))
+    Some(read.unwrap_or_else(|_| WriteOp::Refused { op: number, error: refusal(record) }))
 }
 
 /// The write `number`, whose record is `record`. `None` if there is no such write.
-pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<Op>> {
+pub(crate) fn try_write(number: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<WriteOp>> {
     let mut reader = Reader::new(record, limit);
     Some(match number {
-        opcode::CREATE_SESSION => reader.int().map(|timeout| Op::CreateSession { timeout }),
-        opcode::CLOSE_SESSION => Ok(Op::CloseSession),
+        opcode::CREATE_SESSION => reader.int().map(|timeout| WriteOp::CreateSession { timeout }),
+        opcode::CLOSE_SESSION => Ok(WriteOp::CloseSession),
         opcode::MULTI => multi::read_writes(&mut reader),
-        opcode::RECONFIG => read_reconfig(&mut reader).map(Op::Reconfig),
+        opcode::RECONFIG => read_reconfig(&mut reader).map(WriteOp::Reconfig),
         // A check stands in a multi only.
         opcode::CHECK => return None,
         _ => single(number, OpContext::Alone, &mut reader)?,
@@ -39,40 +39,40 @@ pub(super) enum OpContext {
 }
 
 /// An operation that may stand alone and in a multi. `None` if there is no such write.
-pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<Op>> {
+pub(super) fn single(number: i32, place: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<WriteOp>> {
     Some(match number {
         opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => create(number, place, reader),
-        opcode::DELETE => at_version(number, reader, |path, version| Op::Delete { path, version }),
-        opcode::DELETE_CONTAINER => reader.text_or_null().map(|path| Op::DeleteContainer { path }),
+        opcode::DELETE => at_version(number, reader, |path, version| WriteOp::Delete { path, version }),
+        opcode::DELETE_CONTAINER => reader.text_or_null().map(|path| WriteOp::DeleteContainer { path }),
         opcode::SET_DATA => set_data(place, reader),
         opcode::SET_ACL => set_acl(reader),
-        opcode::CHECK => at_version(number, reader, |path, version| Op::Check { path, version }),
+        opcode::CHECK => at_version(number, reader, |path, version| WriteOp::Check { path, version }),
         _ => return None,
     })
 }
 
 /// The number of an operation.
-pub(crate) fn number_of(op: &Op) -> i32 {
+pub(crate) fn number_of(op: &WriteOp) -> i32 {
     match op {
-        Op::CreateSession { .. } => opcode::CREATE_SESSION,
-        Op::CloseSession => opcode::CLOSE_SESSION,
-        Op::Create { op, .. } | Op::Refused { op, .. } => *op,
-        Op::Delete { .. } => opcode::DELETE,
-        Op::DeleteContainer { .. } => opcode::DELETE_CONTAINER,
-        Op::SetData { .. } => opcode::SET_DATA,
-        Op::SetAcl { .. } => opcode::SET_ACL,
-        Op::Check { .. } => opcode::CHECK,
-        Op::Reconfig(_) => opcode::RECONFIG,
-        Op::Multi(_) => opcode::MULTI,
+        WriteOp::CreateSession { .. } => opcode::CREATE_SESSION,
+        WriteOp::CloseSession => opcode::CLOSE_SESSION,
+        WriteOp::Create { op, .. } | WriteOp::Refused { op, .. } => *op,
+        WriteOp::Delete { .. } => opcode::DELETE,
+        WriteOp::DeleteContainer { .. } => opcode::DELETE_CONTAINER,
+        WriteOp::SetData { .. } => opcode::SET_DATA,
+        WriteOp::SetAcl { .. } => opcode::SET_ACL,
+        WriteOp::Check { .. } => opcode::CHECK,
+        WriteOp::Reconfig(_) => opcode::RECONFIG,
+        WriteOp::Multi(_) => opcode::MULTI,
     }
 }
 
 /// An operation's record.
-pub(crate) fn write_write(op: &Op, writer: &mut Writer) {
+pub(crate) fn write_write(op: &WriteOp, writer: &mut Writer) {
     match op {
-        Op::CreateSession { timeout } => writer.int(*timeout),
-        Op::CloseSession => {}
-        Op::Create { path, data, acl, mode, op } => {
+        WriteOp::CreateSession { timeout } => writer.int(*timeout),
+        WriteOp::CloseSession => {}
+        WriteOp::Create { path, data, acl, mode, op } => {
             writer.string(path);
             writer.buffer(data.as_deref());
             writer.acl(acl);
@@ -81,24 +81,24 @@ pub(crate) fn write_write(op: &Op, writer: &mut Writer) {
                 writer.long(if let CreateMode::Ttl { ttl, .. } = mode { *ttl } else { NO_TTL });
             }
         }
-        Op::Delete { path, version } | Op::Check { path, version } => {
+        WriteOp::Delete { path, version } | WriteOp::Check { path, version } => {
             writer.string(path);
             writer.int(*version);
         }
-        Op::DeleteContainer { path } => writer.string(path),
-        Op::SetData { path, data, version } => {
+        WriteOp::DeleteContainer { path } => writer.string(path),
+        WriteOp::SetData { path, data, version } => {
             writer.string(path);
             writer.buffer(data.as_deref());
             writer.int(*version);
         }
-        Op::SetAcl { path, acl, version } => {
+        WriteOp::SetAcl { path, acl, version } => {
             writer.string(path);
             writer.acl(acl);
             writer.int(*version);
         }
-        Op::Reconfig(ask) => write_reconfig(ask, writer),
-        Op::Multi(ops) => multi::write_writes(ops, writer),
-        Op::Refused { op, error } => write_refused(*op, *error, writer),
+        WriteOp::Reconfig(ask) => write_reconfig(ask, writer),
+        WriteOp::Multi(ops) => multi::write_writes(ops, writer),
+        WriteOp::Refused { op, error } => write_refused(*op, *error, writer),
     }
 }
 
@@ -159,43 +159,43 @@ const NO_TTL: i64 = -1;
 /// Of no kind of node.
 const NO_FLAGS: i32 = -1;
 
-fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<Op> {
+fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let path = reader.string()?;
     let data = reader.buffer()?;
     let acl = RequestedAcl::read(reader)?;
     let flags = reader.int()?;
     let ttl = if number == opcode::CREATE_TTL { reader.long()? } else { NO_TTL };
-    let refused = |error| Ok(Op::Refused { op: number, error });
+    let refused = |error| Ok(WriteOp::Refused { op: number, error });
     match (mode(flags, ttl), path) {
         // Java: CreateMode.fromFlag.
         (None, _) => refused(ErrorCode::BadArguments),
         // Java: PrepRequestProcessor.validatePathForCreate, which expects one.
         (_, None) => refused(ErrorCode::MarshallingError),
         _ if acl.is_unreadable(number, place) => refused(ErrorCode::MarshallingError),
-        (Some(mode), Some(path)) => Ok(Op::Create { path, data, acl: acl.entries, mode, op: number }),
+        (Some(mode), Some(path)) => Ok(WriteOp::Create { path, data, acl: acl.entries, mode, op: number }),
     }
 }
 
 /// Java: PrepRequestProcessor.getParentPathAndValidate, which expects a path.
-fn at_version(number: i32, reader: &mut Reader<'_>, op: impl FnOnce(String, i32) -> Op) -> DecodeResult<Op> {
+fn at_version(number: i32, reader: &mut Reader<'_>, op: impl FnOnce(String, i32) -> WriteOp) -> DecodeResult<WriteOp> {
     let (path, version) = (reader.string()?, reader.int()?);
-    Ok(path.map_or(Op::Refused { op: number, error: ErrorCode::MarshallingError }, |path| op(path, version)))
+    Ok(path.map_or(WriteOp::Refused { op: number, error: ErrorCode::MarshallingError }, |path| op(path, version)))
 }
 
-fn set_data(place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<Op> {
+fn set_data(place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let (path, data, version) = (reader.string()?, reader.buffer()?, reader.int()?);
     if path.is_none() && place == OpContext::InMulti {
-        return Ok(Op::Refused { op: opcode::SET_DATA, error: ErrorCode::MarshallingError });
+        return Ok(WriteOp::Refused { op: opcode::SET_DATA, error: ErrorCode::MarshallingError });
     }
-    Ok(Op::SetData { path: path.unwrap_or_default(), data, version })
+    Ok(WriteOp::SetData { path: path.unwrap_or_default(), data, version })
 }
 
-fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<Op> {
+fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let (path, acl, version) = (reader.text_or_null()?, RequestedAcl::read(reader)?, reader.int()?);
     if acl.is_unreadable(opcode::SET_ACL, OpContext::Alone) {
-        return Ok(Op::Refused { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
+        return Ok(WriteOp::Refused { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
     }
-    Ok(Op::SetAcl { path, acl: acl.entries, version })
+    Ok(WriteOp::SetAcl { path, acl: acl.entries, version })
 }
 
 /// An access list that a client asks for. What is null in it is empty; kazoo sends the id of `auth` so.

@@ -23,7 +23,7 @@ const NODE_TAIL: usize = 68;
 
 /// Scans a snapshot as it passes, in pieces of any size.
 #[derive(Debug)]
-pub struct Scanner {
+pub struct SnapshotEndFinder {
     limit: usize,
     state: State,
     /// Bytes to pass over before anything is looked at again.
@@ -72,10 +72,10 @@ impl State {
     }
 }
 
-impl Scanner {
+impl SnapshotEndFinder {
     /// At the beginning of a snapshot. `limit` is [`crate::jute::length_limit`].
-    pub fn new(limit: usize) -> Scanner {
-        Scanner { limit, state: State::SessionCount, skip: 0, field: Vec::new(), passed: 0 }
+    pub fn new(limit: usize) -> SnapshotEndFinder {
+        SnapshotEndFinder { limit, state: State::SessionCount, skip: 0, field: Vec::new(), passed: 0 }
     }
 
     /// Follows the next piece. After an error the connection is to be closed.
@@ -209,7 +209,7 @@ mod tests {
     fn the_end_is_found_whatever_the_pieces() {
         let (stream, body) = stream();
         for size in 1..=stream.len() {
-            let mut scanner = Scanner::new(1 << 20);
+            let mut scanner = SnapshotEndFinder::new(1 << 20);
             let (mut bodies, mut used, mut done) = (0, 0, false);
             for piece in stream.chunks(size) {
                 let scanned = scanner.scan(piece).unwrap();
@@ -229,13 +229,13 @@ mod tests {
     fn a_wrong_signature_is_refused() {
         let (mut stream, body) = stream();
         stream[body + 5] ^= 1;
-        assert!(Scanner::new(1 << 20).scan(&stream).is_err());
+        assert!(SnapshotEndFinder::new(1 << 20).scan(&stream).is_err());
     }
 
     #[test]
     fn a_negative_length_is_refused() {
         let bytes = [0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0x00];
-        let refused = Scanner::new(1 << 20).scan(&bytes).unwrap_err();
+        let refused = SnapshotEndFinder::new(1 << 20).scan(&bytes).unwrap_err();
         assert_eq!(refused.to_string(), "byte 12: expected a length within the limit, found -256");
     }
 }

@@ -2,13 +2,13 @@
 
 use crate::Malformed;
 use crate::jute::{Reader, Writer};
-use znodes::{Change, Kind, TreeDigest};
+use znodes::{Change, TreeDigest, TxnOpCode};
 
-pub(super) fn read(kind: Kind, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
+pub(super) fn read(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
     match kind {
-        Kind::CREATE_SESSION => Ok(Change::CreateSession { timeout: reader.int()? }),
-        Kind::CLOSE_SESSION => close_session(reader),
-        Kind::MULTI => {
+        TxnOpCode::CREATE_SESSION => Ok(Change::CreateSession { timeout: reader.int()? }),
+        TxnOpCode::CLOSE_SESSION => close_session(reader),
+        TxnOpCode::MULTI => {
             let parts = reader.vector(part)?.unwrap_or_default();
             Ok(Change::Multi(parts))
         }
@@ -16,7 +16,7 @@ pub(super) fn read(kind: Kind, reader: &mut Reader<'_>) -> Result<Change, Malfor
     }
 }
 
-pub(super) fn write(kind: Kind, change: &Change, writer: &mut Writer) {
+pub(super) fn write(kind: TxnOpCode, change: &Change, writer: &mut Writer) {
     match change {
         Change::CreateSession { timeout } => writer.int(*timeout),
         Change::CloseSession { paths } => writer.strings(paths),
@@ -24,11 +24,11 @@ pub(super) fn write(kind: Kind, change: &Change, writer: &mut Writer) {
             writer.string(path);
             writer.buffer(data.as_deref());
             writer.acl(acl);
-            if kind == Kind::CREATE || kind == Kind::CREATE2 {
+            if kind == TxnOpCode::CREATE || kind == TxnOpCode::CREATE2 {
                 writer.bool(*ephemeral);
             }
             writer.int(*parent_cversion);
-            if kind == Kind::CREATE_TTL {
+            if kind == TxnOpCode::CREATE_TTL {
                 writer.long(ttl.expect("createTTL has a time to live"));
             }
         }
@@ -56,8 +56,8 @@ pub(super) fn write(kind: Kind, change: &Change, writer: &mut Writer) {
 }
 
 /// One part of a multi: its type, then its record as a buffer.
-fn part(reader: &mut Reader<'_>) -> Result<(Kind, Change), Malformed> {
-    let kind = Kind(reader.int()?);
+fn part(reader: &mut Reader<'_>) -> Result<(TxnOpCode, Change), Malformed> {
+    let kind = TxnOpCode(reader.int()?);
     let offset = reader.offset() + 4;
     let Some(record) = reader.buffer()? else { return reader.refuse("the record of a part of a multi, not null") };
     let mut within = Reader::new(&record, record.len());
@@ -66,28 +66,28 @@ fn part(reader: &mut Reader<'_>) -> Result<(Kind, Change), Malformed> {
 }
 
 /// What may stand alone and in a multi. Sessions and multis within a multi do not exist.
-fn simple(kind: Kind, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
+fn simple(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
     match kind {
-        Kind::CREATE | Kind::CREATE2 | Kind::CREATE_CONTAINER | Kind::CREATE_TTL => create(kind, reader),
-        Kind::DELETE | Kind::DELETE_CONTAINER => Ok(Change::Delete { path: reader.text("a path")? }),
-        Kind::SET_DATA | Kind::RECONFIG => {
+        TxnOpCode::CREATE | TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => create(kind, reader),
+        TxnOpCode::DELETE | TxnOpCode::DELETE_CONTAINER => Ok(Change::Delete { path: reader.text("a path")? }),
+        TxnOpCode::SET_DATA | TxnOpCode::RECONFIG => {
             Ok(Change::SetData { path: reader.text("a path")?, data: reader.buffer()?, version: reader.int()? })
         }
-        Kind::SET_ACL => Ok(Change::SetAcl { path: reader.text("a path")?, acl: reader.acl()?, version: reader.int()? }),
-        Kind::CHECK => Ok(Change::Check { path: reader.text("a path")?, version: reader.int()? }),
-        Kind::ERROR => Ok(Change::Error { code: reader.int()? }),
-        Kind(other) => Err(Malformed::number(reader.offset(), "the record of a known type of transaction", other.into())),
+        TxnOpCode::SET_ACL => Ok(Change::SetAcl { path: reader.text("a path")?, acl: reader.acl()?, version: reader.int()? }),
+        TxnOpCode::CHECK => Ok(Change::Check { path: reader.text("a path")?, version: reader.int()? }),
+        TxnOpCode::ERROR => Ok(Change::Error { code: reader.int()? }),
+        TxnOpCode(other) => Err(Malformed::number(reader.offset(), "the record of a known type of transaction", other.into())),
     }
 }
 
-fn create(kind: Kind, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
+fn create(kind: TxnOpCode, reader: &mut Reader<'_>) -> Result<Change, Malformed> {
     let path = reader.text("a path")?;
     let data = reader.buffer()?;
     let acl = reader.acl()?;
-    let ephemeral = (kind == Kind::CREATE || kind == Kind::CREATE2) && reader.bool()?;
+    let ephemeral = (kind == TxnOpCode::CREATE || kind == TxnOpCode::CREATE2) && reader.bool()?;
     // Before ZooKeeper 3.3 the record ended here (CreateTxnV0).
-    let parent_cversion = if kind == Kind::CREATE && reader.remaining() < 4 { -1 } else { reader.int()? };
-    let ttl = if kind == Kind::CREATE_TTL { Some(reader.long()?) } else { None };
+    let parent_cversion = if kind == TxnOpCode::CREATE && reader.remaining() < 4 { -1 } else { reader.int()? };
+    let ttl = if kind == TxnOpCode::CREATE_TTL { Some(reader.long()?) } else { None };
     Ok(Change::Create { path, data, acl, ephemeral, parent_cversion, ttl })
 }
 

@@ -56,7 +56,7 @@ fn a_token_ends() {
     let claims = keys.verify(&token).unwrap();
     let end = claims.exp.unwrap();
     assert!(claims.hold_at(end) && !claims.hold_at(end + 1.0));
-    let early = Claims { exp: None, nbf: Some(end), ..claims };
+    let early = ParsedClaims { exp: None, nbf: Some(end), ..claims };
     assert!(early.hold_at(end) && !early.hold_at(end - 1.0));
 }
 

@@ -21,19 +21,19 @@ use tonic::{Code, Status};
 const HEAD: usize = 5;
 
 /// The gRPC messages of a response.
-pub(super) struct GrpcMessages {
+pub(super) struct GrpcResponseReader {
     body: Body,
     unread: BytesMut,
     /// Given back when the call is over.
     _place: OwnedSemaphorePermit,
 }
 
-impl GrpcMessages {
+impl GrpcResponseReader {
     /// The error, if the answer is nothing else.
-    pub(super) fn new(answer: Response<Body>, place: OwnedSemaphorePermit) -> Result<GrpcMessages, Status> {
+    pub(super) fn new(answer: Response<Body>, place: OwnedSemaphorePermit) -> Result<GrpcResponseReader, Status> {
         match Status::from_header_map(answer.headers()).filter(|status| status.code() != Code::Ok) {
             Some(status) => Err(status),
-            None => Ok(GrpcMessages { body: answer.into_body(), unread: BytesMut::new(), _place: place }),
+            None => Ok(GrpcResponseReader { body: answer.into_body(), unread: BytesMut::new(), _place: place }),
         }
     }
 
@@ -62,7 +62,7 @@ impl GrpcMessages {
 /// One line per response message. The call ends when the client drops the response.
 pub(super) fn lines(
     first: Option<Bytes>,
-    answers: GrpcMessages,
+    answers: GrpcResponseReader,
     kind: &'static MessageType,
     port: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
@@ -98,7 +98,7 @@ struct ErrorJson<'a> {
 }
 
 #[derive(Serialize)]
-struct StreamFailure<'a> {
+struct StreamErrorJson<'a> {
     grpc_code: i32,
     http_code: u16,
     message: &'a str,
@@ -117,7 +117,7 @@ pub(super) fn failure(status: &Status) -> Response<Body> {
 /// The last line of a stream that failed.
 fn in_stream(status: &Status) -> String {
     let http = http_status(status.code());
-    let error = StreamFailure {
+    let error = StreamErrorJson {
         grpc_code: status.code().into(),
         http_code: http.as_u16(),
         message: status.message(),

@@ -61,7 +61,7 @@ const PATHS: [(&str, &str); 51] = [
 ];
 
 /// An RPC, as its .proto file describes it.
-pub(super) struct RpcMethod {
+pub(super) struct RpcDescriptor {
     rpc: &'static str,
     pub(super) input: &'static MessageType,
     pub(super) output: &'static MessageType,
@@ -74,13 +74,13 @@ pub(super) struct RpcMethod {
 }
 
 /// Built on first use.
-static METHODS: LazyLock<SmallMap<&str, RpcMethod>> =
+static METHODS: LazyLock<SmallMap<&str, RpcDescriptor>> =
     LazyLock::new(|| PATHS.into_iter().map(|(path, rpc)| (path, describe(rpc))).collect());
 
-fn describe(rpc: &'static str) -> RpcMethod {
+fn describe(rpc: &'static str) -> RpcDescriptor {
     let MethodDescriptor { input, output, takes_many, answers_many } =
         MethodDescriptor::named(rpc).expect("a method of the .proto files");
-    RpcMethod {
+    RpcDescriptor {
         rpc,
         input,
         output,
@@ -92,12 +92,12 @@ fn describe(rpc: &'static str) -> RpcMethod {
 }
 
 /// The RPC at a path.
-pub(super) fn find(path: &str) -> Option<&'static RpcMethod> {
+pub(super) fn find(path: &str) -> Option<&'static RpcDescriptor> {
     let path = path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))?;
     METHODS.get(path)
 }
 
-impl RpcMethod {
+impl RpcDescriptor {
     pub(super) fn uri(&self) -> Uri {
         format!("/{}", self.rpc).parse().expect("a path")
     }

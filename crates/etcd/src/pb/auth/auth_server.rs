@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -9,91 +9,103 @@ pub trait Auth: Send + Sync + 'static {
     fn auth_enable(
         &self,
         _: Request<super::AuthEnableRequest>,
-    ) -> impl Future<Output = Answer<super::AuthEnableResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthEnableResponse>> + Send {
         not_built()
     }
     fn auth_disable(
         &self,
         _: Request<super::AuthDisableRequest>,
-    ) -> impl Future<Output = Answer<super::AuthDisableResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthDisableResponse>> + Send {
         not_built()
     }
     fn auth_status(
         &self,
         _: Request<super::AuthStatusRequest>,
-    ) -> impl Future<Output = Answer<super::AuthStatusResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthStatusResponse>> + Send {
         not_built()
     }
     fn authenticate(
         &self,
         _: Request<super::AuthenticateRequest>,
-    ) -> impl Future<Output = Answer<super::AuthenticateResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthenticateResponse>> + Send {
         not_built()
     }
-    fn user_add(&self, _: Request<super::AuthUserAddRequest>) -> impl Future<Output = Answer<super::AuthUserAddResponse>> + Send {
+    fn user_add(
+        &self,
+        _: Request<super::AuthUserAddRequest>,
+    ) -> impl Future<Output = HandlerResult<super::AuthUserAddResponse>> + Send {
         not_built()
     }
-    fn user_get(&self, _: Request<super::AuthUserGetRequest>) -> impl Future<Output = Answer<super::AuthUserGetResponse>> + Send {
+    fn user_get(
+        &self,
+        _: Request<super::AuthUserGetRequest>,
+    ) -> impl Future<Output = HandlerResult<super::AuthUserGetResponse>> + Send {
         not_built()
     }
     fn user_list(
         &self,
         _: Request<super::AuthUserListRequest>,
-    ) -> impl Future<Output = Answer<super::AuthUserListResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthUserListResponse>> + Send {
         not_built()
     }
     fn user_delete(
         &self,
         _: Request<super::AuthUserDeleteRequest>,
-    ) -> impl Future<Output = Answer<super::AuthUserDeleteResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthUserDeleteResponse>> + Send {
         not_built()
     }
     fn user_change_password(
         &self,
         _: Request<super::AuthUserChangePasswordRequest>,
-    ) -> impl Future<Output = Answer<super::AuthUserChangePasswordResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthUserChangePasswordResponse>> + Send {
         not_built()
     }
     fn user_grant_role(
         &self,
         _: Request<super::AuthUserGrantRoleRequest>,
-    ) -> impl Future<Output = Answer<super::AuthUserGrantRoleResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthUserGrantRoleResponse>> + Send {
         not_built()
     }
     fn user_revoke_role(
         &self,
         _: Request<super::AuthUserRevokeRoleRequest>,
-    ) -> impl Future<Output = Answer<super::AuthUserRevokeRoleResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthUserRevokeRoleResponse>> + Send {
         not_built()
     }
-    fn role_add(&self, _: Request<super::AuthRoleAddRequest>) -> impl Future<Output = Answer<super::AuthRoleAddResponse>> + Send {
+    fn role_add(
+        &self,
+        _: Request<super::AuthRoleAddRequest>,
+    ) -> impl Future<Output = HandlerResult<super::AuthRoleAddResponse>> + Send {
         not_built()
     }
-    fn role_get(&self, _: Request<super::AuthRoleGetRequest>) -> impl Future<Output = Answer<super::AuthRoleGetResponse>> + Send {
+    fn role_get(
+        &self,
+        _: Request<super::AuthRoleGetRequest>,
+    ) -> impl Future<Output = HandlerResult<super::AuthRoleGetResponse>> + Send {
         not_built()
     }
     fn role_list(
         &self,
         _: Request<super::AuthRoleListRequest>,
-    ) -> impl Future<Output = Answer<super::AuthRoleListResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthRoleListResponse>> + Send {
         not_built()
     }
     fn role_delete(
         &self,
         _: Request<super::AuthRoleDeleteRequest>,
-    ) -> impl Future<Output = Answer<super::AuthRoleDeleteResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthRoleDeleteResponse>> + Send {
         not_built()
     }
     fn role_grant_permission(
         &self,
         _: Request<super::AuthRoleGrantPermissionRequest>,
-    ) -> impl Future<Output = Answer<super::AuthRoleGrantPermissionResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthRoleGrantPermissionResponse>> + Send {
         not_built()
     }
     fn role_revoke_permission(
         &self,
         _: Request<super::AuthRoleRevokePermissionRequest>,
-    ) -> impl Future<Output = Answer<super::AuthRoleRevokePermissionResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::AuthRoleRevokePermissionResponse>> + Send {
         not_built()
     }
 }

@@ -1,36 +1,39 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Cluster: Send + Sync + 'static {
-    fn member_add(&self, _: Request<super::MemberAddRequest>) -> impl Future<Output = Answer<super::MemberAddResponse>> + Send {
+    fn member_add(
+        &self,
+        _: Request<super::MemberAddRequest>,
+    ) -> impl Future<Output = HandlerResult<super::MemberAddResponse>> + Send {
         not_built()
     }
     fn member_remove(
         &self,
         _: Request<super::MemberRemoveRequest>,
-    ) -> impl Future<Output = Answer<super::MemberRemoveResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::MemberRemoveResponse>> + Send {
         not_built()
     }
     fn member_update(
         &self,
         _: Request<super::MemberUpdateRequest>,
-    ) -> impl Future<Output = Answer<super::MemberUpdateResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::MemberUpdateResponse>> + Send {
         not_built()
     }
     fn member_list(
         &self,
         _: Request<super::MemberListRequest>,
-    ) -> impl Future<Output = Answer<super::MemberListResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::MemberListResponse>> + Send {
         not_built()
     }
     fn member_promote(
         &self,
         _: Request<super::MemberPromoteRequest>,
-    ) -> impl Future<Output = Answer<super::MemberPromoteResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::MemberPromoteResponse>> + Send {
         not_built()
     }
 }

@@ -1,33 +1,36 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Kv: Send + Sync + 'static {
-    fn range(&self, _: Request<super::RangeRequest>) -> impl Future<Output = Answer<super::RangeResponse>> + Send {
+    fn range(&self, _: Request<super::RangeRequest>) -> impl Future<Output = HandlerResult<super::RangeResponse>> + Send {
         not_built()
     }
     fn range_stream(
         &self,
         _: Request<super::RangeRequest>,
-    ) -> impl Future<Output = Answer<BoxStream<super::RangeStreamResponse>>> + Send {
+    ) -> impl Future<Output = HandlerResult<BoxStream<super::RangeStreamResponse>>> + Send {
         not_built()
     }
-    fn put(&self, _: Request<super::PutRequest>) -> impl Future<Output = Answer<super::PutResponse>> + Send {
+    fn put(&self, _: Request<super::PutRequest>) -> impl Future<Output = HandlerResult<super::PutResponse>> + Send {
         not_built()
     }
     fn delete_range(
         &self,
         _: Request<super::DeleteRangeRequest>,
-    ) -> impl Future<Output = Answer<super::DeleteRangeResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::DeleteRangeResponse>> + Send {
         not_built()
     }
-    fn txn(&self, _: Request<super::TxnRequest>) -> impl Future<Output = Answer<super::TxnResponse>> + Send {
+    fn txn(&self, _: Request<super::TxnRequest>) -> impl Future<Output = HandlerResult<super::TxnResponse>> + Send {
         not_built()
     }
-    fn compact(&self, _: Request<super::CompactionRequest>) -> impl Future<Output = Answer<super::CompactionResponse>> + Send {
+    fn compact(
+        &self,
+        _: Request<super::CompactionRequest>,
+    ) -> impl Future<Output = HandlerResult<super::CompactionResponse>> + Send {
         not_built()
     }
 }

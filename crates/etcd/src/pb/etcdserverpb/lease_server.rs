@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -9,31 +9,31 @@ pub trait Lease: Send + Sync + 'static {
     fn lease_grant(
         &self,
         _: Request<super::LeaseGrantRequest>,
-    ) -> impl Future<Output = Answer<super::LeaseGrantResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::LeaseGrantResponse>> + Send {
         not_built()
     }
     fn lease_revoke(
         &self,
         _: Request<super::LeaseRevokeRequest>,
-    ) -> impl Future<Output = Answer<super::LeaseRevokeResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::LeaseRevokeResponse>> + Send {
         not_built()
     }
     fn lease_keep_alive(
         &self,
         _: Request<Streaming<super::LeaseKeepAliveRequest>>,
-    ) -> impl Future<Output = Answer<BoxStream<super::LeaseKeepAliveResponse>>> + Send {
+    ) -> impl Future<Output = HandlerResult<BoxStream<super::LeaseKeepAliveResponse>>> + Send {
         not_built()
     }
     fn lease_time_to_live(
         &self,
         _: Request<super::LeaseTimeToLiveRequest>,
-    ) -> impl Future<Output = Answer<super::LeaseTimeToLiveResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::LeaseTimeToLiveResponse>> + Send {
         not_built()
     }
     fn lease_leases(
         &self,
         _: Request<super::LeaseLeasesRequest>,
-    ) -> impl Future<Output = Answer<super::LeaseLeasesResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::LeaseLeasesResponse>> + Send {
         not_built()
     }
 }

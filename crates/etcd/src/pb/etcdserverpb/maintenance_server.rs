@@ -1,39 +1,45 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Maintenance: Send + Sync + 'static {
-    fn alarm(&self, _: Request<super::AlarmRequest>) -> impl Future<Output = Answer<super::AlarmResponse>> + Send {
+    fn alarm(&self, _: Request<super::AlarmRequest>) -> impl Future<Output = HandlerResult<super::AlarmResponse>> + Send {
         not_built()
     }
-    fn status(&self, _: Request<super::StatusRequest>) -> impl Future<Output = Answer<super::StatusResponse>> + Send {
+    fn status(&self, _: Request<super::StatusRequest>) -> impl Future<Output = HandlerResult<super::StatusResponse>> + Send {
         not_built()
     }
-    fn defragment(&self, _: Request<super::DefragmentRequest>) -> impl Future<Output = Answer<super::DefragmentResponse>> + Send {
+    fn defragment(
+        &self,
+        _: Request<super::DefragmentRequest>,
+    ) -> impl Future<Output = HandlerResult<super::DefragmentResponse>> + Send {
         not_built()
     }
-    fn hash(&self, _: Request<super::HashRequest>) -> impl Future<Output = Answer<super::HashResponse>> + Send {
+    fn hash(&self, _: Request<super::HashRequest>) -> impl Future<Output = HandlerResult<super::HashResponse>> + Send {
         not_built()
     }
-    fn hash_kv(&self, _: Request<super::HashKvRequest>) -> impl Future<Output = Answer<super::HashKvResponse>> + Send {
+    fn hash_kv(&self, _: Request<super::HashKvRequest>) -> impl Future<Output = HandlerResult<super::HashKvResponse>> + Send {
         not_built()
     }
     fn snapshot(
         &self,
         _: Request<super::SnapshotRequest>,
-    ) -> impl Future<Output = Answer<BoxStream<super::SnapshotResponse>>> + Send {
+    ) -> impl Future<Output = HandlerResult<BoxStream<super::SnapshotResponse>>> + Send {
         not_built()
     }
     fn move_leader(
         &self,
         _: Request<super::MoveLeaderRequest>,
-    ) -> impl Future<Output = Answer<super::MoveLeaderResponse>> + Send {
+    ) -> impl Future<Output = HandlerResult<super::MoveLeaderResponse>> + Send {
         not_built()
     }
-    fn downgrade(&self, _: Request<super::DowngradeRequest>) -> impl Future<Output = Answer<super::DowngradeResponse>> + Send {
+    fn downgrade(
+        &self,
+        _: Request<super::DowngradeRequest>,
+    ) -> impl Future<Output = HandlerResult<super::DowngradeResponse>> + Send {
         not_built()
     }
 }

@@ -1,5 +1,5 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
@@ -9,7 +9,7 @@ pub trait Watch: Send + Sync + 'static {
     fn watch(
         &self,
         _: Request<Streaming<super::WatchRequest>>,
-    ) -> impl Future<Output = Answer<BoxStream<super::WatchResponse>>> + Send {
+    ) -> impl Future<Output = HandlerResult<BoxStream<super::WatchResponse>>> + Send {
         not_built()
     }
 }

@@ -1,18 +1,21 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Health: Send + Sync + 'static {
-    fn check(&self, _: Request<super::HealthCheckRequest>) -> impl Future<Output = Answer<super::HealthCheckResponse>> + Send {
+    fn check(
+        &self,
+        _: Request<super::HealthCheckRequest>,
+    ) -> impl Future<Output = HandlerResult<super::HealthCheckResponse>> + Send {
         not_built()
     }
     fn watch(
         &self,
         _: Request<super::HealthCheckRequest>,
-    ) -> impl Future<Output = Answer<BoxStream<super::HealthCheckResponse>>> + Send {
+    ) -> impl Future<Output = HandlerResult<BoxStream<super::HealthCheckResponse>>> + Send {
         not_built()
     }
 }

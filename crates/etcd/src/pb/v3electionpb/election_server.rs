@@ -1,24 +1,33 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Election: Send + Sync + 'static {
-    fn campaign(&self, _: Request<super::CampaignRequest>) -> impl Future<Output = Answer<super::CampaignResponse>> + Send {
+    fn campaign(
+        &self,
+        _: Request<super::CampaignRequest>,
+    ) -> impl Future<Output = HandlerResult<super::CampaignResponse>> + Send {
         not_built()
     }
-    fn proclaim(&self, _: Request<super::ProclaimRequest>) -> impl Future<Output = Answer<super::ProclaimResponse>> + Send {
+    fn proclaim(
+        &self,
+        _: Request<super::ProclaimRequest>,
+    ) -> impl Future<Output = HandlerResult<super::ProclaimResponse>> + Send {
         not_built()
     }
-    fn leader(&self, _: Request<super::LeaderRequest>) -> impl Future<Output = Answer<super::LeaderResponse>> + Send {
+    fn leader(&self, _: Request<super::LeaderRequest>) -> impl Future<Output = HandlerResult<super::LeaderResponse>> + Send {
         not_built()
     }
-    fn observe(&self, _: Request<super::LeaderRequest>) -> impl Future<Output = Answer<BoxStream<super::LeaderResponse>>> + Send {
+    fn observe(
+        &self,
+        _: Request<super::LeaderRequest>,
+    ) -> impl Future<Output = HandlerResult<BoxStream<super::LeaderResponse>>> + Send {
         not_built()
     }
-    fn resign(&self, _: Request<super::ResignRequest>) -> impl Future<Output = Answer<super::ResignResponse>> + Send {
+    fn resign(&self, _: Request<super::ResignRequest>) -> impl Future<Output = HandlerResult<super::ResignResponse>> + Send {
         not_built()
     }
 }

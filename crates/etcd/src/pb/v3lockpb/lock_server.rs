@@ -1,15 +1,15 @@
 use crate::grpc::Streaming;
-use crate::grpc::server::{Answer, CallHandler, not_built};
+use crate::grpc::server::{CallHandler, HandlerResult, not_built};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::Request;
 use tonic::codegen::BoxStream;
 /// What is not built answers so.
 pub trait Lock: Send + Sync + 'static {
-    fn lock(&self, _: Request<super::LockRequest>) -> impl Future<Output = Answer<super::LockResponse>> + Send {
+    fn lock(&self, _: Request<super::LockRequest>) -> impl Future<Output = HandlerResult<super::LockResponse>> + Send {
         not_built()
     }
-    fn unlock(&self, _: Request<super::UnlockRequest>) -> impl Future<Output = Answer<super::UnlockResponse>> + Send {
+    fn unlock(&self, _: Request<super::UnlockRequest>) -> impl Future<Output = HandlerResult<super::UnlockResponse>> + Send {
         not_built()
     }
 }

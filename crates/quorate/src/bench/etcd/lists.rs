@@ -10,7 +10,7 @@ use crate::cli::etcd::ListArgs;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::RangeRequest;
 use load::etcd::keys::{self, clean, key};
-use load::etcd::{ListClients, drive};
+use load::etcd::{BackgroundListLoad, drive};
 use serde_json::{Value, json};
 
 /// What is listed has values of so many bytes, and is written so many to a transaction.
@@ -72,7 +72,7 @@ async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, Load
     let range =
         RangeRequest { key: key(0, clients.key_size), range_end: key(listed_keys, clients.key_size), ..Default::default() };
     let members = servers.members.iter().cycle().take(options.lists.into());
-    let listers = ListClients::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
+    let listers = BackgroundListLoad::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
     let beside = put().await;
     let listed = listers.stop()?;
     bar.finish_and_clear();

@@ -4,8 +4,8 @@ use super::fill::fill;
 use super::servers::{Servers, connect_all, whose};
 use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
-use crate::cli::etcd::{ClientArgs, RequestArgs};
-use crate::client::MemberEndpoint;
+use crate::cli::etcd::{ClientArgs, KeyWorkloadArgs};
+use crate::client::MemberUrlAndTls;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
@@ -27,7 +27,7 @@ fn name(kind: Kind) -> &'static str {
     }
 }
 
-pub(super) async fn measure(kind: Kind, options: &RequestArgs) -> Result<String, String> {
+pub(super) async fn measure(kind: Kind, options: &KeyWorkloadArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(kind, options, &servers).await;
     servers.end().await;
@@ -35,7 +35,7 @@ pub(super) async fn measure(kind: Kind, options: &RequestArgs) -> Result<String,
     Ok(if options.servers.json { told_json(kind, options, &measured) } else { told(kind, options, &measured) })
 }
 
-async fn with(kind: Kind, options: &RequestArgs, servers: &Servers) -> Result<LoadResult, String> {
+async fn with(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result<LoadResult, String> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
@@ -43,7 +43,7 @@ async fn with(kind: Kind, options: &RequestArgs, servers: &Servers) -> Result<Lo
         fill(&connections, options.keys, clients.key_size, &value, BATCH, &progress(options.keys)).await?;
     }
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
-    let load = load::etcd::Requests { kind, clients: clients.clients, total, keys, key_size, value };
+    let load = load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
     let counts = load.run(&connections, moving(&bar)).await?;
@@ -57,7 +57,7 @@ async fn with(kind: Kind, options: &RequestArgs, servers: &Servers) -> Result<Lo
 
 /// One connection a client, or as many as were asked for; each has answered before it is measured.
 pub(super) async fn connect(
-    members: &[MemberEndpoint],
+    members: &[MemberUrlAndTls],
     clients: u32,
     connections: Option<u32>,
 ) -> Result<Vec<Connection>, String> {
@@ -70,7 +70,7 @@ pub(super) async fn connect(
     Ok(connections)
 }
 
-fn told(kind: Kind, options: &RequestArgs, measured: &LoadResult) -> String {
+fn told(kind: Kind, options: &KeyWorkloadArgs, measured: &LoadResult) -> String {
     let clients = &options.clients;
     format!(
         "{} x {}: {}, {} bytes a value\n\n{}",
@@ -89,7 +89,7 @@ pub(super) fn told_clients(clients: &ClientArgs) -> String {
     format!("{} over {}", plural(clients.clients, "client"), plural(connections, "connection"))
 }
 
-fn told_json(kind: Kind, options: &RequestArgs, measured: &LoadResult) -> String {
+fn told_json(kind: Kind, options: &KeyWorkloadArgs, measured: &LoadResult) -> String {
     let mut object = measured.json();
     let clients = &options.clients;
     for (what, value) in [

@@ -1,36 +1,36 @@
 //! The members that are measured: started for it, or running already.
 
-use crate::bench::cluster::{Cluster, Program};
+use crate::bench::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::bench::usage::processes;
 use crate::cli::etcd::{EtcdServerKind, ServerArgs as Options};
-use crate::client::MemberEndpoint;
+use crate::client::MemberUrlAndTls;
 use load::etcd::Connection;
 
 /// The members under test.
 pub(super) struct Servers {
     /// Where clients reach them.
-    pub(super) members: Vec<MemberEndpoint>,
+    pub(super) members: Vec<MemberUrlAndTls>,
     /// The processes of those that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
     /// Those that were started here.
-    pub(super) cluster: Option<Cluster>,
+    pub(super) cluster: Option<LocalEtcdCluster>,
 }
 
 impl Servers {
     /// Those that the options name; else `count` are started with these flags, if the options do not say how many.
     pub(super) async fn find(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
-        let (members, cluster): (Vec<MemberEndpoint>, _) = if options.endpoints.is_empty() {
+        let (members, cluster): (Vec<MemberUrlAndTls>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
-                EtcdServerKind::Quorate => Program::quorate(options.binary.as_deref()),
-                EtcdServerKind::Go => Program::go(options.binary.as_deref())?,
+                EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
+                EtcdServerKind::Go => EtcdServerProgram::go(options.binary.as_deref())?,
             };
             let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
             let count = options.members.unwrap_or(count);
-            let cluster = Cluster::start(program, count, options.dir.as_deref(), options.tls, &flags).await?;
+            let cluster = LocalEtcdCluster::start(program, count, options.dir.as_deref(), options.tls, &flags).await?;
             (cluster.reached(), Some(cluster))
         } else {
             let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));
-            (options.endpoints.iter().map(|endpoint| MemberEndpoint::plain(&url(endpoint))).collect(), None)
+            (options.endpoints.iter().map(|endpoint| MemberUrlAndTls::plain(&url(endpoint))).collect(), None)
         };
         let urls: Vec<String> = members.iter().map(|member| member.url.clone()).collect();
         Ok(Servers { processes: processes(&urls), members, cluster })
@@ -54,7 +54,7 @@ pub(super) fn whose(options: &Options) -> &'static str {
 }
 
 /// So many connections, spread over the members.
-pub(super) async fn connect_all(members: &[MemberEndpoint], count: usize) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect_all(members: &[MemberUrlAndTls], count: usize) -> Result<Vec<Connection>, String> {
     let mut connections = Vec::new();
     for member in members.iter().cycle().take(count) {
         connections.push(Connection::open(&member.url, member.tls.as_ref()).await?);

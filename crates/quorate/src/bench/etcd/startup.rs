@@ -5,7 +5,7 @@ use super::servers::{Servers, whose};
 use crate::bench::measured::line;
 use crate::bench::usage::{Usage, processes};
 use crate::cli::etcd::FillArgs;
-use crate::client::MemberEndpoint;
+use crate::client::MemberUrlAndTls;
 use etcd::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
 use load::etcd::keys::{self, key};
@@ -58,7 +58,7 @@ async fn with(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupRe
 }
 
 /// How long after `begin` the key can be read.
-async fn until(member: &MemberEndpoint, last: &bytes::Bytes, serializable: bool, begin: Instant) -> Result<Duration, String> {
+async fn until(member: &MemberUrlAndTls, last: &bytes::Bytes, serializable: bool, begin: Instant) -> Result<Duration, String> {
     while begin.elapsed() < SERVES_WITHIN {
         let read = RangeRequest { key: last.clone(), serializable, ..Default::default() };
         if let Ok(connection) = Connection::open(&member.url, member.tls.as_ref()).await

@@ -179,7 +179,7 @@ mod tests {
             ("--watchers 5 --keys 3 --total 4", 2 * 2 + 2 + 1),
         ] {
             let words = format!("quorate bench etcd watch {line}");
-            let Command::Bench { action: cli::BenchCommand::Etcd { load: cli::etcd::Load::Watch(options) } } =
+            let Command::Bench { action: cli::BenchCommand::Etcd { load: cli::etcd::WorkloadCommand::Watch(options) } } =
                 Cli::parse_from(words.split(' ')).command
             else {
                 panic!("{line} is a watch");

@@ -1,16 +1,16 @@
 //! Runs many clients, each with a given number of requests in flight.
 
 use crate::bench::moving;
-use crate::cli::{ZooKeeperBench, ZooKeeperWorkload};
+use crate::cli::{ZooKeeperBenchArgs, ZooKeeperWorkload};
 use crate::zk::{ClientError, Connection, ZkTlsArgs};
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use load::RequestStats;
-use load::zookeeper::{Kind, Requests, create};
+use load::zookeeper::{ClientWorkload, Kind, create};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
-use znodes::{Op, QueryOp};
+use znodes::{QueryOp, WriteOp};
 
 /// Long enough for a server that is kept busy.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result
 /// Runs the load with all clients at once.
 pub(super) async fn run(
     clients: Vec<Connection>,
-    options: &ZooKeeperBench,
+    options: &ZooKeeperBenchArgs,
     value: &Bytes,
     bar: &ProgressBar,
 ) -> Result<(Vec<Connection>, RequestStats), String> {
@@ -60,7 +60,8 @@ pub(super) async fn run(
     };
     for (index, mut client) in clients.into_iter().enumerate() {
         let share = options.total / count + u64::from((index as u64) < options.total % count);
-        let requests = Requests { kind, node: node(index), count: share, window: options.window as usize, value: value.clone() };
+        let requests =
+            ClientWorkload { kind, node: node(index), count: share, window: options.window as usize, value: value.clone() };
         let (counts, progress) = (Rc::clone(&counts), moving(bar));
         running.push(tasks.spawn_local(async move { requests.run(client.raw(), &counts, progress).await.map(|()| client) }));
     }
@@ -81,13 +82,13 @@ pub(super) async fn run(
 /// Deletes what the run has made: children first.
 pub(super) async fn clean(client: &mut Connection, window: usize) -> Result<(), ClientError> {
     let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
-    if let zookeeper::client::Reply::Answer(znodes::OpResponse::Children { children, .. }) = listed {
+    if let zookeeper::client::ReplyBody::Answer(znodes::OpResponse::Children { children, .. }) = listed {
         for some in children.chunks(window.max(1)) {
-            let deletes = some.iter().map(|name| Op::Delete { path: format!("{}/{name}", root()), version: -1 });
-            client.write(Op::Multi(deletes.collect())).await?;
+            let deletes = some.iter().map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
+            client.write(WriteOp::Multi(deletes.collect())).await?;
         }
     }
-    client.write(Op::Delete { path: root(), version: -1 }).await?;
+    client.write(WriteOp::Delete { path: root(), version: -1 }).await?;
     Ok(())
 }
 

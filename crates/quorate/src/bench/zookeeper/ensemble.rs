@@ -2,7 +2,7 @@
 
 use super::super::member::{Member, peer};
 use crate::certificates::CertificateFolder;
-use crate::cli::ZooKeeperServer;
+use crate::cli::ZooKeeperServerKind;
 use crate::processes::{free_ports, this_program};
 use crate::zk::{ZkTlsArgs, srvr};
 use rustix::process::Signal;
@@ -26,7 +26,7 @@ pub(crate) struct Ensemble {
 impl Ensemble {
     /// Starts `count` servers, with a tick of so many milliseconds, and waits until all of them serve.
     pub(crate) async fn start(
-        whose: ZooKeeperServer,
+        whose: ZooKeeperServerKind,
         binary: Option<&Path>,
         count: u16,
         dir: Option<&Path>,
@@ -137,10 +137,12 @@ impl Ensemble {
 }
 
 /// The program, and the words that come before the configuration file.
-fn program(whose: ZooKeeperServer, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
+fn program(whose: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
     let version = match whose {
-        ZooKeeperServer::Quorate => return Ok((binary.map_or_else(this_program, Path::to_owned), vec!["zookeeper".to_owned()])),
-        ZooKeeperServer::Java => "zookeeper-3.9.3",
+        ZooKeeperServerKind::Quorate => {
+            return Ok((binary.map_or_else(this_program, Path::to_owned), vec!["zookeeper".to_owned()]));
+        }
+        ZooKeeperServerKind::Java => "zookeeper-3.9.3",
     };
     let missing = || format!("no Java ZooKeeper was found ({version}); fetch one with `cargo xtask peers`");
     let (java, folder) = (peer("java/bin/java").ok_or_else(missing)?, peer(version).ok_or_else(missing)?);

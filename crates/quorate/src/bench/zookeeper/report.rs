@@ -1,10 +1,10 @@
 //! Benchmark results, formatted for people and for programs.
 
 use crate::bench::measured::LoadResult;
-use crate::cli::{ZooKeeperBench, ZooKeeperWorkload};
+use crate::cli::{ZooKeeperBenchArgs, ZooKeeperWorkload};
 use serde_json::{Value, json};
 
-pub(super) fn text(measured: &LoadResult, options: &ZooKeeperBench) -> String {
+pub(super) fn text(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
     format!(
         "{} x {}: {} connections with {} requests under way each, {} bytes a node\n\n{}",
         measured.requests(),
@@ -16,7 +16,7 @@ pub(super) fn text(measured: &LoadResult, options: &ZooKeeperBench) -> String {
     )
 }
 
-pub(super) fn json(measured: &LoadResult, options: &ZooKeeperBench) -> String {
+pub(super) fn json(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> String {
     let mut object = measured.json();
     object.insert("load".to_owned(), name(options.load).into());
     for (what, value) in [

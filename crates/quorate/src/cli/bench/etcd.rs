@@ -5,22 +5,22 @@ use std::path::PathBuf;
 
 /// What to do to the members.
 #[derive(Subcommand)]
-pub(crate) enum Load {
+pub(crate) enum WorkloadCommand {
     /// Write keys
     #[command(after_help = "Example: quorate bench etcd put --clients 1000 --peer go")]
-    Put(RequestArgs),
+    Put(KeyWorkloadArgs),
     /// Read keys, one a request
     #[command(after_help = "Example: quorate bench etcd range --consistency serializable")]
     Range {
         #[command(flatten)]
-        requests: RequestArgs,
+        requests: KeyWorkloadArgs,
         /// Whether a quorum has to confirm that nothing newer is there
         #[arg(long, default_value = "linearizable")]
         consistency: Consistency,
     },
     /// Compare a key with what its client wrote last, and write it, in one transaction
     #[command(after_help = "Example: quorate bench etcd txn --clients 10")]
-    Txn(RequestArgs),
+    Txn(KeyWorkloadArgs),
     /// Write keys that are watched, and see when the watchers are told
     #[command(after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  \
                             quorate bench etcd watch --never-read     puts beside a watcher that never reads, and without it")]
@@ -111,7 +111,7 @@ pub(crate) struct ClientArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct RequestArgs {
+pub(crate) struct KeyWorkloadArgs {
     #[command(flatten)]
     pub(crate) clients: ClientArgs,
     /// How many requests in all

@@ -1,6 +1,6 @@
 //! etcdctl's JSON output: Go's encoding of the protobuf messages. Bytes are base64, and zero values are omitted.
 
-use super::Statuses;
+use super::EndpointStatuses;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use etcd::pb::etcdserverpb::response_op::Response;
@@ -121,7 +121,7 @@ pub(crate) fn members_json(answer: &MemberListResponse) -> String {
 }
 
 /// Only the members that answered, as etcdctl has it.
-pub(crate) fn status_json(statuses: &Statuses) -> String {
+pub(crate) fn status_json(statuses: &EndpointStatuses) -> String {
     let answered = statuses.iter().filter_map(|(endpoint, answer)| {
         let status = answer.as_ref().ok()?;
         let status = Object::default()

@@ -2,7 +2,7 @@
 
 use super::super::board::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
-use super::super::links::LinkCutter;
+use super::super::links::LinkCutCommander;
 use super::super::writer::FinishedWrite;
 use etcd_server::page::{self, EventText, LeaderHistory, Link, LinkState, Vote, vote_in};
 use serde::Serialize;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 const KEPT_MS: u64 = 120_000;
 
 /// Tells the page how the cluster is.
-pub(in super::super) struct Feed {
+pub(in super::super) struct ClusterViewPublisher {
     view: watch::Sender<Arc<str>>,
     reigns: LeaderHistory,
     writes: VecDeque<FinishedWrite>,
@@ -38,9 +38,9 @@ struct DevView<'a> {
     members_change: bool,
 }
 
-impl Feed {
-    pub(in super::super) fn new() -> Feed {
-        Feed {
+impl ClusterViewPublisher {
+    pub(in super::super) fn new() -> ClusterViewPublisher {
+        ClusterViewPublisher {
             view: watch::Sender::new("{}".into()),
             reigns: LeaderHistory::default(),
             writes: VecDeque::new(),
@@ -68,7 +68,7 @@ impl Feed {
     }
 
     /// Something may have changed.
-    pub(in super::super) fn update(&mut self, board: &ClusterView, links: &LinkCutter) {
+    pub(in super::super) fn update(&mut self, board: &ClusterView, links: &LinkCutCommander) {
         let now = wall_ms();
         self.paused.retain(|&paused| board.members.iter().any(|member| member.pid() == Some(paused)));
         let leader = board.leader().and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
@@ -140,7 +140,7 @@ impl Feed {
 }
 
 /// What stands between each two members, as far as either says so.
-fn show_links(board: &ClusterView, links: &LinkCutter) -> Vec<Link> {
+fn show_links(board: &ClusterView, links: &LinkCutCommander) -> Vec<Link> {
     let present: Vec<(usize, &Member)> = board.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
     let mut shown = Vec::new();
     for (place, &(one, first)) in present.iter().enumerate() {

@@ -3,7 +3,7 @@
 use super::{ConfigFault, FlagValues, rule};
 use std::path::PathBuf;
 use std::time::Duration;
-use tls::{AllowedNames, KeyPair, ProtocolSettings, Settings};
+use tls::{AllowedNames, CertificateAndKeyPaths, ProtocolSettings, Settings};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -137,9 +137,9 @@ fn path(given: &FlagValues, flag: &'static str) -> Option<PathBuf> {
     Some(given.text(flag)).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-fn pair(given: &FlagValues, certificate: &'static str, key: &'static str) -> Result<Option<KeyPair>, ConfigFault> {
+fn pair(given: &FlagValues, certificate: &'static str, key: &'static str) -> Result<Option<CertificateAndKeyPaths>, ConfigFault> {
     match (path(given, certificate), path(given, key)) {
-        (Some(certificate), Some(key)) => Ok(Some(KeyPair { certificate, key })),
+        (Some(certificate), Some(key)) => Ok(Some(CertificateAndKeyPaths { certificate, key })),
         (None, None) => Ok(None),
         (Some(_), None) => rule(format!("--{certificate} was given without --{key}; a certificate is of no use without its key")),
         (None, Some(_)) => rule(format!("--{key} was given without --{certificate}; a key is of no use without its certificate")),

@@ -3,7 +3,7 @@
 use super::super::journals::{Entry, Journals};
 use super::super::leader_period::LeaderPeriod;
 use super::super::span_of;
-use super::Cause;
+use super::LeadershipLossCause;
 use jiff::{SignedDuration, Timestamp};
 use std::collections::BTreeSet;
 
@@ -86,8 +86,8 @@ impl<'a> LeadershipEndEvidence<'a> {
         self.ended.leader.trim_start_matches("server ")
     }
 
-    pub(super) fn cause(&self, sentence: String, advice: Option<String>) -> Cause {
-        Cause { sentence, advice, from: Some(self.silent_since().unwrap_or(self.begun)), begun: self.begun }
+    pub(super) fn cause(&self, sentence: String, advice: Option<String>) -> LeadershipLossCause {
+        LeadershipLossCause { sentence, advice, from: Some(self.silent_since().unwrap_or(self.begun)), begun: self.begun }
     }
 
     /// The leader's first entry with these words before the next leader took over, and the text after the words.

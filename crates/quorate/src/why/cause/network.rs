@@ -12,7 +12,7 @@
 //! ```
 
 use super::super::{exact, shown, span_of};
-use super::Cause;
+use super::LeadershipLossCause;
 use super::ending::{GONE, LeadershipEndEvidence, SILENCE, SOON, after};
 use jiff::SignedDuration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ const MEASURED: SignedDuration = SignedDuration::from_secs(15);
 
 impl LeadershipEndEvidence<'_> {
     /// Words take longer than elections bear: between several members, for one that is busy is no slow network. Nor is a link that is cut.
-    pub(super) fn too_far_apart(&self) -> Option<Cause> {
+    pub(super) fn too_far_apart(&self) -> Option<LeadershipLossCause> {
         let around = || self.journals.between(self.begun - BORNE, self.begun + MEASURED);
         let cut = format!("looked for {}: no connection comes about", self.name());
         if around().any(|entry| entry.text.starts_with(&cut)) {
@@ -52,7 +52,7 @@ impl LeadershipEndEvidence<'_> {
     }
 
     /// The leader lost sight of the others again and again.
-    pub(super) fn came_and_went(&self) -> Option<Cause> {
+    pub(super) fn came_and_went(&self) -> Option<LeadershipLossCause> {
         let name = self.name();
         let about = SILENCE.map(|words| words.replace("{}", name));
         let mut times = Vec::new();
@@ -85,7 +85,7 @@ impl LeadershipEndEvidence<'_> {
         })
     }
 
-    pub(super) fn was_silent(&self) -> Option<Cause> {
+    pub(super) fn was_silent(&self) -> Option<LeadershipLossCause> {
         let leader = &self.ended.leader;
         let see = |what: &str| Some(format!("see what happened to the network of {leader}: {what}"));
         let silent = self.silent_since();
@@ -122,7 +122,10 @@ impl LeadershipEndEvidence<'_> {
                 )
             };
             // No write can succeed that the others' answers do not reach.
-            return Some(Cause { from: Some(heard_until), ..self.cause(sentence, see("a cable, a switch, a firewall's rule")) });
+            return Some(LeadershipLossCause {
+                from: Some(heard_until),
+                ..self.cause(sentence, see("a cable, a switch, a firewall's rule"))
+            });
         }
         silent?;
         if self.lived() {
@@ -152,7 +155,7 @@ impl LeadershipEndEvidence<'_> {
         Some(self.cause(format!("{what}{then}"), Some(advice.to_owned())))
     }
 
-    fn was_mute(&self) -> Cause {
+    fn was_mute(&self) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let sentence = format!(
             "the network of {leader} failed in one direction: what it sent did not reach the others, though it was running and heard them"
@@ -171,7 +174,7 @@ impl LeadershipEndEvidence<'_> {
     }
 
     /// The other members' journals are absent. If the old leader returns to find a new leader that it did not vote for, it was the one cut off.
-    fn elected_without_it(&self, heard: &str) -> Option<Cause> {
+    fn elected_without_it(&self, heard: &str) -> Option<LeadershipLossCause> {
         let (next, leader) = (self.next?, &self.ended.leader);
         let term = next.number;
         let voted = [format!("voted for {} in term {term}", next.leader), format!("stood for election in term {term}:")];
@@ -180,7 +183,7 @@ impl LeadershipEndEvidence<'_> {
         (next.era == "term" && !took_part && !self.journals.has(&next.leader)).then(|| self.cut_in_some_way(heard, &next.leader))
     }
 
-    fn cut_in_some_way(&self, heard: &str, next: &str) -> Cause {
+    fn cut_in_some_way(&self, heard: &str, next: &str) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let sentence = format!(
             "{leader} was cut off, in one direction or in both: it heard from {heard} members, itself included, while the others elected {next}"
@@ -202,7 +205,7 @@ impl LeadershipEndEvidence<'_> {
         silent.collect()
     }
 
-    pub(super) fn heard_too_few(&self) -> Option<Cause> {
+    pub(super) fn heard_too_few(&self) -> Option<LeadershipLossCause> {
         let leader = &self.ended.leader;
         let (gave_up, heard) = self.own("heard from ")?;
         let (heard, lasted) = heard.split_once(" for ")?;
@@ -219,7 +222,7 @@ impl LeadershipEndEvidence<'_> {
                 "{leader} heard from {heard} members, itself included, and gave up: the others were gone, or the network between them failed"
             );
             let advice = "give the journals of all members: they say which";
-            return Some(Cause { from: Some(from), ..self.cause(sentence, Some(advice.to_owned())) });
+            return Some(LeadershipLossCause { from: Some(from), ..self.cause(sentence, Some(advice.to_owned())) });
         }
         let who = match &ended.iter().copied().collect::<Vec<_>>()[..] {
             [] if silent.is_empty() => String::new(),
@@ -231,6 +234,6 @@ impl LeadershipEndEvidence<'_> {
             "the majority was lost: {leader} heard from {heard} members, itself included, and nobody can lead without a majority{who}"
         );
         let advice = "see in the others' journals and logs why they were away";
-        Some(Cause { from: Some(from), ..self.cause(sentence, Some(advice.to_owned())) })
+        Some(LeadershipLossCause { from: Some(from), ..self.cause(sentence, Some(advice.to_owned())) })
     }
 }

@@ -1,12 +1,12 @@
 //! Leader changes caused by the leader's own process, machine or disk, or by an operator.
 
 use super::super::{shown, span, span_of};
-use super::Cause;
+use super::LeadershipLossCause;
 use super::ending::{GONE, LeadershipEndEvidence, REFUSED, SILENCE, SOON, after};
 use jiff::{SignedDuration, Timestamp};
 
 impl LeadershipEndEvidence<'_> {
-    pub(super) fn was_removed(&self) -> Option<Cause> {
+    pub(super) fn was_removed(&self) -> Option<LeadershipLossCause> {
         let is_without = |voters: &str| {
             let voters =
                 voters.split([';']).next().unwrap_or_default().split(", and for the time being").next().unwrap_or_default();
@@ -19,17 +19,17 @@ impl LeadershipEndEvidence<'_> {
         Some(self.cause(format!("{} was removed from the cluster", self.ended.leader), None))
     }
 
-    pub(super) fn all_were_down(&self) -> Option<Cause> {
+    pub(super) fn all_were_down(&self) -> Option<LeadershipLossCause> {
         let leader_back = self.back().filter(|back| *back <= self.until);
         let others = self.others_back();
         let all = self.journals.members().count();
         (self.next.is_some() && all > 1 && leader_back.is_some() && others.len() == all - 1).then(|| {
             let sentence = "all members had stopped, and were started again".to_owned();
-            Cause { from: None, ..self.cause(sentence, None) }
+            LeadershipLossCause { from: None, ..self.cause(sentence, None) }
         })
     }
 
-    pub(super) fn hung_disk(&self) -> Option<Cause> {
+    pub(super) fn hung_disk(&self) -> Option<LeadershipLossCause> {
         let (_, lasted) = self.own("its log write has been open for ")?;
         let sentence = format!(
             "{}'s disk hung: a write to its log had not ended after {lasted}, so it gave up leadership",
@@ -39,7 +39,7 @@ impl LeadershipEndEvidence<'_> {
         Some(self.cause(sentence, Some(advice.to_owned())))
     }
 
-    pub(super) fn stood_still(&self) -> Option<Cause> {
+    pub(super) fn stood_still(&self) -> Option<LeadershipLossCause> {
         let this_process = || self.own.iter().take_while(|entry| !entry.is_first);
         let leader = &self.ended.leader;
         let advice = "look for a paused virtual machine or container, swapping, or a machine that is too busy at that time";
@@ -82,7 +82,7 @@ impl LeadershipEndEvidence<'_> {
     }
 
     /// The leader's process was shut down gracefully.
-    pub(super) fn was_stopped(&self) -> Option<Cause> {
+    pub(super) fn was_stopped(&self) -> Option<LeadershipLossCause> {
         let (stopped, _) = self.own("was told to stop")?;
         // If the member had been in trouble long before it was stopped, the stop is not the cause.
         (stopped.at <= self.begun + SOON).then(|| {
@@ -95,7 +95,7 @@ impl LeadershipEndEvidence<'_> {
         })
     }
 
-    pub(super) fn ended_by_itself(&self) -> Option<Cause> {
+    pub(super) fn ended_by_itself(&self) -> Option<LeadershipLossCause> {
         let (_, why) = self.own("stopped by itself: ")?;
         let leader = &self.ended.leader;
         let advice = if why.contains("No space left") {
@@ -106,7 +106,7 @@ impl LeadershipEndEvidence<'_> {
         Some(self.cause(format!("{leader} could not go on, and ended: {why}"), Some(advice)))
     }
 
-    pub(super) fn handed_over(&self) -> Option<Cause> {
+    pub(super) fn handed_over(&self) -> Option<LeadershipLossCause> {
         let own = self.own.iter().take_while(|entry| entry.at <= self.until && !entry.is_first);
         let last = own.filter(|entry| entry.text.contains("hand leadership to") || entry.text.contains("hands ")).last();
         let hands = last.map(|entry| !entry.text.contains("did not hand"));
@@ -124,13 +124,13 @@ impl LeadershipEndEvidence<'_> {
         Some(self.cause(sentence, None))
     }
 
-    pub(super) fn died(&self) -> Option<Cause> {
+    pub(super) fn died(&self) -> Option<LeadershipLossCause> {
         let (sign, _) = self.others(&GONE)?;
         if self.lived() {
             return None;
         }
         if self.ended.era == "epoch" && !self.journals.has(&self.ended.leader) {
-            return Some(Cause { from: Some(sign.at), ..self.closed_its_links() });
+            return Some(LeadershipLossCause { from: Some(sign.at), ..self.closed_its_links() });
         }
         let others = self.others_back();
         let too = if others.is_empty() {
@@ -138,12 +138,12 @@ impl LeadershipEndEvidence<'_> {
         } else {
             format!(". There was no majority until {} was back, too", others.join(", "))
         };
-        Some(Cause { from: Some(sign.at), ..self.without_a_word(&too) })
+        Some(LeadershipLossCause { from: Some(sign.at), ..self.without_a_word(&too) })
     }
 
     /// A ZooKeeper server that is stopped, or that gives up, does not say so to the others. They see that its links end, and whether its process
     /// is there for the next election.
-    fn closed_its_links(&self) -> Cause {
+    fn closed_its_links(&self) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let is_gone = self.others(&REFUSED).is_some() || self.others(&[" not running"]).is_some();
         let what = if is_gone {
@@ -155,12 +155,12 @@ impl LeadershipEndEvidence<'_> {
     }
 
     /// Only the leader's own journal is there, and all that it shows is that its process began anew.
-    pub(super) fn began_anew(&self) -> Option<Cause> {
+    pub(super) fn began_anew(&self) -> Option<LeadershipLossCause> {
         self.back()?;
-        Some(Cause { from: None, ..self.without_a_word("") })
+        Some(LeadershipLossCause { from: None, ..self.without_a_word("") })
     }
 
-    fn without_a_word(&self, too: &str) -> Cause {
+    fn without_a_word(&self, too: &str) -> LeadershipLossCause {
         let leader = &self.ended.leader;
         let back = self.back().map_or_else(String::new, |back| format!("; it was back at {}", shown(back)));
         let advice = format!(

@@ -19,11 +19,11 @@ fn journals(told: &[MemberJournal<'_>]) -> Journals {
 }
 
 /// What is found for the end of the last leader but one.
-fn cause(told: &[MemberJournal<'_>]) -> Cause {
+fn cause(told: &[MemberJournal<'_>]) -> LeadershipLossCause {
     let journals = journals(told);
     let reigns = leader_period::all(&journals);
     let [.., ended, next] = &reigns[..] else { panic!("nobody took over") };
-    Cause::of(&journals, ended, Some(next)).expect("a cause")
+    LeadershipLossCause::of(&journals, ended, Some(next)).expect("a cause")
 }
 
 const LED: (u32, &str) = (1, "won the election of term 2: 2 of 3 votes");
@@ -170,7 +170,7 @@ fn a_leader_that_went_without_another_is_noticed_and_one_that_stays_is_not() {
         (&[LED, STALL], &[(3, "voted for m1 in term 2")], None),
     ] {
         let journals = journals(&[("m1", m1), ("m2", m2)]);
-        let found = Cause::of(&journals, leader_period::all(&journals).last().expect("a leader"), None);
+        let found = LeadershipLossCause::of(&journals, leader_period::all(&journals).last().expect("a leader"), None);
         assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
         assert!(found.is_none_or(|found| found.sentence.contains(expected.unwrap_or_default())));
     }

@@ -7,8 +7,8 @@ use crate::zk::tree::{ServerReply, TreeClient, TreeRequestError};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;
-use znodes::{Acl, CreateMode, EphemeralOwner, ErrorCode, Op, OpResponse, QueryOp, Stat};
-use zookeeper::client::{Reply, RequestWithHeader};
+use znodes::{Acl, CreateMode, EphemeralOwner, ErrorCode, OpResponse, QueryOp, Stat, WriteOp};
+use zookeeper::client::{ReplyBody, RequestWithHeader};
 use zookeeper::opcode;
 
 /// So much data is read at once, if it is not that of a single node.
@@ -33,7 +33,7 @@ pub(super) struct PendingParent {
 
 /// The result of a comparison.
 #[derive(Default)]
-pub(super) struct ComparisonResult {
+pub(super) struct NodesToVisitOrDelete {
     pub(super) parents: Vec<PendingParent>,
     /// Nodes of the target that the source does not have any more.
     pub(super) gone: Vec<String>,
@@ -47,14 +47,14 @@ struct NodePair {
 }
 
 #[derive(PartialEq, Eq)]
-struct Contents {
+struct NodeDataAndAcl {
     data: Option<Bytes>,
     acl: Vec<Acl>,
 }
 
 struct Write {
     path: String,
-    op: Op,
+    op: WriteOp,
 }
 
 pub(super) fn is_ephemeral(stat: &Stat) -> bool {
@@ -62,14 +62,14 @@ pub(super) fn is_ephemeral(stat: &Stat) -> bool {
 }
 
 impl Copier {
-    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<ComparisonResult, String> {
+    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<NodesToVisitOrDelete, String> {
         let exists = |path| RequestWithHeader::read(0, QueryOp::Exists { path }, false);
         let mut here: Vec<RequestWithHeader> = visits.iter().map(|visit| exists(self.source.at(&visit.path))).collect();
         let old = visits.iter().filter(|visit| !visit.fresh);
         let mut there: Vec<RequestWithHeader> = old.map(|visit| exists(self.target.at(&visit.path))).collect();
         let (here, there) = try_join!(self.source.ask(&mut here), self.target.ask(&mut there))?;
         let mut there = there.into_iter();
-        let mut compared = ComparisonResult::default();
+        let mut compared = NodesToVisitOrDelete::default();
         let mut pairs = VecDeque::new();
         for (NodeToCompare { path, fresh }, here) in visits.into_iter().zip(here) {
             let there = if fresh { None } else { there.next() };
@@ -153,17 +153,17 @@ impl Copier {
         Ok(parents)
     }
 
-    fn creation(&self, path: &str, source: &Stat, wanted: Contents) -> Write {
+    fn creation(&self, path: &str, source: &Stat, wanted: NodeDataAndAcl) -> Write {
         let (mode, op) = match EphemeralOwner::of(source.ephemeral_owner, true) {
             EphemeralOwner::Container => (CreateMode::Container, opcode::CREATE_CONTAINER),
             EphemeralOwner::Ttl(ttl) if !self.lacks_ttl => (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL),
             _ => (CreateMode::Persistent { sequential: false }, opcode::CREATE),
         };
-        let op = Op::Create { path: self.target.at(path), data: wanted.data, acl: wanted.acl, mode, op };
+        let op = WriteOp::Create { path: self.target.at(path), data: wanted.data, acl: wanted.acl, mode, op };
         Write { path: path.to_owned(), op }
     }
 
-    fn changes(&self, path: &str, target: &Stat, wanted: Contents, found: &Contents) -> Vec<Write> {
+    fn changes(&self, path: &str, target: &Stat, wanted: NodeDataAndAcl, found: &NodeDataAndAcl) -> Vec<Write> {
         // The root is always there. As long as nobody has written it, it may be written as if it were not.
         if self.purpose == CopyMode::Check && target.mzxid == 0 && target.aversion == 0 {
             return Vec::new();
@@ -171,11 +171,11 @@ impl Copier {
         let mut writes = Vec::new();
         let whole = self.target.at(path);
         if wanted.data != found.data {
-            let op = Op::SetData { path: whole.clone(), data: wanted.data, version: -1 };
+            let op = WriteOp::SetData { path: whole.clone(), data: wanted.data, version: -1 };
             writes.push(Write { path: path.to_owned(), op });
         }
         if wanted.acl != found.acl {
-            writes.push(Write { path: path.to_owned(), op: Op::SetAcl { path: whole, acl: wanted.acl, version: -1 } });
+            writes.push(Write { path: path.to_owned(), op: WriteOp::SetAcl { path: whole, acl: wanted.acl, version: -1 } });
         }
         writes
     }
@@ -220,7 +220,7 @@ impl Copier {
                     self.put_off(write);
                 } else if refusal.is(ErrorCode::Unimplemented) && is_special(&write.op) {
                     // A time to live needs extendedTypesEnabled at the target, a container 3.5.
-                    self.lacks_ttl |= matches!(write.op, Op::Create { mode: CreateMode::Ttl { .. }, .. });
+                    self.lacks_ttl |= matches!(write.op, WriteOp::Create { mode: CreateMode::Ttl { .. }, .. });
                     make_plain(&mut write.op);
                     missing.pop();
                     plain.push(write);
@@ -247,7 +247,7 @@ impl Copier {
 /// `None`: there is no such node.
 fn stat(said: ServerReply, side: &str) -> Result<Option<Stat>, String> {
     match said {
-        Ok(Reply::Answer(OpResponse::Stat(stat))) => Ok(Some(stat)),
+        Ok(ReplyBody::Answer(OpResponse::Stat(stat))) => Ok(Some(stat)),
         Ok(_) => Err(format!("the {side} says something else than was asked")),
         Err(refusal) if refusal.is(ErrorCode::NoNode) => Ok(None),
         Err(refusal) => Err(unreadable(side, &refusal)),
@@ -267,32 +267,34 @@ fn read(tree: &TreeClient, path: &str) -> [RequestWithHeader; 2] {
     [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path }].map(|op| RequestWithHeader::read(0, op, false))
 }
 
-fn contents(data: Option<ServerReply>, acl: Option<ServerReply>) -> Result<Contents, TreeRequestError> {
+fn contents(data: Option<ServerReply>, acl: Option<ServerReply>) -> Result<NodeDataAndAcl, TreeRequestError> {
     let strange = || TreeRequestError::Lost(STRANGE.to_owned());
     match (data.ok_or_else(strange)??, acl.ok_or_else(strange)??) {
-        (Reply::Answer(OpResponse::Data { data, .. }), Reply::Answer(OpResponse::Acl { acl, .. })) => Ok(Contents { data, acl }),
+        (ReplyBody::Answer(OpResponse::Data { data, .. }), ReplyBody::Answer(OpResponse::Acl { acl, .. })) => {
+            Ok(NodeDataAndAcl { data, acl })
+        }
         _ => Err(strange()),
     }
 }
 
 fn is_creation(write: &Write) -> bool {
-    matches!(write.op, Op::Create { .. })
+    matches!(write.op, WriteOp::Create { .. })
 }
 
 /// Whether it creates a node that goes by itself.
-fn is_special(op: &Op) -> bool {
-    matches!(op, Op::Create { mode: CreateMode::Container | CreateMode::Ttl { .. }, .. })
+fn is_special(op: &WriteOp) -> bool {
+    matches!(op, WriteOp::Create { mode: CreateMode::Container | CreateMode::Ttl { .. }, .. })
 }
 
-fn make_plain(op: &mut Op) {
-    if let Op::Create { mode, op, .. } = op {
+fn make_plain(op: &mut WriteOp) {
+    if let WriteOp::Create { mode, op, .. } = op {
         (*mode, *op) = (CreateMode::Persistent { sequential: false }, opcode::CREATE);
     }
 }
 
-fn why(op: &Op, refusal: &TreeRequestError) -> String {
+fn why(op: &WriteOp, refusal: &TreeRequestError) -> String {
     match (op, refusal) {
-        (Op::Create { data: Some(data), .. } | Op::SetData { data: Some(data), .. }, TreeRequestError::Lost(why)) => {
+        (WriteOp::Create { data: Some(data), .. } | WriteOp::SetData { data: Some(data), .. }, TreeRequestError::Lost(why)) => {
             format!("the target does not take its {} bytes of data ({why}); a larger jute.maxbuffer there may help", data.len())
         }
         (_, refusal) if refusal.is(ErrorCode::InvalidAcl) => {

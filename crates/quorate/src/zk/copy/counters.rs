@@ -6,8 +6,8 @@
 use super::{Copier, CounterPolicy};
 use crate::zk::actions::node;
 use bytes::Bytes;
-use znodes::{CreateMode, MultiOpResult, Op, OpResponse, Stat};
-use zookeeper::client::{Reply, RequestWithHeader};
+use znodes::{CreateMode, MultiOpResult, OpResponse, Stat, WriteOp};
+use zookeeper::client::{ReplyBody, RequestWithHeader};
 
 /// Of a request, so that any server takes it and soon answers.
 const BYTES_MAX: usize = 64 << 10;
@@ -47,8 +47,8 @@ impl Copier {
                 while left > 0 && calls.len() < CALLS_MAX {
                     let pairs = left.min(pairs_max);
                     let create = || node(&child, Bytes::new(), CreateMode::Persistent { sequential: false });
-                    let pair = || [create(), Op::Delete { path: child.clone(), version: -1 }];
-                    calls.push(RequestWithHeader::write(0, Op::Multi((0..pairs).flat_map(|_| pair()).collect())));
+                    let pair = || [create(), WriteOp::Delete { path: child.clone(), version: -1 }];
+                    calls.push(RequestWithHeader::write(0, WriteOp::Multi((0..pairs).flat_map(|_| pair()).collect())));
                     left -= pairs;
                 }
                 let said = self.target.ask(&mut calls).await?;
@@ -70,7 +70,7 @@ fn creations(stat: &Stat) -> u32 {
 
 fn refusal(said: &crate::zk::tree::ServerReply) -> Option<String> {
     match said {
-        Ok(Reply::Answer(OpResponse::Multi(answers))) => answers.iter().find_map(|answer| match answer {
+        Ok(ReplyBody::Answer(OpResponse::Multi(answers))) => answers.iter().find_map(|answer| match answer {
             MultiOpResult::Failed { code } if *code != 0 => Some(crate::zk::show::error(*code)),
             _ => None,
         }),

@@ -6,19 +6,19 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Instant;
-use znodes::Op;
+use znodes::WriteOp;
 
 /// So many nodes are named, and the others counted.
 const NAMED_MAX: usize = 10;
 
 /// Nodes to report: their count, and the first few names.
 #[derive(Default)]
-struct NodeList {
+struct NodeCountWithExamples {
     count: usize,
     first: Vec<String>,
 }
 
-impl NodeList {
+impl NodeCountWithExamples {
     fn add(&mut self, name: impl Into<String>) {
         self.count += 1;
         if self.first.len() < NAMED_MAX {
@@ -66,10 +66,10 @@ pub(super) struct CopyProgress {
     pub(super) written: u64,
     /// Written nodes that no watch had reported. An earlier pass should have written them, if there was one.
     pub(super) stale: u64,
-    other_kind: NodeList,
-    only_there: NodeList,
-    differing: NodeList,
-    failed: NodeList,
+    other_kind: NodeCountWithExamples,
+    only_there: NodeCountWithExamples,
+    differing: NodeCountWithExamples,
+    failed: NodeCountWithExamples,
 }
 
 impl CopyProgress {
@@ -93,10 +93,10 @@ impl CopyProgress {
             ephemeral: 0,
             written: 0,
             stale: 0,
-            other_kind: NodeList::default(),
-            only_there: NodeList::default(),
-            differing: NodeList::default(),
-            failed: NodeList::default(),
+            other_kind: NodeCountWithExamples::default(),
+            only_there: NodeCountWithExamples::default(),
+            differing: NodeCountWithExamples::default(),
+            failed: NodeCountWithExamples::default(),
         }
     }
 
@@ -105,24 +105,24 @@ impl CopyProgress {
         self.pass_began = Instant::now();
         (self.compared, self.ephemeral, self.written, self.stale) = (0, 0, 0, 0);
         for named in [&mut self.other_kind, &mut self.only_there, &mut self.differing, &mut self.failed] {
-            *named = NodeList::default();
+            *named = NodeCountWithExamples::default();
         }
     }
 
-    pub(super) fn wrote(&mut self, op: &Op, is_old: bool) {
+    pub(super) fn wrote(&mut self, op: &WriteOp, is_old: bool) {
         self.written += 1;
         self.stale += u64::from(is_old);
         let path = match op {
-            Op::Create { path, data, .. } => {
+            WriteOp::Create { path, data, .. } => {
                 self.created += 1;
                 self.bytes += data.as_ref().map_or(0, |data| data.len() as u64);
                 path
             }
-            Op::Delete { path, .. } => {
+            WriteOp::Delete { path, .. } => {
                 self.deleted += 1;
                 path
             }
-            Op::SetData { path, .. } | Op::SetAcl { path, .. } => {
+            WriteOp::SetData { path, .. } | WriteOp::SetAcl { path, .. } => {
                 self.changed += 1;
                 path
             }
@@ -134,13 +134,13 @@ impl CopyProgress {
     }
 
     /// Tells what would be written.
-    pub(super) fn rehearse(&mut self, op: &Op) -> Result<(), String> {
+    pub(super) fn rehearse(&mut self, op: &WriteOp) -> Result<(), String> {
         self.wrote(op, false);
         let (verb, path) = match op {
-            Op::Create { path, .. } => ("create", path),
-            Op::SetData { path, .. } => ("set", path),
-            Op::SetAcl { path, .. } => ("acl", path),
-            Op::Delete { path, .. } => ("delete", path),
+            WriteOp::Create { path, .. } => ("create", path),
+            WriteOp::SetData { path, .. } => ("set", path),
+            WriteOp::SetAcl { path, .. } => ("acl", path),
+            WriteOp::Delete { path, .. } => ("delete", path),
             _ => unreachable!("a copy writes nothing else"),
         };
         let line = if self.json { format!("{}\n", json!({ "would": verb, "path": path })) } else { format!("{verb:6} {path}\n") };
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn many_nodes_are_counted_and_the_first_named() {
-        let mut named = NodeList::default();
+        let mut named = NodeCountWithExamples::default();
         named.add("/a");
         assert_eq!(named.line("node", "nodes"), "1 node: /a");
         (0..11).for_each(|n| named.add(format!("/{n}")));

@@ -5,8 +5,8 @@ use super::{Copier, CopyMode};
 use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
-use znodes::{ErrorCode, Op, OpResponse, QueryOp};
-use zookeeper::client::{Reply, RequestWithHeader};
+use znodes::{ErrorCode, OpResponse, QueryOp, WriteOp};
+use zookeeper::client::{ReplyBody, RequestWithHeader};
 
 /// Nodes that are compared at once.
 const NODES: usize = 1000;
@@ -57,14 +57,14 @@ impl Copier {
         for (PendingParent { path, fresh, .. }, here) in parents.into_iter().zip(here) {
             let found = if fresh { None } else { there.next() };
             let names = match here {
-                Ok(Reply::Answer(OpResponse::Children { children, .. })) => children,
+                Ok(ReplyBody::Answer(OpResponse::Children { children, .. })) => children,
                 Err(refusal) if !refusal.is(ErrorCode::NoNode) => {
                     self.tally.fail(&path, &format!("its children cannot be listed at the source: {}", refusal.sentence()));
                     continue;
                 }
                 _ => continue,
             };
-            if let Some(Ok(Reply::Answer(OpResponse::Children { children, .. }))) = found {
+            if let Some(Ok(ReplyBody::Answer(OpResponse::Children { children, .. }))) = found {
                 let names: HashSet<&String> = names.iter().collect();
                 let others = children.iter().filter(|name| !names.contains(name)).map(|name| format!("{path}/{name}"));
                 only_there.extend(others.filter(|path| !self.is_apart(path) && !self.changed.contains(path)));
@@ -91,7 +91,7 @@ impl Copier {
         let said = self.target.ask(&mut calls).await?;
         for (path, said) in only_there.into_iter().zip(said) {
             match said {
-                Ok(Reply::Answer(OpResponse::Stat(stat))) if !is_ephemeral(&stat) => {}
+                Ok(ReplyBody::Answer(OpResponse::Stat(stat))) if !is_ephemeral(&stat) => {}
                 _ => continue,
             }
             if !self.deletes {
@@ -109,7 +109,7 @@ impl Copier {
     /// Deletes nodes of the target, the last one first. Those with ephemeral nodes below them stay.
     async fn delete(&mut self, paths: Vec<String>, is_old: bool) -> Result<(), String> {
         for paths in paths.rchunks(NODES) {
-            let ops: Vec<Op> = paths.iter().rev().map(|path| Op::Delete { path: path.clone(), version: -1 }).collect();
+            let ops: Vec<WriteOp> = paths.iter().rev().map(|path| WriteOp::Delete { path: path.clone(), version: -1 }).collect();
             if self.purpose == CopyMode::Rehearse {
                 ops.iter().try_for_each(|op| self.tally.rehearse(op))?;
                 continue;
@@ -121,7 +121,7 @@ impl Copier {
                     Ok(_) => self.tally.wrote(op, is_old),
                     Err(refusal) if refusal.is(ErrorCode::NoNode) || refusal.is(ErrorCode::NotEmpty) => {}
                     Err(refusal) => {
-                        let Op::Delete { path, .. } = op else { unreachable!("all of them delete") };
+                        let WriteOp::Delete { path, .. } = op else { unreachable!("all of them delete") };
                         self.tally.fail(path, &format!("cannot be deleted: {}", refusal.sentence()));
                     }
                 }

@@ -141,7 +141,7 @@ pub(crate) struct ReconfigArgs {
 
 /// A part of `multi`.
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum Operation {
+pub(crate) enum MultiOperation {
     /// Create a node
     Create(CreateArgs),
     /// Write a node's data
@@ -170,19 +170,19 @@ pub(crate) enum Operation {
 
 #[derive(Parser)]
 #[command(no_binary_name = true, disable_help_flag = true, disable_help_subcommand = true)]
-struct OperationLine {
+struct MultiOperationParser {
     #[command(subcommand)]
-    operation: Operation,
+    operation: MultiOperation,
 }
 
-pub(crate) fn operation(text: &str) -> Result<Operation, String> {
-    let line = OperationLine::try_parse_from(script::words(text)).map_err(|error| {
+pub(crate) fn operation(text: &str) -> Result<MultiOperation, String> {
+    let line = MultiOperationParser::try_parse_from(script::words(text)).map_err(|error| {
         let whole = error.to_string();
         let first = whole.lines().next().unwrap_or_default();
         format!("{}; expected create, set, rm or check with a path", first.trim_start_matches("error: "))
     })?;
     match &line.operation {
-        Operation::Create(CreateArgs { parents: true, .. }) => {
+        MultiOperation::Create(CreateArgs { parents: true, .. }) => {
             Err("--parents is not for a part of several operations".to_owned())
         }
         _ => Ok(line.operation),
@@ -196,9 +196,9 @@ mod tests {
     #[test]
     fn operations_are_written_as_commands() {
         assert!(
-            matches!(operation("create /a 'two words' -s"), Ok(Operation::Create(CreateArgs { data: Some(data), sequential: true, .. })) if data == "two words")
+            matches!(operation("create /a 'two words' -s"), Ok(MultiOperation::Create(CreateArgs { data: Some(data), sequential: true, .. })) if data == "two words")
         );
-        assert!(matches!(operation("check /a --version 3"), Ok(Operation::Check { version: 3, .. })));
+        assert!(matches!(operation("check /a --version 3"), Ok(MultiOperation::Check { version: 3, .. })));
         for (wrong, told) in
             [("", "expected create"), ("get /a", "'get'"), ("rm a", "begins with /"), ("create /a/b -p", "--parents")]
         {

@@ -5,7 +5,7 @@ use super::{Failure, say, show};
 use crate::zk::connect_string::ConnectString;
 use crate::zk::connection::{ClientError, Connection, Session, WatchNotification};
 use crate::zk::encryption::ZkTlsArgs;
-use crate::zk::options::{ConnectionArgs, Identity};
+use crate::zk::options::{AuthCredentials, ConnectionArgs};
 use crate::zk::{SESSION, connect, connect_after};
 use std::future::pending;
 use std::time::Duration;
@@ -152,7 +152,7 @@ impl Client {
         let connection = self.connection("/").await?;
         let done = connection.authenticate(scheme, Some(credentials.to_owned().into())).await;
         done.map_err(|trouble| self.failure(trouble, "/"))?;
-        self.reach.auth.push(Identity { scheme: scheme.to_owned(), credentials: credentials.to_owned() });
+        self.reach.auth.push(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() });
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use super::Failure;
 use std::collections::BTreeMap;
 
 /// The syntax of a supported command.
-struct KnownCommand {
+struct CommandSyntax {
     name: &'static str,
     /// Its options, which stand anywhere; a colon follows those that have a value.
     options: &'static [&'static str],
@@ -13,11 +13,16 @@ struct KnownCommand {
     usage: &'static str,
 }
 
-const fn known(name: &'static str, options: &'static [&'static str], words: (usize, usize), usage: &'static str) -> KnownCommand {
-    KnownCommand { name, options, words, usage }
+const fn known(
+    name: &'static str,
+    options: &'static [&'static str],
+    words: (usize, usize),
+    usage: &'static str,
+) -> CommandSyntax {
+    CommandSyntax { name, options, words, usage }
 }
 
-const KNOWN: [KnownCommand; 29] = [
+const KNOWN: [CommandSyntax; 29] = [
     known(
         "addWatch",
         &["m:"],
@@ -139,7 +144,7 @@ impl Command {
 }
 
 /// The options that a word stands for: one by its name, or several by their letters. `None`: it is none.
-fn options_in(word: &str, known: &KnownCommand) -> Option<Result<Vec<&'static str>, Failure>> {
+fn options_in(word: &str, known: &CommandSyntax) -> Option<Result<Vec<&'static str>, Failure>> {
     let name = word.strip_prefix('-').filter(|name| !name.is_empty() && !name.starts_with(|c: char| c.is_ascii_digit()))?;
     let find = |name: &str| known.options.iter().copied().find(|option| option.trim_end_matches(':') == name);
     if let Some(option) = find(name) {

@@ -11,8 +11,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use std::path::Path;
-use znodes::{Acl, AddMode, CreateMode, ErrorCode, Op, OpResponse, QueryOp, Stat, WatcherType};
-use zookeeper::client::{Reply, RequestBody};
+use znodes::{Acl, AddMode, CreateMode, ErrorCode, OpResponse, QueryOp, Stat, WatcherType, WriteOp};
+use zookeeper::client::{ReplyBody, RequestBody};
 use zookeeper::opcode;
 
 /// The output of a command. Java prints some of it on standard error, though nothing went wrong.
@@ -96,7 +96,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             } else {
                 command.words[1].clone().into_bytes()
             };
-            let op = Op::SetData { path: path.clone(), data: Some(data.into()), version: command.number("v", -1)? };
+            let op = WriteOp::SetData { path: path.clone(), data: Some(data.into()), version: command.number("v", -1)? };
             connection.set(op).await.map(|stat| stat_of(&stat))
         }
         "setAcl" => {
@@ -106,7 +106,7 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             let mut last = Stat::default();
             for path in paths.map_err(|trouble| client.failure(trouble, shown))? {
                 let connection = client.connection(shown).await?;
-                let set = connection.set(Op::SetAcl { path, acl: acl.clone(), version }).await;
+                let set = connection.set(WriteOp::SetAcl { path, acl: acl.clone(), version }).await;
                 last = set.map_err(|trouble| client.failure(trouble, shown))?;
             }
             Ok(if command.has("R") { String::new() } else { stat_of(&last) })
@@ -126,13 +126,13 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         }
         "getAllChildrenNumber" => {
             connection.read(QueryOp::GetAllChildrenNumber { path: path.clone() }, false).await.map(|reply| match reply {
-                Reply::Answer(OpResponse::Count(count)) => format!("{count}\n"),
+                ReplyBody::Answer(OpResponse::Count(count)) => format!("{count}\n"),
                 _ => String::new(),
             })
         }
         "getEphemerals" => {
             connection.read(QueryOp::GetEphemerals { prefix: path.clone() }, false).await.map(|reply| match reply {
-                Reply::Answer(OpResponse::Paths(paths)) => show::names(&paths),
+                ReplyBody::Answer(OpResponse::Paths(paths)) => show::names(&paths),
                 _ => String::new(),
             })
         }
@@ -194,7 +194,7 @@ fn shown_data(data: Option<Bytes>, command: &Command) -> String {
     text + "\n"
 }
 
-fn creation(path: String, command: &Command) -> Result<Op, Failure> {
+fn creation(path: String, command: &Command) -> Result<WriteOp, Failure> {
     let sequential = command.has("s");
     let mode = match (command.has("e"), command.has("c"), command.has("t")) {
         (false, false, false) => CreateMode::Persistent { sequential },
@@ -204,7 +204,7 @@ fn creation(path: String, command: &Command) -> Result<Op, Failure> {
         _ => return Err(Failure::new("-c cannot be combined with -s or -e, and -t with neither -c nor -e")),
     };
     let mut op = actions::node(&path, Bytes::new(), mode);
-    if let Op::Create { data, acl: list, .. } = &mut op {
+    if let WriteOp::Create { data, acl: list, .. } = &mut op {
         *data = command.words.get(1).map(|data| Bytes::from(data.clone()));
         if let Some(text) = command.words.get(2) {
             *list = acl(text)?;

@@ -11,13 +11,13 @@ use std::path::Path;
 pub(in super::super) const UNKNOWN: char = '\u{fffd}';
 
 /// A character, and the index of its source location.
-type SourceChar = (char, usize);
+type CharWithOrigin = (char, usize);
 
 /// The variables that scripts have set so far. They override the environment.
 pub(super) struct ShellVariables<'a> {
     environment: &'a dyn Fn(&str) -> Option<String>,
     /// `None`: it was taken away.
-    variables: BTreeMap<String, Option<Vec<SourceChar>>>,
+    variables: BTreeMap<String, Option<Vec<CharWithOrigin>>>,
     /// Each with whether it depends on a condition.
     places: Vec<(KeySource, bool)>,
     pub(super) warnings: Vec<String>,
@@ -40,14 +40,14 @@ impl<'a> ShellVariables<'a> {
     pub(super) fn words(&mut self, name: &str) -> Vec<ShellWord> {
         let letters = self.value(name).unwrap_or_default();
         let words = letters.split(|(letter, _)| letter.is_ascii_whitespace()).filter(|word| !word.is_empty());
-        let word = |letters: &[SourceChar]| {
+        let word = |letters: &[CharWithOrigin]| {
             let (place, conditional) = self.places[letters[0].1].clone();
             ShellWord { text: letters.iter().map(|(letter, _)| letter).collect(), place, conditional }
         };
         words.map(word).collect()
     }
 
-    fn value(&mut self, name: &str) -> Option<Vec<SourceChar>> {
+    fn value(&mut self, name: &str) -> Option<Vec<CharWithOrigin>> {
         if let Some(value) = self.variables.get(name) {
             return value.clone();
         }
@@ -123,7 +123,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// Does what a command does to variables.
-    fn carry_out(&mut self, command: Vec<Vec<SourceChar>>) {
+    fn carry_out(&mut self, command: Vec<Vec<CharWithOrigin>>) {
         let mut words =
             command.into_iter().map(|word| (word.iter().map(|(letter, _)| letter).collect::<String>(), word)).peekable();
         while let Some((word, _)) = words.next_if(|(word, _)| is_keyword(word)) {
@@ -162,7 +162,7 @@ impl ShellVariableParser<'_, '_> {
         }
     }
 
-    fn assign(&mut self, name: &str, adds: bool, mut value: Vec<SourceChar>) {
+    fn assign(&mut self, name: &str, adds: bool, mut value: Vec<CharWithOrigin>) {
         if self.depth > 0 || self.doubtful {
             // It may be so or not. Unless it speaks of settings, nothing is taken away for it.
             let new = value.iter().filter(|(_, place)| self.script.places[*place].1).map(|(letter, _)| letter);
@@ -177,7 +177,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// A word, up to a blank or a sign that ends a command, or up to the very end.
-    fn word(&mut self, to_the_end: bool) -> Result<Vec<SourceChar>, Fault> {
+    fn word(&mut self, to_the_end: bool) -> Result<Vec<CharWithOrigin>, Fault> {
         let mut word = Vec::new();
         while let Some(letter) = self.peek(0) {
             match letter {
@@ -221,7 +221,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// The next character as it is. The file must not end here: it is within `quote`, which was opened on line `opened`.
-    fn literal(&mut self, word: &mut Vec<SourceChar>, opened: usize, quote: char) -> Result<(), Fault> {
+    fn literal(&mut self, word: &mut Vec<CharWithOrigin>, opened: usize, quote: char) -> Result<(), Fault> {
         let letter = self.peek(0).ok_or_else(|| self.endless(opened, quote))?;
         let here = self.here();
         word.push((letter, here));
@@ -242,7 +242,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// `$NAME`, `${NAME:-…}`, `$(…)` or a command between backquotes.
-    fn expand(&mut self, word: &mut Vec<SourceChar>) -> Result<(), Fault> {
+    fn expand(&mut self, word: &mut Vec<CharWithOrigin>) -> Result<(), Fault> {
         let (here, opened) = (self.here(), self.line);
         match (self.peek(0), self.peek(1)) {
             (Some('`'), _) => {
@@ -299,7 +299,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// What `${inner}` stands for.
-    fn parameter(&mut self, inner: &str, line: usize) -> Result<Vec<SourceChar>, Fault> {
+    fn parameter(&mut self, inner: &str, line: usize) -> Result<Vec<CharWithOrigin>, Fault> {
         let end = inner.find(|letter| !is_of_name(letter)).unwrap_or(inner.len());
         let (name, rest) = inner.split_at(end);
         let value = self.script.value(name);

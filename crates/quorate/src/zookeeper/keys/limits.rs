@@ -1,7 +1,7 @@
 //! Sessions, connections and requests.
 
 use super::super::value::{COUNT, LONG, SOME, UNLESS, ValueKind};
-use super::{JavaSource, ZooCfgKey, file_key, key};
+use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const THROTTLE: &str = "requests are held back by globalOutstandingLimit, and by how much memory they take";
 const CONNECTIONS: &str = "connections are let in as they come, up to maxClientCnxns and maxCnxns";
@@ -14,15 +14,15 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("maxClientCnxns", UNLESS, "60"),
     key("maxCnxns", COUNT, "0"),
     key("globalOutstandingLimit", SOME, "1000"),
-    key("jute.maxbuffer", ValueKind::Number(1024, i32::MAX as i64), "1048575").at(JavaSource::FlagsOfAll),
+    key("jute.maxbuffer", ValueKind::Number(1024, i32::MAX as i64), "1048575").at(JavaKeyLookup::FlagsOfAll),
     key("jute.maxbuffer.extrasize", COUNT, ""),
     key("enforceQuota", ValueKind::Bool, "false"),
     key("extendedTypesEnabled", ValueKind::Bool, "false"),
     key("emulate353TTLNodes", ValueKind::Bool, "false")
         .refused("nodes with a time to live have the format of 3.5.4 here, and those of 3.5.3 would be misread"),
-    key("znode.container.checkIntervalMs", SOME, "60000").at(JavaSource::Flags),
-    key("znode.container.maxPerMinute", SOME, "10000").at(JavaSource::Flags),
-    key("znode.container.maxNeverUsedIntervalMs", COUNT, "0").at(JavaSource::FlagsOfAll),
+    key("znode.container.checkIntervalMs", SOME, "60000").at(JavaKeyLookup::Flags),
+    key("znode.container.maxPerMinute", SOME, "10000").at(JavaKeyLookup::Flags),
+    key("znode.container.maxNeverUsedIntervalMs", COUNT, "0").at(JavaKeyLookup::FlagsOfAll),
     key("largeRequestMaxBytes", LONG, "104857600").warned(THROTTLE),
     key("largeRequestThreshold", LONG, "-1").warned(THROTTLE),
     key("request_throttle_max_requests", COUNT, "0").warned(THROTTLE),

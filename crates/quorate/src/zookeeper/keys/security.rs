@@ -1,7 +1,7 @@
 //! Keys for authentication, authorization and encryption.
 
 use super::super::value::ValueKind;
-use super::{JavaSource, ZooCfgKey, file_key, key};
+use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const IN_KRB5_CONF: &str = "the realm and its KDCs are taken from krb5.conf";
 const PROVIDER: &str = "only Java's own providers for `digest`, `ip`, `sasl` and `x509` work here, so access lists with other schemes would allow nobody, or be refused";
@@ -32,7 +32,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("ensembleAuthName", ValueKind::Text, "").refused("clients that meant another ensemble would be served by this one"),
     key("enableEagerACLCheck", ValueKind::Bool, "false")
         .warned("the leader checks access lists, as it does in Java without this key"),
-    key("java.security.auth.login.config", ValueKind::Text, "").at(JavaSource::Flags),
+    key("java.security.auth.login.config", ValueKind::Text, "").at(JavaKeyLookup::Flags),
     key("sasl.serverconfig", ValueKind::Text, "Server"),
     key("superUser", ValueKind::Text, ""),
     key("superUser.*", ValueKind::Text, ""),
@@ -42,9 +42,9 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("letAnySaslUserDoX", ValueKind::Text, ""),
     key("SASLAuthenticationProvider.superPassword", ValueKind::Text, ""),
     key("sasl.*", ValueKind::Text, "").warned("it is a setting of Java's clients"),
-    key("java.security.krb5.conf", ValueKind::Text, "").at(JavaSource::Flags),
-    key("java.security.krb5.realm", ValueKind::Text, "").at(JavaSource::Flags).warned(IN_KRB5_CONF),
-    key("java.security.krb5.kdc", ValueKind::Text, "").at(JavaSource::Flags).warned(IN_KRB5_CONF),
+    key("java.security.krb5.conf", ValueKind::Text, "").at(JavaKeyLookup::Flags),
+    key("java.security.krb5.realm", ValueKind::Text, "").at(JavaKeyLookup::Flags).warned(IN_KRB5_CONF),
+    key("java.security.krb5.kdc", ValueKind::Text, "").at(JavaKeyLookup::Flags).warned(IN_KRB5_CONF),
     key("kerberos.removeHostFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.removeRealmFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.*", ValueKind::Text, "")

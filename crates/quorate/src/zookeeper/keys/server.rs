@@ -1,7 +1,7 @@
 //! Keys for a server's basic settings and client addresses.
 
 use super::super::value::{PORT, SOME, UNLESS, ValueKind};
-use super::{JavaSource, ZooCfgKey, file_key, key};
+use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("dataDir", ValueKind::Text, ""),
@@ -14,5 +14,5 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("client.portUnification", ValueKind::Bool, "false"),
     file_key("tickTime", SOME, "3000"),
     key("leaderServes", ValueKind::YesNo, "yes"),
-    key("readonlymode.enabled", ValueKind::Bool, "false").at(JavaSource::Flags),
+    key("readonlymode.enabled", ValueKind::Bool, "false").at(JavaKeyLookup::Flags),
 ];

@@ -1,26 +1,28 @@
 //! Merges the JVM flags with the keys from the file.
 
 use super::super::flags::UNKNOWN;
-use super::{Fault, Flag, Flags, JavaSource, KeySource, KeyValues, LocatedValue, ZooCfgKey, keys};
+use super::{
+    ConfiguredValues, Fault, JavaKeyLookup, KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey, keys,
+};
 use std::collections::BTreeMap;
 
-impl KeyValues {
+impl ConfiguredValues {
     /// Takes what counts in Java. What is unknown, or about the JVM, is passed over.
-    pub(super) fn with_flags(mut self, flags: Flags) -> Result<KeyValues, Fault> {
+    pub(super) fn with_flags(mut self, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
         self.warnings.extend(flags.warnings);
         // Of two that say the same the latter counts.
-        let mut latest: BTreeMap<String, Flag> = BTreeMap::new();
+        let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
         latest.extend(flags.flags.into_iter().map(|flag| (flag.name.clone(), flag)));
         let mut taken: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
         for flag in latest.into_values() {
             let Some((key, name)) = meant(&flag.name) else { continue };
             let (place, place_name) = (flag.place.clone(), flag.place.to_string());
-            if key.place == JavaSource::File {
+            if key.place == JavaKeyLookup::File {
                 self.warnings
                     .push(format!("{place_name}: -D{} has no effect, as in Java: {name} counts in zoo.cfg only", flag.name));
                 continue;
             }
-            if key.place == JavaSource::Both && self.in_file.contains(name) {
+            if key.place == JavaKeyLookup::Both && self.in_file.contains(name) {
                 self.notes.push(format!("{place_name}: -D{} gives way to {name} in zoo.cfg, as in Java", flag.name));
                 continue;
             }
@@ -41,7 +43,7 @@ impl KeyValues {
 
     /// Takes back what the file says of keys on which an ensemble has to agree, and which Java's servers do not read there.
     pub(in super::super) fn keep_to_flags(&mut self, warnings: &mut Vec<String>) {
-        for key in keys::all().filter(|key| key.place == JavaSource::FlagsOfAll) {
+        for key in keys::all().filter(|key| key.place == JavaKeyLookup::FlagsOfAll) {
             let in_file = |stated: &LocatedValue| {
                 matches!(stated.place, KeySource::Line(..) | KeySource::Argument(_)) && stated.key == key.name
             };
@@ -61,7 +63,7 @@ impl KeyValues {
 
 /// The key that a flag sets in Java, and its name in the file.
 fn meant(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
-    let alone = |key: &&ZooCfgKey| matches!(key.place, JavaSource::Flags | JavaSource::FlagsOfAll);
+    let alone = |key: &&ZooCfgKey| matches!(key.place, JavaKeyLookup::Flags | JavaKeyLookup::FlagsOfAll);
     match flag.strip_prefix("zookeeper.") {
         Some(name) => keys::find(name).filter(|key| !alone(key)).map(|key| (key, name)),
         None => keys::find(flag).filter(alone).map(|key| (key, flag)),
@@ -69,7 +71,7 @@ fn meant(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
 }
 
 /// Why nobody can tell what a flag of a script says without running it.
-fn unreadable(flag: &Flag) -> Option<String> {
+fn unreadable(flag: &SystemPropertyFlag) -> Option<String> {
     let name = &flag.name;
     if flag.value.contains(UNKNOWN) {
         Some(format!(

@@ -5,11 +5,11 @@ use super::lease_audit::LeaseAudit;
 use crate::member_change::MemberChange;
 use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterAnswer, RegisterMachine, mix};
 use bytes::{BufMut, Bytes, BytesMut};
-use consensus::{Configuration, Instant, LongQuery, NodeId, Position, StateMachine, WallTime};
-use etcd::request_id::RequestIds;
+use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, StateMachine, WallTime};
+use etcd::request_id::RequestIdGenerator;
 use keyspace::{
-    Answer, Command, Compare, DeleteRangeRequest, Member, MembersAnswer, Op, Operand, PutRequest, Query, RangeRequest,
-    ReadValues, Relation, Response, Revision, TxnRequest,
+    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Member, MembersAnswer,
+    Op, PutRequest, Query, RangeRequest, ReadValues, Revision, TxnRequest,
 };
 use std::convert::Infallible;
 use std::fmt;
@@ -35,7 +35,7 @@ pub(crate) struct CheckedKeyspace {
     keyspace_checker: SharedKeyspaceChecker,
     now: Instant,
     /// Ids for the commands that the leader issues because of timers.
-    ids: Option<RequestIds>,
+    ids: Option<RequestIdGenerator>,
     lease_audit: LeaseAudit,
     in_progress: Option<ApplyInProgress>,
 }
@@ -102,7 +102,7 @@ impl CheckedKeyspace {
     }
 
     /// Checks a part of a command. The checkers see only complete commands.
-    fn note_applied(&mut self, in_progress: ApplyInProgress, response: Option<Response>) -> Option<Response> {
+    fn note_applied(&mut self, in_progress: ApplyInProgress, response: Option<AnswerOrError>) -> Option<AnswerOrError> {
         if needs_no_values(&in_progress.request.command) {
             self.check_values_read(in_progress.values_read, &in_progress.request.command);
         }
@@ -205,9 +205,9 @@ impl RegisterMachine for CheckedKeyspace {
                 compare: vec![Compare {
                     key: key.clone(),
                     range_end: Bytes::new(),
-                    relation: Relation::Equal,
+                    relation: CompareOperator::Equal,
                     // A register that was never written counts as 0, but a missing key has no value to compare.
-                    operand: if old == 0 { Operand::Create(0) } else { Operand::Value(number(old)) },
+                    operand: if old == 0 { CompareFieldAndValue::Create(0) } else { CompareFieldAndValue::Value(number(old)) },
                 }],
                 success: vec![read(), Op::Put(put(new)), put_padding],
                 failure: vec![read()],
@@ -220,7 +220,7 @@ impl RegisterMachine for CheckedKeyspace {
         Query::Range(RangeRequest { key: register(key), ..RangeRequest::default() })
     }
 
-    fn register_answer(response: &Response) -> Result<RegisterAnswer, String> {
+    fn register_answer(response: &AnswerOrError) -> Result<RegisterAnswer, String> {
         let held = match response {
             Ok(Answer::Put(put)) => put.prev_kv.as_ref().map_or(Some(0), |etcd_stack| value(&etcd_stack.value)),
             Ok(Answer::Range(range)) => range.kvs.first().map_or(Some(0), |etcd_stack| value(&etcd_stack.value)),
@@ -286,7 +286,7 @@ impl StateMachine for CheckedKeyspace {
     type Request = KeyspaceRequest;
     type Command = KeyspaceRequest;
     type Query = Query;
-    type Response = Response;
+    type Response = AnswerOrError;
     type Event = Infallible;
     type Cursor = keyspace::SnapshotCursor;
 
@@ -312,7 +312,7 @@ impl StateMachine for CheckedKeyspace {
         self.inner.abandon();
     }
 
-    fn apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> Response {
+    fn apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> AnswerOrError {
         let mut response = self.begin_apply(position, request, events);
         loop {
             match response {
@@ -322,13 +322,18 @@ impl StateMachine for CheckedKeyspace {
         }
     }
 
-    fn begin_apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> Option<Response> {
+    fn begin_apply(
+        &mut self,
+        position: Position,
+        request: KeyspaceRequest,
+        events: &mut Vec<Infallible>,
+    ) -> Option<AnswerOrError> {
         let (before, values_read) = (self.inner.revision(), self.inner.values().asked());
         let response = self.inner.begin_apply(position, request.command.clone(), events);
         self.note_applied(ApplyInProgress { position, request, before, values_read }, response)
     }
 
-    fn continue_apply(&mut self, events: &mut Vec<Infallible>) -> Option<Response> {
+    fn continue_apply(&mut self, events: &mut Vec<Infallible>) -> Option<AnswerOrError> {
         let in_progress = self.in_progress.take().expect("a command is in progress");
         // Values that other requests have read in between do not count here.
         let values_read = self.inner.values().asked();
@@ -357,11 +362,11 @@ impl StateMachine for CheckedKeyspace {
         self.founders.voters.iter().all(is_listed).then_some(listed)
     }
 
-    fn read(&self, query: Query) -> Response {
+    fn read(&self, query: Query) -> AnswerOrError {
         self.inner.read(query)
     }
 
-    fn attend(&mut self, query: Query) -> Response {
+    fn attend(&mut self, query: Query) -> AnswerOrError {
         let mut answer = self.begin_attend(query);
         loop {
             match answer {
@@ -371,7 +376,7 @@ impl StateMachine for CheckedKeyspace {
         }
     }
 
-    fn begin_attend(&mut self, query: Query) -> Result<Response, LongQuery> {
+    fn begin_attend(&mut self, query: Query) -> Result<AnswerOrError, LongQueryId> {
         let renews = if let Query::LeaseRenew { id } = query { Some(id) } else { None };
         // A count must read no values.
         let counts = matches!(&query, Query::Range(range) if range.count_only).then(|| query.clone());
@@ -386,11 +391,11 @@ impl StateMachine for CheckedKeyspace {
         response
     }
 
-    fn continue_attend(&mut self, query: LongQuery) -> Option<Response> {
+    fn continue_attend(&mut self, query: LongQueryId) -> Option<AnswerOrError> {
         self.inner.continue_attend(query)
     }
 
-    fn end_attend(&mut self, query: LongQuery) {
+    fn end_attend(&mut self, query: LongQueryId) {
         self.inner.end_attend(query);
     }
 
@@ -419,7 +424,7 @@ impl StateMachine for CheckedKeyspace {
             if let Some(what) = self.lease_audit.decided(now, &command) {
                 self.with_chronicle(|keyspace_checker| keyspace_checker.violate_early(what));
             }
-            let ids = self.ids.get_or_insert_with(|| RequestIds::new(member, now.since(Instant::ZERO)));
+            let ids = self.ids.get_or_insert_with(|| RequestIdGenerator::new(member, now.since(Instant::ZERO)));
             let id = ids.next_request();
             self.with_chronicle(|keyspace_checker| keyspace_checker.decided(id, term, time));
             asks.push(KeyspaceRequest { id, command });

@@ -6,12 +6,12 @@ use crate::on_raft::store::CLUSTER;
 use bytes::Bytes;
 use consensus::{NodeId, Position, Promise, Snapshot, StateMachine};
 use storage::{
-    DataError, DataFile, DataFolder, DataOptions, DurablePosition, Fault, Identity, KeyspaceStore, Log, LogOptions, OpenError,
-    OpenedKeyspace, ReceiveError, SealedData,
+    BlankOrKeyspaceFolder, DataError, DataFile, DataFolder, DataMemoryLimits, DurablePosition, Fault, Identity, Log, LogOptions,
+    OpenError, OpenedMemberFolder, ReceiveError, SealedData,
 };
 
 /// Small caches, so that much is read from the file.
-const SMALL_CACHES: DataOptions = DataOptions { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
+const SMALL_CACHES: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
 
 /// A data file, and what of it is durable.
 pub(crate) struct DataFileStorage {
@@ -38,13 +38,13 @@ impl MachineStorage for DataFileStorage {
         may_create: bool,
     ) -> Result<Option<OpenedFolder<Self>>, OpenError> {
         let store = match storage::open_keyspace(disk, options, SMALL_CACHES)? {
-            OpenedKeyspace::Member(store) => *store,
-            OpenedKeyspace::Blank(_) if !may_create => return Ok(None),
-            OpenedKeyspace::Blank(blank) => {
+            BlankOrKeyspaceFolder::Member(store) => *store,
+            BlankOrKeyspaceFolder::Blank(_) if !may_create => return Ok(None),
+            BlankOrKeyspaceFolder::Blank(blank) => {
                 blank.create_keyspace(Identity::of(CLUSTER, id), Promise::default(), Vec::new(), SMALL_CACHES)?
             }
         };
-        let KeyspaceStore { recovered, log, machine, folder, lock, .. } = store;
+        let OpenedMemberFolder { recovered, log, machine, folder, lock, .. } = store;
         let file = machine.values().file().clone();
         let applied_at_open = machine.applied();
         let machine_storage = DataFileStorage {

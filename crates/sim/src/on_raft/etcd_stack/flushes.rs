@@ -7,7 +7,7 @@ use crate::invariant::Invariant;
 use crate::member::Process;
 use consensus::{Snapshot, StateMachine};
 use etcd_member::DataFileId;
-use keyspace::Flush;
+use keyspace::FlushBatch;
 use replica::Event;
 use std::time::Duration;
 use storage::DataFile;
@@ -16,7 +16,7 @@ use storage::DataFile;
 pub(super) struct PendingFlush {
     pub(super) file: DataFileId,
     pub(super) data: DataFile,
-    pub(super) flush: Box<Flush>,
+    pub(super) flush: Box<FlushBatch>,
 }
 
 impl EtcdWorld {
@@ -68,7 +68,7 @@ impl EtcdWorld {
         processes.any(|other| other.replica.machine().applied().index > applied.index)
     }
 
-    fn end_flush(&mut self, member: usize, file: DataFileId, data: &DataFile, flush: Flush) {
+    fn end_flush(&mut self, member: usize, file: DataFileId, data: &DataFile, flush: FlushBatch) {
         let position = flush.applied;
         let current = file.0 == self.clients.servers[member].file_number;
         let synced = {
@@ -117,7 +117,7 @@ impl EtcdWorld {
     }
 
     /// With a known bug, the applied index of a flush is ahead of its data.
-    fn corrupt_flush(&mut self, member: usize, flush: Flush) -> Flush {
+    fn corrupt_flush(&mut self, member: usize, flush: FlushBatch) -> FlushBatch {
         #[cfg(feature = "mutants")]
         if self.plan.mutant == Some(crate::options::Mutant::AppliedAheadOfData) {
             let late_changes = &mut self.clients.servers[member].late_changes;
@@ -128,7 +128,7 @@ impl EtcdWorld {
             for (at, change) in changes {
                 map.insert(&at, change);
             }
-            return Flush { changes: keyspace::ChangeList::shared_with(&map, keyspace::Revision::default()), ..flush };
+            return FlushBatch { changes: keyspace::KeyChangeList::shared_with(&map, keyspace::Revision::default()), ..flush };
         }
         let _ = member;
         flush

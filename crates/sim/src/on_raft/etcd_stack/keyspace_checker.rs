@@ -3,10 +3,10 @@
 //! Each member must get the same results as the model for each entry. Answers to clients and watch events are compared with the
 //! model, too.
 
-use super::model::{Model, RevisionRange};
+use super::model::{Model, ReadableRevisions};
 use crate::invariant::Invariant;
 use consensus::{Instant, Position, SmallMap};
-use keyspace::{Answer, Change, Command, Query, Response, Revision};
+use keyspace::{Answer, AnswerOrError, Command, KeyChange, Query, Revision};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -42,9 +42,9 @@ pub(crate) struct KeyspaceChecker {
 struct AppliedEntry {
     position: Position,
     /// The revisions that are readable after it.
-    revisions: RevisionRange,
-    response: Option<Response>,
-    changes: Vec<(Revision, Change)>,
+    revisions: ReadableRevisions,
+    response: Option<AnswerOrError>,
+    changes: Vec<(Revision, KeyChange)>,
 }
 
 impl KeyspaceChecker {
@@ -83,8 +83,8 @@ impl KeyspaceChecker {
         position: Position,
         id: u64,
         command: &Command,
-        response: &Response,
-        changes: &[(Revision, Change)],
+        response: &AnswerOrError,
+        changes: &[(Revision, KeyChange)],
     ) {
         if position.index == self.entries.len() as u64 + 1 {
             self.carry_out(position, id, command, time);
@@ -146,8 +146,8 @@ impl KeyspaceChecker {
     }
 
     /// The revisions that are readable after an entry.
-    pub(super) fn revisions(&self, position: Position) -> RevisionRange {
-        self.entry(position).map_or(RevisionRange { revision: 1, compacted: -1 }, |entry| entry.revisions)
+    pub(super) fn revisions(&self, position: Position) -> ReadableRevisions {
+        self.entry(position).map_or(ReadableRevisions { revision: 1, compacted: -1 }, |entry| entry.revisions)
     }
 
     /// The index at which a request was applied, if it was.
@@ -156,7 +156,7 @@ impl KeyspaceChecker {
     }
 
     /// Checks the answer to a write.
-    pub(super) fn check_answer(&mut self, id: u64, position: Position, response: &Response) {
+    pub(super) fn check_answer(&mut self, id: u64, position: Position, response: &AnswerOrError) {
         self.count("answers");
         let entry = self.entry(position);
         let same = entry.is_some_and(|entry| entry.response.as_ref().is_none_or(|expected| expected == response));
@@ -171,7 +171,7 @@ impl KeyspaceChecker {
     }
 
     /// Checks the answer to a read of the state after an entry.
-    pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &Response) {
+    pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &AnswerOrError) {
         self.count("reads");
         let expected = self.model.read(query, self.revisions(position));
         if expected.as_ref().is_some_and(|expected| expected != response) {

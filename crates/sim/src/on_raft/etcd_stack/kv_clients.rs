@@ -1,13 +1,13 @@
 //! Clients that send transactions, puts, deletions and compactions, and read present and past revisions.
 
-use super::model::RevisionRange;
+use super::model::ReadableRevisions;
 use super::server::EtcdEvent;
 use super::{EtcdWorld, Requester};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Chance, Instant};
 use keyspace::{
-    Answer, Command, CompactRequest, Compare, DeleteRangeRequest, Op, Operand, PutRequest, Query, RangeRequest, Relation,
-    Response, TxnRequest,
+    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op,
+    PutRequest, Query, RangeRequest, TxnRequest,
 };
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ const HISTORY_MAX: i64 = 1_000;
 const HISTORY_KEPT: i64 = 500;
 
 /// What the next request depends on.
-struct NextRequestInputs {
+struct KnownRevisionsAndLeases {
     seen: i64,
     /// The newest revision of all.
     head: i64,
@@ -57,8 +57,8 @@ impl EtcdWorld {
         let known = {
             let model = &self.clients.keyspace_checker.borrow().model;
             let leases = model.leases.keys().copied().collect();
-            let RevisionRange { revision: head, compacted } = model.now;
-            NextRequestInputs { seen: self.clients.kv_clients[client].seen, head, compacted, leases }
+            let ReadableRevisions { revision: head, compacted } = model.now;
+            KnownRevisionsAndLeases { seen: self.clients.kv_clients[client].seen, head, compacted, leases }
         };
         let operation = operation(&mut self.clients.chance, &known);
         let since = self.now;
@@ -76,7 +76,7 @@ impl EtcdWorld {
         }
     }
 
-    pub(super) fn on_kv_answer(&mut self, client: usize, token: u64, answer: &replica::Answer<Response>) {
+    pub(super) fn on_kv_answer(&mut self, client: usize, token: u64, answer: &replica::Answer<AnswerOrError>) {
         let kv_client = &mut self.clients.kv_clients[client];
         if kv_client.pending.is_some_and(|(waits, _)| waits == token) {
             kv_client.pending = None;
@@ -98,8 +98,8 @@ fn revision(answer: &Answer) -> i64 {
     }
 }
 
-fn operation(chance: &mut Chance, known: &NextRequestInputs) -> KvOperation {
-    let NextRequestInputs { seen, head, compacted, ref leases } = *known;
+fn operation(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> KvOperation {
+    let KnownRevisionsAndLeases { seen, head, compacted, ref leases } = *known;
     if head - compacted > HISTORY_MAX {
         return KvOperation::Write(Command::Compact(CompactRequest { revision: head - HISTORY_KEPT, physical: false }));
     }
@@ -152,7 +152,7 @@ fn put(chance: &mut Chance, key: Bytes, leases: &[i64]) -> PutRequest {
     PutRequest { key, value: value.freeze(), lease, prev_kv: chance.one_in(1, 2), ..PutRequest::default() }
 }
 
-fn range(chance: &mut Chance, &NextRequestInputs { seen, compacted, .. }: &NextRequestInputs) -> RangeRequest {
+fn range(chance: &mut Chance, &KnownRevisionsAndLeases { seen, compacted, .. }: &KnownRevisionsAndLeases) -> RangeRequest {
     let (key, range_end) = if chance.one_in(1, 4) {
         // All registers, and the keys next to them.
         (Bytes::from_static(b"r"), Bytes::from_static(b"t"))
@@ -177,25 +177,26 @@ fn range(chance: &mut Chance, &NextRequestInputs { seen, compacted, .. }: &NextR
     }
 }
 
-fn txn(chance: &mut Chance, known: &NextRequestInputs) -> TxnRequest {
+fn txn(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> TxnRequest {
     let compare = (0..chance.below(3)).map(|_| compare(chance, known)).collect();
     TxnRequest { compare, success: steps(chance, known), failure: steps(chance, known) }
 }
 
-fn compare(chance: &mut Chance, &NextRequestInputs { seen, ref leases, .. }: &NextRequestInputs) -> Compare {
+fn compare(chance: &mut Chance, &KnownRevisionsAndLeases { seen, ref leases, .. }: &KnownRevisionsAndLeases) -> Compare {
     let operand = match chance.below(5) {
-        0 => Operand::Version(chance.below(4) as i64),
-        1 => Operand::Create((seen - chance.below(20) as i64).max(0)),
-        2 => Operand::Mod((seen - chance.below(20) as i64).max(0)),
-        3 => Operand::Lease(leases.first().copied().unwrap_or(0)),
-        _ => Operand::Value(Bytes::from_static(b"m")),
+        0 => CompareFieldAndValue::Version(chance.below(4) as i64),
+        1 => CompareFieldAndValue::Create((seen - chance.below(20) as i64).max(0)),
+        2 => CompareFieldAndValue::Mod((seen - chance.below(20) as i64).max(0)),
+        3 => CompareFieldAndValue::Lease(leases.first().copied().unwrap_or(0)),
+        _ => CompareFieldAndValue::Value(Bytes::from_static(b"m")),
     };
-    let relation = [Relation::Equal, Relation::NotEqual, Relation::Less, Relation::Greater][chance.below(4) as usize];
+    let relation = [CompareOperator::Equal, CompareOperator::NotEqual, CompareOperator::Less, CompareOperator::Greater]
+        [chance.below(4) as usize];
     Compare { key: key(chance), range_end: Bytes::new(), relation, operand }
 }
 
 /// Operations of a transaction. No two write the same key: etcd rejects such transactions before they reach the log.
-fn steps(chance: &mut Chance, known: &NextRequestInputs) -> Vec<Op> {
+fn steps(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> Vec<Op> {
     let first = chance.below(KEYS);
     (0..chance.below(4))
         .map(|step| {

@@ -1,7 +1,7 @@
 //! Computes when leases should expire, independently of the leader's own code.
 
 use consensus::{Instant, SmallMap, SmallSet, StateMachine};
-use keyspace::{Answer, Command, Keyspace, LeaseSettings, Query, Response, Values};
+use keyspace::{Answer, AnswerOrError, Command, Keyspace, LeaseSettings, Query, ValueStore};
 use std::time::Duration;
 
 /// The leader must end an expired lease within this time. It pauses between revocations, and after a refused one.
@@ -29,7 +29,7 @@ impl LeaseAudit {
     }
 
     /// A new leader must start each lease with the remaining time from the log, or with up to the allowed extension more.
-    pub(super) fn lead<V: Values>(&mut self, now: Instant, machine: &Keyspace<V>) -> Option<String> {
+    pub(super) fn lead<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) -> Option<String> {
         let extension = LeaseSettings::default().extension;
         *self = LeaseAudit { leading: true, ..LeaseAudit::default() };
         let Ok(Answer::Leases { ids, .. }) = machine.read(Query::Leases) else { return None };
@@ -49,7 +49,7 @@ impl LeaseAudit {
         wrong
     }
 
-    pub(super) fn applied(&mut self, now: Instant, command: &Command, response: &Response) {
+    pub(super) fn applied(&mut self, now: Instant, command: &Command, response: &AnswerOrError) {
         match (command, response) {
             (Command::LeaseGrant(_), Ok(Answer::LeaseGrant { id, ttl, .. })) if self.leading => {
                 self.clocks.insert(*id, (now + seconds(*ttl), now + seconds(*ttl)));

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use consensus::Instant;
 use consensus::StateMachine;
 use keyspace::{
-    Answer as KeyspaceAnswer, Command, KeyspaceError, LeaseCheckpoint, LeaseGrantRequest, PutRequest, Query, Renewal, Response,
+    Answer as KeyspaceAnswer, AnswerOrError, Command, KeyspaceError, LeaseCheckpoint, LeaseGrantRequest, PutRequest, Query,
+    Renewal,
 };
 use replica::Answer;
 use std::time::Duration;
@@ -163,7 +164,7 @@ impl EtcdWorld {
         self.send_query(at, Requester::LeaseClient(client), Query::LeaseRenew { id: lease }, false);
     }
 
-    pub(super) fn on_lease_answer(&mut self, client: usize, member: usize, token: u64, answer: Answer<Response>) {
+    pub(super) fn on_lease_answer(&mut self, client: usize, member: usize, token: u64, answer: Answer<AnswerOrError>) {
         let LeaseClient { lease, state, ttl, .. } = self.clients.lease_clients[client];
         let now = self.now;
         let response = match answer {

@@ -20,27 +20,27 @@ mod watch_clients;
 use super::{Raft, Stack};
 use crate::fault::Fault;
 use crate::invariant::Invariant;
-use crate::linear::CompletedOperation;
+use crate::linear::ClientOperationRecord;
 use crate::system_under_test::{FIRST_CLIENT_TOKEN, ResponseOf};
 use crate::world::{SimEvent, World};
 use checked_keyspace::{CheckedKeyspace, KeyspaceRequest};
 use codec::EtcdCodec;
 use consensus::{Chance, Entry, Instant, Position, SmallMap};
 use data_file_storage::DataFileStorage;
-use keyspace::{Command, Query, Response};
+use keyspace::{AnswerOrError, Command, Query};
 use keyspace_checker::SharedKeyspaceChecker;
 use kv_clients::KvClient;
 use lease_clients::LeaseClient;
-use replica::{Answer, Event, Token};
+use replica::{Answer, Event, RequestToken};
 use server::{EtcdEvent, SimEtcdServer};
 use std::fmt;
 use std::time::Duration;
 use watch_clients::WatchClient;
 
 /// The etcd stack.
-pub(crate) struct Etcd;
+pub(crate) struct EtcdStack;
 
-type EtcdWorld = World<Raft<Etcd>>;
+type EtcdWorld = World<Raft<EtcdStack>>;
 
 /// The clients of this stack, and the members' housekeeping.
 pub(crate) struct EtcdClientsAndServers {
@@ -50,7 +50,7 @@ pub(crate) struct EtcdClientsAndServers {
     count: u64,
     scheduled_events: SmallMap<u64, EtcdEvent>,
     pending: SmallMap<u64, PendingRequest>,
-    completed: Vec<CompletedOperation>,
+    completed: Vec<ClientOperationRecord>,
     servers: Vec<SimEtcdServer>,
     kv_clients: Vec<KvClient>,
     lease_clients: Vec<LeaseClient>,
@@ -110,7 +110,7 @@ impl fmt::Display for Requester {
 /// This bit marks the ids of these clients' requests in the log.
 const EXTRA_REQUEST: u64 = 1 << 62;
 
-impl Stack for Etcd {
+impl Stack for EtcdStack {
     type Machine = CheckedKeyspace;
     type Codec = EtcdCodec;
     type MachineStorage = DataFileStorage;
@@ -155,7 +155,7 @@ impl Stack for Etcd {
         world.start_etcd_clients();
     }
 
-    fn answer_client(world: &mut EtcdWorld, member: usize, token: u64, answer: Answer<ResponseOf<Raft<Etcd>>>) {
+    fn answer_client(world: &mut EtcdWorld, member: usize, token: u64, answer: Answer<ResponseOf<Raft<EtcdStack>>>) {
         world.on_client_answer(member, token, answer);
     }
 
@@ -175,7 +175,7 @@ impl Stack for Etcd {
         world.await_clients_served(core);
     }
 
-    fn completed_operations(world: &EtcdWorld) -> Vec<CompletedOperation> {
+    fn completed_operations(world: &EtcdWorld) -> Vec<ClientOperationRecord> {
         world.clients.completed.clone()
     }
 
@@ -232,7 +232,7 @@ impl EtcdWorld {
         let number = self.next_number();
         let at = event.process();
         self.clients.scheduled_events.insert(number, event);
-        self.after(after, SimEvent::Link(super::LinkEvent::StackEvent { event: number, at }));
+        self.after(after, SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, at }));
     }
 
     fn next_number(&mut self) -> u64 {
@@ -257,7 +257,7 @@ impl EtcdWorld {
         self.clients
             .pending
             .insert(token, PendingRequest { client, called: self.now, committed_before: 0, serializable: false, query: None });
-        self.feed(member, Event::Requests(vec![(Token(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
+        self.feed(member, Event::Requests(vec![(RequestToken(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
         token
     }
 
@@ -276,18 +276,18 @@ impl EtcdWorld {
             if serializable {
                 self.begin_view_read(member, token, query);
             } else {
-                self.feed(member, Event::Queries(vec![(Token(token), Query::Status)]));
+                self.feed(member, Event::Queries(vec![(RequestToken(token), Query::Status)]));
             }
         } else if serializable {
-            self.feed(member, Event::LocalQuery(Token(token), query));
+            self.feed(member, Event::LocalQuery(RequestToken(token), query));
         } else {
-            self.feed(member, Event::Queries(vec![(Token(token), query)]));
+            self.feed(member, Event::Queries(vec![(RequestToken(token), query)]));
         }
         token
     }
 
     /// The replica has answered.
-    fn on_client_answer(&mut self, member: usize, token: u64, answer: Answer<Response>) {
+    fn on_client_answer(&mut self, member: usize, token: u64, answer: Answer<AnswerOrError>) {
         self.check_published(member);
         match self.clients.pending.get(&token).and_then(|request| request.query.as_ref()) {
             Some(query) if views::is_read_from_view(token, query) && matches!(answer, Answer::Read(..)) => {
@@ -297,9 +297,9 @@ impl EtcdWorld {
         }
     }
 
-    fn give_answer(&mut self, member: usize, token: u64, answer: Answer<Response>) {
+    fn give_answer(&mut self, member: usize, token: u64, answer: Answer<AnswerOrError>) {
         let Some(request) = self.clients.pending.remove(&token) else { return };
-        let completed = |place, write: bool| CompletedOperation {
+        let completed = |place, write: bool| ClientOperationRecord {
             op: token,
             key: u16::MAX,
             change: write.then_some(crate::registers::Change::Put(token)),

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use consensus::{SmallMap, SmallSet};
 use keyspace::{
-    Answer, Change, Command, Compare, DeleteRangeAnswer, DeleteRangeRequest, KeyValue, KeyspaceError, LeaseCheckpoint, Op,
-    OpAnswer, Operand, PutAnswer, PutRequest, Query, RangeAnswer, RangeRequest, Relation, Response, Revision, TxnAnswer,
-    TxnRequest,
+    Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, DeleteRangeRequest,
+    KeyChange, KeyValue, KeyspaceError, LeaseCheckpoint, Op, OpAnswer, PutAnswer, PutRequest, Query, RangeAnswer, RangeRequest,
+    Revision, TxnAnswer, TxnRequest,
 };
 
 /// The shortest time to live of a lease, in seconds.
@@ -15,18 +15,18 @@ const TTL_MIN: i64 = 2;
 #[derive(Debug)]
 pub(super) struct Model {
     /// The newest revision, and the last compaction.
-    pub(super) now: RevisionRange,
+    pub(super) now: ReadableRevisions,
     keys: SmallMap<Bytes, Vec<(Revision, Option<KeyValue>)>>,
     pub(super) leases: SmallMap<i64, Lease>,
     /// The changes of each revision.
-    pub(super) events: Vec<Vec<(Revision, Change)>>,
+    pub(super) events: Vec<Vec<(Revision, KeyChange)>>,
     /// The revision of the next change.
     at: Revision,
 }
 
 /// The revisions that can be read at some moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct RevisionRange {
+pub(super) struct ReadableRevisions {
     pub(super) revision: i64,
     pub(super) compacted: i64,
 }
@@ -41,7 +41,7 @@ pub(super) struct Lease {
 impl Default for Model {
     fn default() -> Model {
         Model {
-            now: RevisionRange { revision: 1, compacted: -1 },
+            now: ReadableRevisions { revision: 1, compacted: -1 },
             keys: SmallMap::new(),
             leases: SmallMap::new(),
             events: vec![Vec::new(); 2],
@@ -52,7 +52,7 @@ impl Default for Model {
 
 impl Model {
     /// Applies a command. `None` if the model does not predict its answer.
-    pub(super) fn apply(&mut self, command: &Command) -> Option<Response> {
+    pub(super) fn apply(&mut self, command: &Command) -> Option<AnswerOrError> {
         self.at = Revision::new(self.now.revision + 1, 0);
         let response = self.carry_out(command);
         if self.at.sub > 0 {
@@ -61,7 +61,7 @@ impl Model {
         response
     }
 
-    fn carry_out(&mut self, command: &Command) -> Option<Response> {
+    fn carry_out(&mut self, command: &Command) -> Option<AnswerOrError> {
         Some(match command {
             Command::Put(put) => self.lease_is_there(put).map(|()| Answer::Put(self.put(put))),
             Command::DeleteRange(delete) => Ok(Answer::DeleteRange(self.delete_range(delete))),
@@ -134,7 +134,7 @@ impl Model {
                 lease.keys.insert(key.clone());
             }
         }
-        let change = etcd_stack.clone().map_or_else(|| Change::Delete { key: key.clone() }, Change::Put);
+        let change = etcd_stack.clone().map_or_else(|| KeyChange::Delete { key: key.clone() }, KeyChange::Put);
         self.keys.get_or_default(key.clone()).push((self.at, etcd_stack));
         if self.at.sub == 0 {
             self.events.push(Vec::new());
@@ -182,7 +182,7 @@ impl Model {
         for step in steps {
             responses.push(match step {
                 Op::Range(range) => {
-                    let revisions = RevisionRange { revision: self.seen(), ..self.now };
+                    let revisions = ReadableRevisions { revision: self.seen(), ..self.now };
                     OpAnswer::Range(self.range(range, revisions).expect("the range was checked before"))
                 }
                 Op::Put(put) => OpAnswer::Put(self.put(put)),
@@ -216,27 +216,27 @@ impl Model {
             let etcd_stack = self.get(&compare.key, i64::MAX);
             let number = |of: fn(&KeyValue) -> i64, with: i64| related(etcd_stack.map_or(0, of).cmp(&with), compare.relation);
             match &compare.operand {
-                Operand::Version(with) => number(|etcd_stack| etcd_stack.version, *with),
-                Operand::Create(with) => number(|etcd_stack| etcd_stack.create_revision, *with),
-                Operand::Mod(with) => number(|etcd_stack| etcd_stack.mod_revision, *with),
-                Operand::Lease(with) => number(|etcd_stack| etcd_stack.lease, *with),
-                Operand::Value(with) => {
+                CompareFieldAndValue::Version(with) => number(|etcd_stack| etcd_stack.version, *with),
+                CompareFieldAndValue::Create(with) => number(|etcd_stack| etcd_stack.create_revision, *with),
+                CompareFieldAndValue::Mod(with) => number(|etcd_stack| etcd_stack.mod_revision, *with),
+                CompareFieldAndValue::Lease(with) => number(|etcd_stack| etcd_stack.lease, *with),
+                CompareFieldAndValue::Value(with) => {
                     etcd_stack.is_some_and(|etcd_stack| related(etcd_stack.value.cmp(with), compare.relation))
                 }
-                Operand::Undefined(_) => unreachable!("the clients never send this"),
+                CompareFieldAndValue::Undefined(_) => unreachable!("the clients never send this"),
             }
         })
     }
 
     /// Answers a query for some readable revisions. `None` if the model does not predict the answer.
-    pub(super) fn read(&self, query: &Query, revisions: RevisionRange) -> Option<Response> {
+    pub(super) fn read(&self, query: &Query, revisions: ReadableRevisions) -> Option<AnswerOrError> {
         match query {
             Query::Range(range) => Some(self.range(range, revisions).map(Answer::Range)),
             _ => None,
         }
     }
 
-    fn range(&self, range: &RangeRequest, revisions: RevisionRange) -> Result<RangeAnswer, KeyspaceError> {
+    fn range(&self, range: &RangeRequest, revisions: ReadableRevisions) -> Result<RangeAnswer, KeyspaceError> {
         if range.revision > revisions.revision {
             return Err(KeyspaceError::FutureRevision);
         }
@@ -266,12 +266,12 @@ pub(super) fn is_within(candidate: &Bytes, key: &Bytes, end: &Bytes) -> bool {
     }
 }
 
-fn related(ordering: std::cmp::Ordering, relation: Relation) -> bool {
+fn related(ordering: std::cmp::Ordering, relation: CompareOperator) -> bool {
     match relation {
-        Relation::Equal => ordering.is_eq(),
-        Relation::NotEqual => ordering.is_ne(),
-        Relation::Greater => ordering.is_gt(),
-        Relation::Less => ordering.is_lt(),
-        Relation::Undefined(_) => unreachable!("the clients never send this"),
+        CompareOperator::Equal => ordering.is_eq(),
+        CompareOperator::NotEqual => ordering.is_ne(),
+        CompareOperator::Greater => ordering.is_gt(),
+        CompareOperator::Less => ordering.is_lt(),
+        CompareOperator::Undefined(_) => unreachable!("the clients never send this"),
     }
 }

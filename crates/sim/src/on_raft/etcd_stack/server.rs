@@ -3,15 +3,17 @@
 use super::data_file_storage::failure;
 use super::flushes::PendingFlush;
 use super::views::{View, ViewRead};
-use super::{Etcd, EtcdWorld};
+use super::{EtcdStack, EtcdWorld};
 use crate::invariant::Invariant;
 use crate::member::{LogJob, Process};
 use crate::on_raft::Raft;
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
-use etcd_member::{DataFileId, Driver, HashJob, Housekeeping, HousekeepingTask, Options, Publisher};
-use keyspace::{Keyspace, Page, PageRequest, StreamId, Values, WatchPayload, WatchResponse, WatchServerSettings, Watches};
-use replica::Token;
+use etcd_member::{DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher};
+use keyspace::{
+    Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
+};
+use replica::RequestToken;
 use std::time::Duration;
 use storage::{DataFile, DurablePosition};
 
@@ -87,7 +89,7 @@ pub(super) struct SimEtcdServer {
     pub(super) hung_flush: Option<PendingFlush>,
     /// With a known bug: changes that are written one flush too late.
     #[cfg(feature = "mutants")]
-    pub(super) late_changes: Vec<(keyspace::Revision, keyspace::Change)>,
+    pub(super) late_changes: Vec<(keyspace::Revision, keyspace::KeyChange)>,
 }
 
 /// Small buffers, so that many watchers fall behind.
@@ -105,7 +107,7 @@ fn watch_options() -> WatchServerSettings {
 impl SimEtcdServer {
     /// For a process whose data file held everything up to `applied` at this revision.
     pub(super) fn new(seed: u64, incarnation: u64, revision: i64, applied: Position, options: Options) -> SimEtcdServer {
-        let watches = Watches::new(revision, watch_options(), seed);
+        let watches = WatchDispatcher::new(revision, watch_options(), seed);
         SimEtcdServer {
             seed,
             incarnation,
@@ -130,13 +132,13 @@ impl SimEtcdServer {
 /// Collects the tasks of the housekeeping.
 struct TaskCollector {
     steps: usize,
-    tasks: Vec<HousekeepingTask>,
+    tasks: Vec<HousekeepingEffect>,
     /// One of them came from a machine whose data file cannot be read.
     unreadable: bool,
 }
 
-impl<V: Values> Driver<V> for TaskCollector {
-    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingTask) {
+impl<V: ValueStore> HousekeepingExecutor<V> for TaskCollector {
+    fn carry_out(&mut self, machine: &Keyspace<V>, task: HousekeepingEffect) {
         self.unreadable |= !machine.values().is_whole();
         self.tasks.push(task);
     }
@@ -147,7 +149,7 @@ impl<V: Values> Driver<V> for TaskCollector {
 
     fn spent(&mut self, _: usize) {}
 
-    fn is_waited_for(&self, _: Token) -> bool {
+    fn is_waited_for(&self, _: RequestToken) -> bool {
         true
     }
 }
@@ -252,29 +254,29 @@ impl EtcdWorld {
         }
     }
 
-    fn carry_out_task(&mut self, member: usize, task: HousekeepingTask, data: &DataFile, were_synced: bool) {
+    fn carry_out_task(&mut self, member: usize, task: HousekeepingEffect, data: &DataFile, were_synced: bool) {
         let incarnation = self.members[member].incarnation;
         match task {
-            HousekeepingTask::Reply(_, None) => {}
-            HousekeepingTask::Reply(stream, Some(response)) | HousekeepingTask::Tell(stream, response) => {
+            HousekeepingEffect::Reply(_, None) => {}
+            HousekeepingEffect::Reply(stream, Some(response)) | HousekeepingEffect::Tell(stream, response) => {
                 if were_synced && matches!(response.what, WatchPayload::Compacted { .. }) {
                     let what = format!("member {} lets go of a watcher that had been told everything: {response:?}", member + 1);
                     self.violate(Invariant::WatchesHearOfCompaction, what);
                 }
                 self.send_response(member, stream, response);
             }
-            HousekeepingTask::Read(file, want) => {
+            HousekeepingEffect::Read(file, want) => {
                 let pause = self.read_latency(5);
                 self.schedule(pause, EtcdEvent::ReadPage { at: member, incarnation, file, want });
             }
-            HousekeepingTask::Flush(file, flush) => {
+            HousekeepingEffect::Flush(file, flush) => {
                 self.begin_flush(member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
             }
-            HousekeepingTask::Hash(file, job) => {
+            HousekeepingEffect::Hash(file, job) => {
                 let (pause, view) = (self.read_latency(50), self.process(member).replica.machine().inner.read_view().into());
                 self.schedule(pause, EtcdEvent::Hash { at: member, incarnation, file, job: Box::new(job), view });
             }
-            HousekeepingTask::Answer(..) => unreachable!("the simulator sends no requests to the housekeeping"),
+            HousekeepingEffect::Answer(..) => unreachable!("the simulator sends no requests to the housekeeping"),
         }
     }
 
@@ -298,7 +300,7 @@ impl EtcdWorld {
 
     /// Whether this member serves no stream any more that requires a leader, open or new.
     pub(super) fn is_abandoned(&mut self, member: usize) -> bool {
-        let timeout = Raft::<Etcd>::election_timeout(&self.plan.config);
+        let timeout = Raft::<EtcdStack>::election_timeout(&self.plan.config);
         let now = self.members[member].clock.read(self.now);
         let server = &self.clients.servers[member];
         let Some(waited) = server.leaderless.map(|since| now.since(since)) else { return false };

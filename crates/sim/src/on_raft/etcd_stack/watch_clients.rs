@@ -12,7 +12,7 @@ use crate::invariant::Invariant;
 use bytes::Bytes;
 use consensus::{Chance, Instant};
 use etcd_member::WatchStreamRequest;
-use keyspace::{Change, CreateWatchRequest, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse};
+use keyspace::{CreateWatchRequest, KeyChange, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,12 +93,12 @@ fn request(chance: &mut Chance, id: i64, head: i64) -> CreateWatchRequest {
 }
 
 impl Watch {
-    fn wants(&self, change: &Change) -> bool {
+    fn wants(&self, change: &KeyChange) -> bool {
         let CreateWatchRequest { key, range_end, no_put, no_delete, .. } = &self.request;
         let first = if key.is_empty() { Bytes::from_static(b"\0") } else { key.clone() };
         let filtered = match change {
-            Change::Put(_) => *no_put,
-            Change::Delete { .. } => *no_delete,
+            KeyChange::Put(_) => *no_put,
+            KeyChange::Delete { .. } => *no_delete,
         };
         is_within(change.key(), &first, range_end) && !filtered
     }
@@ -109,7 +109,7 @@ impl Watch {
         keyspace_checker: &'c KeyspaceChecker,
         from: i64,
         upto: i64,
-    ) -> impl Iterator<Item = &'c (Revision, Change)> {
+    ) -> impl Iterator<Item = &'c (Revision, KeyChange)> {
         let revisions = keyspace_checker.model.events.iter().skip(from.max(0) as usize).take((upto - from + 1).max(0) as usize);
         revisions.flatten().filter(|(_, change)| self.wants(change))
     }

@@ -6,7 +6,7 @@
 use crate::checker::Checker;
 use crate::invariant::Invariant;
 use crate::member_change::share_quorums;
-use crate::on_raft::input_record::{InputSummary, MessageRecord};
+use crate::on_raft::input_record::{CheckerMessageSummary, InputSummary};
 use crate::on_raft::{Raft, Stack};
 use consensus::{Configuration, Instant, NodeId, Output};
 use raft::{Body, Decision, Message};
@@ -74,7 +74,7 @@ impl<S: Stack> Checker<Raft<S>> {
                 Output::Explain(Decision::Voted { .. } | Decision::RefusedVote { .. } | Decision::KeptWaiting { .. })
             )
         };
-        let asked = matches!(input_record, InputSummary::Received { term, message: MessageRecord::VoteRequest { .. }, .. }
+        let asked = matches!(input_record, InputSummary::Received { term, message: CheckerMessageSummary::VoteRequest { .. }, .. }
             if term > self.members[member].term);
         if outputs.iter().any(stands) {
             self.violate(Invariant::LearnersAnswer, format!("member {} is no voter, and stands for election", member + 1));

@@ -20,7 +20,7 @@ pub(super) struct IndexPoint {
 
 /// A file, and how far it has been written.
 #[derive(Debug)]
-struct IndexedFile<F> {
+struct FileWithWrittenEnd<F> {
     file: Arc<F>,
     end: u64,
 }
@@ -39,7 +39,7 @@ pub(super) struct LogFileRange<F = File> {
 pub(super) struct Index<F = File> {
     /// What the log begins after. Nothing tells whether anything is missing before it: each epoch counts from 1.
     base: Position,
-    files: SmallMap<u64, IndexedFile<F>>,
+    files: SmallMap<u64, FileWithWrittenEnd<F>>,
     points: VecDeque<IndexPoint>,
 }
 
@@ -56,7 +56,7 @@ impl<F> Index<F> {
 
     /// A file from which transactions can be read from now on, in place of one of that number.
     pub(super) fn add_file(&mut self, number: u64, file: Arc<F>) {
-        self.files.insert(number, IndexedFile { file, end: HEAD });
+        self.files.insert(number, FileWithWrittenEnd { file, end: HEAD });
     }
 
     /// A record was written to the last file.
@@ -92,7 +92,7 @@ impl<F> Index<F> {
 
     /// The last file was cut after `last`, and is another file now.
     pub(super) fn replace(&mut self, number: u64, file: Arc<F>, end: u64, last: Position) {
-        self.files.insert(number, IndexedFile { file, end });
+        self.files.insert(number, FileWithWrittenEnd { file, end });
         while self.points.back().is_some_and(|point| point.position > last) {
             self.points.pop_back();
         }
@@ -108,7 +108,7 @@ impl<F> Index<F> {
     /// that the result has no gap.
     pub(super) fn plan(&self, first: Position) -> Vec<LogFileRange<F>> {
         let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
-        let stretch = |(&number, held): (&u64, &IndexedFile<F>)| {
+        let stretch = |(&number, held): (&u64, &FileWithWrittenEnd<F>)| {
             let offset = if number == start.file { start.offset } else { HEAD };
             LogFileRange { number, file: Arc::clone(&held.file), offset, end: held.end }
         };

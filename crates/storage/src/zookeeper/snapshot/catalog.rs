@@ -29,7 +29,7 @@ pub struct Snapshots {
 
 /// What a search for the newest whole snapshot has found.
 pub(in crate::zookeeper) struct SnapshotSearch {
-    pub(in crate::zookeeper) newest: Option<DurableSnapshot>,
+    pub(in crate::zookeeper) newest: Option<PublishedSnapshot>,
     /// What is wrong with those that are newer, newest first.
     pub(in crate::zookeeper) wrong: Vec<(Position, SnapshotError)>,
 }
@@ -59,7 +59,7 @@ impl Snapshots {
     /// # Errors
     ///
     /// If there are snapshots but none is whole: what is wrong with the newest.
-    pub fn newest(&self) -> Result<Option<DurableSnapshot>, SnapshotError> {
+    pub fn newest(&self) -> Result<Option<PublishedSnapshot>, SnapshotError> {
         let SnapshotSearch { newest, mut wrong } = self.search()?;
         if newest.is_none() && !wrong.is_empty() {
             return Err(wrong.swap_remove(0).1);
@@ -81,7 +81,7 @@ impl Snapshots {
             let position = named.position;
             match check(named.clone()) {
                 Ok(()) => {
-                    found.newest = Some(DurableSnapshot { named });
+                    found.newest = Some(PublishedSnapshot { named });
                     break;
                 }
                 Err(SnapshotError::Fault(fault)) => return Err(fault),
@@ -180,13 +180,13 @@ impl CatalogEntry {
 }
 
 /// A snapshot that is complete and synced, but not installed yet. A crash discards it.
-pub struct SealedSnapshot {
+pub struct SyncedTemporarySnapshot {
     named: CatalogEntry,
 }
 
-impl SealedSnapshot {
-    pub(super) fn new(named: CatalogEntry) -> SealedSnapshot {
-        SealedSnapshot { named }
+impl SyncedTemporarySnapshot {
+    pub(super) fn new(named: CatalogEntry) -> SyncedTemporarySnapshot {
+        SyncedTemporarySnapshot { named }
     }
 
     /// The last transaction whose effect it surely holds.
@@ -201,12 +201,12 @@ impl SealedSnapshot {
 
     /// Gives it its name, durably. For a snapshot of this server's own; a peer's goes through
     /// [`Log::install`](crate::zookeeper::Log::install).
-    pub fn publish(self) -> Result<DurableSnapshot, Fault> {
+    pub fn publish(self) -> Result<PublishedSnapshot, Fault> {
         let CatalogEntry { disk, path, position, .. } = &self.named;
         let name = folder::snapshot_path(position.zxid());
         disk.rename(path, &name).map_err(fault(disk, DiskOperation::Rename, path))?;
         folder::sync_folder(disk)?;
-        Ok(DurableSnapshot { named: CatalogEntry { path: name, ..self.named } })
+        Ok(PublishedSnapshot { named: CatalogEntry { path: name, ..self.named } })
     }
 
     /// Removes it.
@@ -217,11 +217,11 @@ impl SealedSnapshot {
 
 /// A durable snapshot: the next start will find it.
 #[derive(Clone)]
-pub struct DurableSnapshot {
+pub struct PublishedSnapshot {
     named: CatalogEntry,
 }
 
-impl DurableSnapshot {
+impl PublishedSnapshot {
     pub(super) fn named(&self) -> &CatalogEntry {
         &self.named
     }

@@ -1,6 +1,6 @@
 //! Copies a snapshot's file byte for byte, for an operator's backup and restore.
 
-use super::catalog::{CatalogEntry, DurableSnapshot};
+use super::catalog::{CatalogEntry, PublishedSnapshot};
 use super::reader::ReadPurpose;
 use super::writer::SYNC_BYTES;
 use super::{SnapshotError, SnapshotReader, Snapshots};
@@ -13,24 +13,24 @@ use bytes::Bytes;
 const PIECE: usize = 256 << 10;
 
 /// The file of a snapshot, from front to back. It can be read to the end even if it is removed meanwhile.
-pub struct SnapshotFile {
+pub struct RawSnapshotReader {
     named: CatalogEntry,
     file: File,
     length: u64,
     offset: u64,
 }
 
-impl DurableSnapshot {
+impl PublishedSnapshot {
     /// Opens its file.
-    pub fn open(&self) -> Result<SnapshotFile, Fault> {
+    pub fn open(&self) -> Result<RawSnapshotReader, Fault> {
         let named = self.named().clone();
         let file = named.disk.open(&named.path).map_err(fault(&named.disk, DiskOperation::Open, &named.path))?;
         let length = file.len().map_err(fault(&named.disk, DiskOperation::Read, &named.path))?;
-        Ok(SnapshotFile { named, file, length, offset: 0 })
+        Ok(RawSnapshotReader { named, file, length, offset: 0 })
     }
 }
 
-impl SnapshotFile {
+impl RawSnapshotReader {
     /// How many bytes it has.
     pub fn length(&self) -> u64 {
         self.length

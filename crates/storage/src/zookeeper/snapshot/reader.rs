@@ -4,7 +4,7 @@ use super::SnapshotError;
 use super::catalog::CatalogEntry;
 use super::outline::BodyScanner;
 use super::seal::{DIGEST, HEAD, RunningChecksum, TAIL_MAX};
-use super::source::{Source, nonsense};
+use super::source::{DecompressingReader, nonsense};
 use crate::disk::fault;
 use crate::fault::DiskOperation;
 use bytes::Bytes;
@@ -26,7 +26,7 @@ pub(super) enum ReadPurpose {
 pub struct SnapshotReader {
     named: CatalogEntry,
     reader: ReadPurpose,
-    source: Source,
+    source: DecompressingReader,
     /// What was read of the file so far, uncompressed.
     offset: u64,
     sum: RunningChecksum,
@@ -48,7 +48,7 @@ impl SnapshotReader {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(SnapshotError::NoSuch { position: *position }),
             opened => opened.map_err(fault(disk, DiskOperation::Open, path))?,
         };
-        let source = Source::new(file, *packing);
+        let source = DecompressingReader::new(file, *packing);
         Ok(SnapshotReader {
             named,
             reader,

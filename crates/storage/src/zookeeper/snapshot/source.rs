@@ -13,20 +13,20 @@ const SNAPPY_HEAD: usize = 16;
 const BLOCK_MAX: usize = 64 << 20;
 
 /// The bytes of a snapshot.
-pub(super) enum Source {
+pub(super) enum DecompressingReader {
     Plain(FileReader),
     Gzip(Box<MultiGzDecoder<BufReader<FileReader>>>),
-    Snappy(Snappy<BufReader<FileReader>>),
+    Snappy(SnappyDecoder<BufReader<FileReader>>),
 }
 
-impl Source {
-    pub(super) fn new(file: File, packing: SnapshotCompression) -> Source {
+impl DecompressingReader {
+    pub(super) fn new(file: File, packing: SnapshotCompression) -> DecompressingReader {
         let file = FileReader { file, offset: 0 };
         match packing {
-            SnapshotCompression::Plain => Source::Plain(file),
-            SnapshotCompression::Gzip => Source::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file)))),
+            SnapshotCompression::Plain => DecompressingReader::Plain(file),
+            SnapshotCompression::Gzip => DecompressingReader::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file)))),
             SnapshotCompression::Snappy => {
-                Source::Snappy(Snappy { inner: BufReader::new(file), begun: false, block: Vec::new(), at: 0 })
+                DecompressingReader::Snappy(SnappyDecoder { inner: BufReader::new(file), begun: false, block: Vec::new(), at: 0 })
             }
         }
     }
@@ -37,9 +37,9 @@ impl Source {
         while done < buffer.len() {
             let part = &mut buffer[done..];
             let count = match self {
-                Source::Plain(file) => file.read(part),
-                Source::Gzip(gzip) => gzip.read(part),
-                Source::Snappy(snappy) => snappy.read(part),
+                DecompressingReader::Plain(file) => file.read(part),
+                DecompressingReader::Gzip(gzip) => gzip.read(part),
+                DecompressingReader::Snappy(snappy) => snappy.read(part),
             };
             match count {
                 Ok(0) => break,
@@ -73,14 +73,14 @@ impl Read for FileReader {
 
 /// A stream of snappy blocks as snappy-java's SnappyOutputStream writes it: the head, then blocks, each after its packed length
 /// (i32, big-endian). Where streams were joined, another head stands in a block's place.
-pub(super) struct Snappy<R> {
+pub(super) struct SnappyDecoder<R> {
     inner: R,
     begun: bool,
     block: Vec<u8>,
     at: usize,
 }
 
-impl<R: Read> Snappy<R> {
+impl<R: Read> SnappyDecoder<R> {
     /// Unpacks the next block; false at the end.
     fn next(&mut self) -> io::Result<bool> {
         let wrong = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
@@ -117,7 +117,7 @@ impl<R: Read> Snappy<R> {
     }
 }
 
-impl<R: Read> Read for Snappy<R> {
+impl<R: Read> Read for SnappyDecoder<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.at == self.block.len() && !self.next()? {
             return Ok(0);

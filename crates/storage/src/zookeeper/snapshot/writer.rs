@@ -1,6 +1,6 @@
 //! Writes a snapshot: this server's own, or a leader's as it arrives.
 
-use super::catalog::{CatalogEntry, SealedSnapshot};
+use super::catalog::{CatalogEntry, SyncedTemporarySnapshot};
 use super::outline::BodyScanner;
 use super::seal::{DIGEST, HEAD, RunningChecksum};
 use super::{ReceiveProgress, SnapshotError};
@@ -14,7 +14,7 @@ pub(super) const SYNC_BYTES: u64 = 8 << 20;
 const BUFFER: usize = 256 << 10;
 
 /// The snapshot file that is being written.
-struct Sink {
+struct UnfinishedSnapshotFile {
     named: CatalogEntry,
     file: File,
     buffer: Vec<u8>,
@@ -24,11 +24,11 @@ struct Sink {
     outline: BodyScanner,
 }
 
-impl Sink {
-    fn create(named: CatalogEntry) -> Result<Sink, Fault> {
+impl UnfinishedSnapshotFile {
+    fn create(named: CatalogEntry) -> Result<UnfinishedSnapshotFile, Fault> {
         let CatalogEntry { disk, path, .. } = &named;
         let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
-        let mut sink = Sink {
+        let mut sink = UnfinishedSnapshotFile {
             named,
             file,
             buffer: Vec::new(),
@@ -53,14 +53,14 @@ impl Sink {
         Ok(())
     }
 
-    fn seal(mut self, digest: Option<&[u8; DIGEST]>) -> Result<SealedSnapshot, Fault> {
+    fn seal(mut self, digest: Option<&[u8; DIGEST]>) -> Result<SyncedTemporarySnapshot, Fault> {
         assert!(self.outline.whole(), "a snapshot is sealed once it is whole");
         let sum = std::mem::replace(&mut self.sum, RunningChecksum::new());
         let tail = sum.tail(digest, self.named.position.zxid());
         self.buffer.extend_from_slice(&tail);
         self.flush()?;
         self.sync()?;
-        Ok(SealedSnapshot::new(self.named))
+        Ok(SyncedTemporarySnapshot::new(self.named))
     }
 
     fn flush(&mut self) -> Result<(), Fault> {
@@ -81,7 +81,7 @@ impl Sink {
 
 /// Writes a snapshot of this server's own, piece by piece, under a temporary name. Dropping it leaves the file there until the next start.
 pub struct SnapshotWriter {
-    sink: Sink,
+    sink: UnfinishedSnapshotFile,
     /// The zxid, as far as it has come.
     zxid: Vec<u8>,
     /// What came behind the body.
@@ -90,7 +90,7 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     pub(super) fn create(named: CatalogEntry) -> Result<SnapshotWriter, Fault> {
-        Ok(SnapshotWriter { sink: Sink::create(named)?, zxid: Vec::new(), digest: Vec::new() })
+        Ok(SnapshotWriter { sink: UnfinishedSnapshotFile::create(named)?, zxid: Vec::new(), digest: Vec::new() })
     }
 
     /// Appends a piece of what the state machine gives: the zxid (8 bytes), the body, then the digest (20 bytes) or nothing.
@@ -108,7 +108,7 @@ impl SnapshotWriter {
     }
 
     /// All pieces are written: seals and syncs the file.
-    pub fn finish(self) -> Result<SealedSnapshot, Fault> {
+    pub fn finish(self) -> Result<SyncedTemporarySnapshot, Fault> {
         assert_eq!(self.zxid, self.sink.named.position.zxid().to_be_bytes(), "a snapshot of another moment");
         if self.digest.is_empty() {
             return self.sink.seal(None);
@@ -125,12 +125,12 @@ impl SnapshotWriter {
 
 /// Receives a leader's snapshot, under a temporary name. Dropping it leaves the file there until the next start.
 pub struct SnapshotReceiver {
-    sink: Sink,
+    sink: UnfinishedSnapshotFile,
 }
 
 impl SnapshotReceiver {
     pub(super) fn create(named: CatalogEntry) -> Result<SnapshotReceiver, Fault> {
-        Ok(SnapshotReceiver { sink: Sink::create(named)? })
+        Ok(SnapshotReceiver { sink: UnfinishedSnapshotFile::create(named)? })
     }
 
     /// Takes the next bytes from the connection. The snapshot says itself where it ends; what follows it is left.
@@ -150,7 +150,7 @@ impl SnapshotReceiver {
     }
 
     /// It is whole: seals and syncs the file.
-    pub fn finish(self) -> Result<SealedSnapshot, Fault> {
+    pub fn finish(self) -> Result<SyncedTemporarySnapshot, Fault> {
         self.sink.seal(None)
     }
 
