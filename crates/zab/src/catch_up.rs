@@ -142,7 +142,11 @@ impl Zab {
     fn end_of_history(&self) -> Position {
         let RoleState::Following(following) = &self.is else { return self.history.last() };
         match following.snapshot {
-            Some(position) => following.pending.back().map_or(position, |entry| entry.position),
+            Some(snapshot) => {
+                // From NEWLEADER on, what was committed after the snapshot is part of it.
+                let merged = self.installing.filter(|_| following.stage == Stage::Installing);
+                following.pending.back().map_or(merged.unwrap_or(snapshot), |entry| entry.position)
+            }
             None => self.history.last(),
         }
     }

@@ -129,6 +129,23 @@ fn snap_comes_into_force_with_what_is_committed_after_it() {
 }
 
 #[test]
+fn proposals_go_on_while_a_snapshot_comes_into_force() {
+    let mut single = Single::new(1, 3, 0, &disk(), 9);
+    single.follow_in(3, 5);
+    let message = Message::Packet(Packet::Snapshot { position: at(5, 7) });
+    single.step(Input::SnapshotArrived { from: crate::support::id(3), message });
+    single.hear(3, Packet::Proposal { entry: entry(5, 8, "h") });
+    single.hear(3, Packet::Commit { position: at(5, 8) });
+    single.hear(3, Packet::NewLeader { epoch: 5 });
+    single.hear(3, Packet::Proposal { entry: entry(5, 9, "i") });
+    single.install(at(5, 8));
+    single.sync();
+    assert_eq!(single.packets(3), [Packet::Ack { position: at(5, 0) }]);
+    single.hear(3, Packet::UpToDate);
+    assert_eq!(single.packets(3), [Packet::Ack { position: at(5, 0) }, Packet::Ack { position: at(5, 9) }]);
+}
+
+#[test]
 fn what_is_applied_cannot_be_cut_so_a_snapshot_is_asked_for() {
     let mut durable = disk();
     durable.snapshot = (at(4, 2), durable.log.clone());
