@@ -1,9 +1,9 @@
 //! Lease renewals and time-to-live queries. Only the leader can answer them, so they go to the leader, which may be this member.
 //!
 //! ```text
-//!   client ──▶ listen/lease ──▶ Lessor ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
-//!                                     └──▶ another member does:  POST /leases, /leases/internal (peer/lease)
-//!   peer ────▶ peer/lease ────▶ Lessor::ask_here
+//!   client ──▶ listen/lease ──▶ LeaseQueryForwarder ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
+//!                                                  └──▶ another member does:  POST /leases, /leases/internal (peer/lease)
+//!   peer ────▶ peer/lease ────▶ LeaseQueryForwarder::ask_here
 //! ```
 //!
 //! Nothing of this goes through the log, but for one entry if a lease that was long silent is renewed: see [`Renewal::Renewed`].

@@ -1,9 +1,9 @@
 //! Connects clients' watch streams to the replica's task.
 //!
 //! ```text
-//!   listen/watch ─ WatchCommand ▶ Streams, beside the replica ── StreamMessage ──▶ listen/watch ──▶ HTTP/2
-//!    one per client stream        keyspace::Watches                                a queue for each stream, as long as its room
-//!         ╰────────────────────── took ◀─────────────────────────────────────────────╯
+//!   listen/watch ─ WatchCommand ▶ Streams, beside the replica ─ MessageToWatchStream ▶ listen/watch ──▶ HTTP/2
+//!    one per client stream        keyspace::WatchDispatcher                            a queue per stream, as long as its room
+//!         ╰────────────────────── took ◀─────────────────────────────────────────────────╯
 //! ```
 //!
 //! Nobody waits for a client: what it does not take stays in its stream's queue up to the stream's room, and beyond that the watcher

@@ -1,7 +1,7 @@
 //! Flushes: all changes since the previous flush, written to disk as one unit.
 //!
 //! ```text
-//!   flush() ──▶ Flush ──▶ written behind the machine, in one transaction ──▶ flushed()
+//!   flush() ──▶ FlushBatch ──▶ written behind the machine, in one transaction ──▶ flushed()
 //! ```
 //!
 //! What was flushed stands for one moment of the machine: its applied position comes with it. So a data file that holds whole

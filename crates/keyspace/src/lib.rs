@@ -6,12 +6,12 @@
 //!
 //! ```text
 //!                      ┌ check ┐  request → refused, in etcd's words, before it costs anything
-//!   Command ──▶ apply ─┤ txn   ├─ write ─▶ index     key → its revisions, in memory
-//!                      │ …     │        ─▶ Values    revision → what was written, behind a trait
+//!   Command ──▶ apply ─┤ txn   ├─ write ─▶ index       key → its revisions, in memory
+//!                      │ …     │        ─▶ ValueStore  revision → what was written, behind a trait
 //!                      └ sweep ┘
-//!   Query   ──▶ read  ── view ── index, Values
+//!   Query   ──▶ read  ── view ── index, ValueStore
 //!   ReadView ─ the same over copies of both, on any thread
-//!   Watches ── after each turn, beside the machine: new events for each watcher
+//!   WatchDispatcher ── after each turn, beside the machine: new events for each watcher
 //! ```
 //!
 //! What is here is what etcd 3.5.16 does with the same log, down to the order of sub-revisions and of checks: members of both kinds

@@ -20,5 +20,5 @@ pub type LoadFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a
 /// A progress callback. Its argument is the number of additional requests made.
 pub type ProgressCallback = Rc<dyn Fn(u64)>;
 
-/// The number of requests between two calls of a [`ProgressCallback`] callback.
+/// The number of requests between two calls of a [`ProgressCallback`].
 const PROGRESS_EVERY: u64 = 500;

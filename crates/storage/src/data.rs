@@ -7,7 +7,7 @@
 //!
 //! - [`DataValues`] is what the machine keeps its changes in: the newest in memory, the rest in the file;
 //! - [`FrozenValues`] is the same at one moment, for readers on other threads;
-//! - [`DataFile`] takes flushes ([`keyspace::Flush`]), each one a transaction that holds the applied position with all that belongs to it,
+//! - [`DataFile`] takes flushes ([`keyspace::FlushBatch`]), each one a transaction that holds the applied position with all that belongs to it,
 //!   and gives itself out as a snapshot for a peer ([`SnapshotStream`]);
 //! - [`DataFileExportReader`] is the file at one moment, for other formats;
 //! - [`DataFolder`] makes files of snapshots ([`SealedData`]), which [`crate::Log::install_data`] puts into force;

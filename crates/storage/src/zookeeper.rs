@@ -18,7 +18,7 @@
 //!       log.<hex zxid>              transactions from that one on
 //! ```
 //!
-//! [`open`] reads all of that and gives back a [`OpenedStoreParts`], whose parts the caller distributes, as in the crate's root: its [`Log`] goes to the thread
+//! [`open`] reads all of that and gives back an [`OpenedStoreParts`], whose parts the caller distributes, as in the crate's root: its [`Log`] goes to the thread
 //! that writes, its [`LogReader`]s to the code that fetches old entries, its [`Snapshots`] to the code that takes, sends and receives snapshots. The
 //! bytes of a transaction are opaque here but for its zxid.
 //!

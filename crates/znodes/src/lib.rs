@@ -3,13 +3,13 @@
 //! [`Tree`] is what every server of an ensemble keeps alike. On the leader it also turns requests into transactions:
 //!
 //! ```text
-//!   Request ──▶ prepare.rs ──▶ Txn ──▶ the log ──▶ apply.rs ──▶ Response, Events
-//!                │    ▲                               │    │
-//!                ▼    │                               ▼    └──▶ Watches::fire
-//!     tracker.rs   pending.rs                      nodes.rs ◀── read.rs ◀── Query
-//!     (sessions)   (what is prepared and not applied)  │
-//!                                                      ▼
-//!                                         snapshot.rs, restore.rs
+//!   ClientWriteRequest ──▶ prepare.rs ──▶ Txn ──▶ the log ──▶ apply.rs ──▶ Response, Events
+//!                           │    ▲                               │    │
+//!                           ▼    │                               ▼    └──▶ Watches::fire
+//!                tracker.rs   pending.rs                      nodes.rs ◀── read.rs ◀── Query
+//!                (sessions)   (what is prepared and not applied)  │
+//!                                                                 ▼
+//!                                                    snapshot.rs, restore.rs
 //! ```
 //!
 //! It must be indistinguishable from Apache ZooKeeper 3.9's tree: the numbers in a Stat, the order in which a request is found wrong, the

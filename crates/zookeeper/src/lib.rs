@@ -12,7 +12,7 @@
 //! | logins of clients and servers | [`digest_md5`] | who it is |
 //! | the election port | [`election`] | [`zab::Notification`] |
 //! | the quorum port | [`quorum`] | [`zab::Packet`] |
-//! | writes on their way to the leader | [`request`] | [`znodes::Request`] |
+//! | writes on their way to the leader | [`request`] | [`znodes::ClientWriteRequest`] |
 //! | transactions in the log | [`txn`] | [`znodes::Txn`] |
 //! | the text that says who is a member | [`config`] | [`consensus::Configuration`] and addresses |
 //!

@@ -48,7 +48,7 @@ struct GappedMessageWriter {
 }
 
 impl LongGrpcResponse {
-    /// Measures the rest of an answer.
+    /// Reads the unread keys once to learn the message's length, and encodes everything around them.
     pub(super) async fn measure(
         port: &ClientServiceContext,
         first: Answer,

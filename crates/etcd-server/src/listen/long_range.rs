@@ -21,9 +21,10 @@ use tonic::Status;
 /// An answer of up to about so many bytes is read at once.
 const FIRST_BYTES: usize = 8 << 20;
 const PIECE_BYTES: usize = 512 << 10;
-/// A client that takes longer for a piece holds no view meanwhile. Its call fails if its revision is compacted away before it goes on.
+/// If a client needs longer than this to take a piece, its view is released. The call then fails if its revision is compacted
+/// before the client reads on.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// For so long after a compaction a view is kept for a client that reads on. Meanwhile the data file cannot use freed pages again.
+/// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data file cannot reuse freed pages.
 const OUTDATED_MAX: Duration = Duration::from_secs(60);
 
 /// The keys that an answer still lacks.
@@ -56,7 +57,7 @@ pub(super) struct ResponseInPieces {
     piece_held: AnswerReservation,
 }
 
-/// Begins to answer a query from the state here.
+/// Reads the first keys of an answer from this member's state. Returns `UnreadKeys` if more remain; they then hold the reservation.
 pub(super) async fn begin(
     port: &ContextWithCredentials,
     query: Query,
@@ -93,7 +94,13 @@ impl ResponseInPieces {
         self.parts_held = AnswerReservation::of(&port.meter.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
-            Some(ResponsePart::Encoded(bytes)) => return Ok(Some(bytes)),
+            Some(ResponsePart::Encoded(mut bytes)) => {
+                // The patience is for a piece, so a slow client must not get more at once.
+                if bytes.len() > PIECE_BYTES {
+                    self.parts.push_front(ResponsePart::Encoded(bytes.split_off(PIECE_BYTES)));
+                }
+                return Ok(Some(bytes));
+            }
             Some(ResponsePart::Keys(cursor)) => cursor,
         };
         let (view, unsent, encode) = (self.view_for(port, &cursor).await?, port.meter.unsent.clone(), self.encode);
@@ -122,7 +129,7 @@ impl ResponseInPieces {
         taken.await
     }
 
-    /// The newest view that will do, so that old ones are let go.
+    /// The view for the next piece. Prefers the newest view if it has all needed revisions, so that older views are released.
     async fn view_for(&mut self, port: &ClientServiceContext, cursor: &RangeCursor) -> Result<Arc<ReadView>, Status> {
         // Later ranges of a transaction may be at older revisions.
         let has_all = |view: &ReadView| {

@@ -11,7 +11,7 @@ use consensus::NodeId;
 pub const RAFT: &str = "/raft";
 /// POST of a snapshot: a framed message, then the snapshot's own bytes to the end of the body.
 pub const SNAPSHOT: &str = "/raft/snapshot";
-/// Answered with [`crate::json::Probe`] and a newline.
+/// Answered with [`crate::json::PeerProbeResponse`] and a newline.
 pub const PROBING: &str = "/raft/probing";
 /// GET: a JSON list of [`crate::json::Member`], by id, and a newline.
 pub const MEMBERS: &str = "/members";

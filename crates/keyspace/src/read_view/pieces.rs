@@ -23,7 +23,7 @@ const MEASURED_AT_ONCE: usize = 1 << 17;
 pub struct RangeCursor {
     keys: RemainingKeys,
     at: i64,
-    /// How many keys.
+    /// How many keys are still to be read.
     left: usize,
     keys_only: bool,
 }
@@ -120,7 +120,7 @@ impl<V: ReadValues> ReadView<V> {
         Ok(piece)
     }
 
-    /// Shows many of the next keys of a range to `measure`, in any order, and keeps none.
+    /// Passes the next batch of keys to `measure`, in any order, and keeps none. Call it again until the cursor is done.
     pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue)) -> Result<(), KeyspaceError> {
         self.advance(cursor, MEASURED_AT_ONCE, true, measure)
     }

@@ -1,4 +1,4 @@
-//! Sorts a range by value without holding all its values: a merge sort whose runs are lists of places.
+//! Sorts a range by value without holding all its values. It is a merge sort. Its runs hold only places: indexes into the list of keys.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;

@@ -135,7 +135,7 @@ impl WatchEvent {
 
 impl WatchResponse {
     /// About how many bytes it takes on its way. The same for its whole life: what is counted when it leaves
-    /// [`crate::Watches`] is given back to [`crate::Watches::took`].
+    /// [`crate::WatchDispatcher`] is given back to [`crate::WatchDispatcher::took`].
     pub fn weight(&self) -> usize {
         match &self.what {
             WatchPayload::Events { events, prev_kv, .. } => {

@@ -31,7 +31,7 @@ pub fn list_in(data: &Bytes) -> Result<Option<Ensemble>, String> {
     }
 }
 
-/// For [`zab::Reconfiguration::read`].
+/// For [`zab::ReconfigSetup::read`].
 pub fn read_membership(entry: &Entry) -> Option<Membership> {
     let list = list_in(&entry.data).ok().flatten()?;
     Some(Membership { version: entry.position, ..membership(&Ensemble { version: entry.position.zxid(), ..list }) })

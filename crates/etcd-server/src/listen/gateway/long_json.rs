@@ -62,7 +62,7 @@ pub(super) fn in_pieces(text: &str, rest: UnreadKeys) -> ResponseInPieces {
 /// The response's body. After an error it breaks off, because its status is sent already.
 pub(super) fn body(mut pieces: ResponseInPieces, port: Arc<ClientServiceContext>) -> Body {
     let (sender, mut receiver) = mpsc::channel(1);
-    // Nobody polls the body of a client that stands still. A task can let go of its view meanwhile.
+    // The body is not polled while the client does not read. So a separate task produces the pieces: it can still release the view.
     server::task::spawn(async move {
         while let Ok(room) = pieces.wait_for_client(sender.reserve()).await {
             match pieces.next(&port).await {

@@ -1,9 +1,9 @@
 //! The snapshot folder, and the life cycle of snapshots in it.
 //!
 //! ```text
-//!   take     ─▶ SnapshotWriter   ┐ finish                   publish
-//!   receive  ─▶ SnapshotReceiver ┴──────▶ SealedSnapshot ──────────────▶ DurableSnapshot
-//!               quorate-….tmp             quorate-….tmp, synced          snapshot.<zxid>, found by a start
+//!   take     ─▶ SnapshotWriter   ┐ finish                          publish
+//!   receive  ─▶ SnapshotReceiver ┴──────▶ SyncedTemporarySnapshot ────────▶ PublishedSnapshot
+//!               quorate-….tmp             quorate-….tmp, synced             snapshot.<zxid>, found by a start
 //! ```
 
 use super::reader::ReadPurpose;
