@@ -57,6 +57,7 @@ impl ConnectionState {
         let Some(stream) = self.streams.get_mut(&id) else { return Poll::Ready(()) };
         let allowed = data.len().min(usize::try_from(stream.send_window + self.initial_send_window).unwrap_or(0));
         let count = allowed.min(room);
+        self.out.reserve(count + count.div_ceil(PAYLOAD_MAX) * frame::HEAD_BYTES);
         for piece in data[..count].chunks(PAYLOAD_MAX) {
             frame::write(&mut self.out, DATA, 0, id, piece);
         }

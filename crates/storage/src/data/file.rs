@@ -25,8 +25,10 @@ use bytes::Bytes;
 use consensus::Position;
 use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
-    Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction,
+    Builder, CursorError, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition,
+    WriteTransaction,
 };
+use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
@@ -307,14 +309,9 @@ impl<'t> Tables<'t> {
     }
 
     fn write(&mut self, changes: &KeyChangeList, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
-        let mut row = Vec::new();
+        self.put_changes(changes, sums)?;
         let mut marks = marks::IndexMarksRowBuilder::default();
         for (at, change) in changes.iter() {
-            row.clear();
-            row::encode_change(change, &mut row);
-            self.changes.insert(number(*at), &row[..])?;
-            sums.changes += 1;
-            sums.bytes += row::change_frame_bytes(&row);
             marks.push(*at, change);
             if marks.is_full() {
                 self.put_marks(&mut marks)?;
@@ -328,6 +325,35 @@ impl<'t> Tables<'t> {
             }
         }
         self.remove_marks(removed)
+    }
+
+    /// New revisions belong at the table's end. A cursor there rebuilds each page once, and not once for each row.
+    fn put_changes(&mut self, changes: &KeyChangeList, sums: &mut DataTotals) -> Result<(), redb::Error> {
+        // A cursor buffers its rows. So many still fit into the processor's cache.
+        const APPEND_BYTES: usize = 96 << 10;
+        let (mut row, mut earlier) = (Vec::new(), Vec::new());
+        let mut changes = changes.iter().peekable();
+        while changes.peek().is_some() {
+            let (mut end, mut bytes) = (self.changes.upper_bound_mut(Bound::<u128>::Unbounded)?, 0);
+            while let Some((at, change)) = changes.next_if(|_| bytes < APPEND_BYTES) {
+                row.clear();
+                row::encode_change(change, &mut row);
+                match end.insert_before(number(*at), &row[..]) {
+                    Err(CursorError::UnorderedKey) => earlier.push((at, change)),
+                    appended => appended?,
+                }
+                bytes += row.len();
+                sums.changes += 1;
+                sums.bytes += row::change_frame_bytes(&row);
+            }
+            end.close()?;
+        }
+        for (at, change) in earlier {
+            row.clear();
+            row::encode_change(change, &mut row);
+            self.changes.insert(number(*at), &row[..])?;
+        }
+        Ok(())
     }
 
     fn put_marks(&mut self, marks: &mut marks::IndexMarksRowBuilder) -> Result<(), redb::Error> {

@@ -40,14 +40,26 @@ impl CheckedPages {
         let mut batch = self.batch();
         let pages: Vec<(u64, usize)> = self.state().batched.iter().map(|(&page, &place)| (offset_of(page), place)).collect();
         let adjacent = pages.chunk_by(|(one, _), (next, _)| one + PAGE as u64 == *next);
-        let mut bytes = Vec::with_capacity(WRITE_BYTES.min(batch.len()));
+        let mut gathered = Vec::new();
         for run in adjacent.flat_map(|run| run.chunks(WRITE_BYTES / PAGE)) {
-            bytes.clear();
-            run.iter().for_each(|&(_, place)| bytes.extend_from_slice(&batch[place..place + PAGE]));
-            self.0.file.write_at(run[0].0, &bytes).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
+            let (offset, first) = run[0];
+            let bytes = if run.windows(2).all(|pair| pair[0].1 + PAGE == pair[1].1) {
+                &batch[first..first + run.len() * PAGE]
+            } else {
+                gathered.clear();
+                gathered.reserve(WRITE_BYTES.min(batch.len()));
+                run.iter().for_each(|&(_, place)| gathered.extend_from_slice(&batch[place..place + PAGE]));
+                &gathered
+            };
+            self.0.file.write_at(offset, bytes).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
         }
         self.state().batched.clear();
-        *batch = Vec::new();
+        // A large batch is mostly followed by another. New memory for that would cost a page fault for each page.
+        if batch.len() > BATCH_BYTES / 2 {
+            batch.clear();
+        } else {
+            *batch = Vec::new();
+        }
         Ok(())
     }
 
