@@ -5,11 +5,11 @@ use crate::memory::MemoryDisk;
 use consensus::{Chance, Promise, StateMachine};
 use keyspace::AnswerOrError;
 use std::sync::LazyLock;
-use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Identity, LogOptions, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Identity, LogOptions, open_keyspace};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const LOG: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 1 << 10, record_bytes: 600 };
-const DATA: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const DATA: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const FILE: &str = "data/keyspace.data";
 
 /// A member, and what it answers. All that it has came as a peer's snapshot, so that its log is empty.

@@ -1,10 +1,10 @@
 //! The `message` stream: however its bytes are cut, the same messages come out, and nothing panics.
 
 use consensus::NodeId;
-use etcd::peer::{ReceivedMessage, frame::Decoder};
+use etcd::peer::{ReceivedMessage, frame::MessageStreamDecoder};
 
 fn decode(bytes: &[u8], size: usize) -> (Vec<ReceivedMessage>, bool) {
-    let mut decoder = Decoder::new(NodeId(2));
+    let mut decoder = MessageStreamDecoder::new(NodeId(2));
     let mut all = Vec::new();
     for piece in bytes.chunks(size) {
         decoder.feed(piece);

@@ -4,7 +4,7 @@ use std::io;
 
 /// An error from reading a file. The caller adds the file's name to the message, if it knows the name.
 #[derive(Debug, thiserror::Error)]
-pub enum BoltError {
+pub enum BoltReadError {
     /// The disk failed.
     #[error("cannot be read: {0}")]
     Disk(#[from] io::Error),
@@ -29,6 +29,6 @@ pub enum BoltError {
     },
 }
 
-pub(crate) fn damaged(page: u64, what: impl Into<String>) -> BoltError {
-    BoltError::Damaged { page, what: what.into() }
+pub(crate) fn damaged(page: u64, what: impl Into<String>) -> BoltReadError {
+    BoltReadError::Damaged { page, what: what.into() }
 }

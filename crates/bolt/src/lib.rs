@@ -30,7 +30,7 @@ mod source;
 mod tree;
 mod writer;
 
-pub use error::BoltError;
+pub use error::BoltReadError;
 pub use reader::{BoltFile, Bucket};
 pub use rows::{Row, RowReader, Value};
 pub use source::ReadAt;

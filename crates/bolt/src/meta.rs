@@ -6,7 +6,7 @@
 //!   transaction u64 │ FNV-64a of all that u64
 //! ```
 
-use crate::error::BoltError;
+use crate::error::BoltReadError;
 use crate::page::{HEADER, Kind, u32_at, u64_at};
 use crate::source::ReadAt;
 
@@ -30,9 +30,9 @@ pub(crate) struct Meta {
 
 impl Meta {
     /// The newer one of the two that is whole.
-    pub(crate) fn find(source: &impl ReadAt) -> Result<Meta, BoltError> {
+    pub(crate) fn find(source: &impl ReadAt) -> Result<Meta, BoltReadError> {
         let length = source.length()?;
-        let read = |offset: u64| -> Result<Option<[u8; HEADER + LENGTH]>, BoltError> {
+        let read = |offset: u64| -> Result<Option<[u8; HEADER + LENGTH]>, BoltReadError> {
             let mut page = [0; HEADER + LENGTH];
             if offset + page.len() as u64 > length {
                 return Ok(None);
@@ -40,7 +40,7 @@ impl Meta {
             source.read_exact_at(offset, &mut page)?;
             Ok(Some(page))
         };
-        let Some(page) = read(0)? else { return Err(BoltError::Foreign("it is too short")) };
+        let Some(page) = read(0)? else { return Err(BoltReadError::Foreign("it is too short")) };
         let first = Meta::decode(&page[HEADER..]);
         let mut newest = first;
         for size in PAGE_SIZES {
@@ -55,9 +55,9 @@ impl Meta {
             }
         }
         newest.ok_or(match u32_at(&page, HEADER) {
-            MAGIC => BoltError::Damaged { page: 0, what: "and page 1 have wrong checksums or another version".to_owned() },
-            magic if magic == MAGIC.swap_bytes() => BoltError::Foreign("a machine with another byte order wrote it"),
-            _ => BoltError::Foreign("it does not begin like one"),
+            MAGIC => BoltReadError::Damaged { page: 0, what: "and page 1 have wrong checksums or another version".to_owned() },
+            magic if magic == MAGIC.swap_bytes() => BoltReadError::Foreign("a machine with another byte order wrote it"),
+            _ => BoltReadError::Foreign("it does not begin like one"),
         })
     }
 

@@ -1,6 +1,6 @@
 //! Reads a bbolt file that no process is writing.
 
-use crate::error::{BoltError, damaged};
+use crate::error::{BoltReadError, damaged};
 use crate::meta::Meta;
 use crate::page::{ELEMENT, HEADER, Header, Kind};
 use crate::rows::{Row, RowReader, Value};
@@ -51,13 +51,13 @@ pub(crate) struct Page {
 
 impl<S: ReadAt> BoltFile<S> {
     /// Finds out where everything is, and whether all of the file is there.
-    pub fn open(source: S) -> Result<BoltFile<S>, BoltError> {
+    pub fn open(source: S) -> Result<BoltFile<S>, BoltReadError> {
         let meta = Meta::find(&source)?;
         let found = source.length()?;
         let expected =
             meta.end.checked_mul(u64::from(meta.page_bytes)).ok_or_else(|| damaged(0, "says that the file has no end"))?;
         if found < expected {
-            return Err(BoltError::Short { found, expected });
+            return Err(BoltReadError::Short { found, expected });
         }
         Ok(BoltFile { source, meta })
     }
@@ -83,12 +83,12 @@ impl<S: ReadAt> BoltFile<S> {
     }
 
     /// The last row of a bucket.
-    pub fn last(&self, bucket: &Bucket) -> Result<Option<Row>, BoltError> {
+    pub fn last(&self, bucket: &Bucket) -> Result<Option<Row>, BoltReadError> {
         self.rows(bucket).last()
     }
 
     /// A bucket of the root.
-    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>, BoltError> {
+    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>, BoltReadError> {
         let mut rows = self.rows(&self.root());
         while let Some(row) = rows.next()? {
             if let Value::Bucket(bucket) = row.value
@@ -100,7 +100,7 @@ impl<S: ReadAt> BoltFile<S> {
         Ok(None)
     }
 
-    pub(crate) fn page(&self, id: u64) -> Result<Page, BoltError> {
+    pub(crate) fn page(&self, id: u64) -> Result<Page, BoltReadError> {
         if !(FIRST..self.meta.end).contains(&id) {
             return Err(damaged(id, format!("is not among the {} in use, but is referred to", self.meta.end)));
         }
@@ -125,7 +125,7 @@ impl<S: ReadAt> BoltFile<S> {
     }
 
     /// So many bytes of a page.
-    pub(crate) fn bytes(&self, page: &Page, from: u64, length: u64) -> Result<Bytes, BoltError> {
+    pub(crate) fn bytes(&self, page: &Page, from: u64, length: u64) -> Result<Bytes, BoltReadError> {
         let Some(end) = from.checked_add(length).filter(|&end| end <= page.length) else {
             return Err(damaged(page.id, "has a row that goes beyond its end"));
         };
@@ -139,7 +139,7 @@ impl<S: ReadAt> BoltFile<S> {
 }
 
 impl Page {
-    fn new(id: u64, header: &Header, head: Bytes, length: u64, offset: u64) -> Result<Page, BoltError> {
+    fn new(id: u64, header: &Header, head: Bytes, length: u64, offset: u64) -> Result<Page, BoltReadError> {
         let Some(kind @ (Kind::Branch | Kind::Leaf)) = header.kind else {
             return Err(damaged(id, "should have rows or refer to others, but is of another kind"));
         };
@@ -150,7 +150,7 @@ impl Page {
     }
 
     /// The only leaf of a small bucket, which is within a row of page `within`.
-    pub(crate) fn inline(within: u64, leaf: Bytes) -> Result<Page, BoltError> {
+    pub(crate) fn inline(within: u64, leaf: Bytes) -> Result<Page, BoltReadError> {
         if leaf.len() < HEADER {
             return Err(damaged(within, "has a bucket without a page"));
         }

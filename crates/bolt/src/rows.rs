@@ -4,7 +4,7 @@
 //! beyond the next one. So no page can be met twice, but for a branch that refers to itself or to one above it by its first key: of
 //! those the depth tells.
 
-use crate::error::{BoltError, damaged};
+use crate::error::{BoltReadError, damaged};
 use crate::page::{BUCKET, ELEMENT, HEADER, Kind, u32_at, u64_at};
 use crate::reader::{BoltFile, Bucket, Page, Root};
 use crate::source::ReadAt;
@@ -66,7 +66,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
 
     /// The next row; `None` after the last. After an error there is nothing more to be had.
     #[expect(clippy::should_implement_trait, reason = "errors are met with `?`, and end it")]
-    pub fn next(&mut self) -> Result<Option<Row>, BoltError> {
+    pub fn next(&mut self) -> Result<Option<Row>, BoltReadError> {
         self.begin()?;
         while let Some(level) = self.path.last_mut() {
             if level.next == level.page.count {
@@ -84,7 +84,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     /// The last of all rows, without those before it.
-    pub(crate) fn last(mut self) -> Result<Option<Row>, BoltError> {
+    pub(crate) fn last(mut self) -> Result<Option<Row>, BoltReadError> {
         self.begin()?;
         while let Some(level) = self.path.last() {
             let Some(last) = level.page.count.checked_sub(1) else { return Ok(None) };
@@ -97,7 +97,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     /// Goes to the root, if that was not done.
-    fn begin(&mut self) -> Result<(), BoltError> {
+    fn begin(&mut self) -> Result<(), BoltReadError> {
         match self.begin.take() {
             Some(Root::Page(page)) => self.enter(page, None, None)?,
             Some(Root::Inline { within, leaf }) => self.push(Page::inline(within, leaf)?, None, None)?,
@@ -106,7 +106,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         Ok(())
     }
 
-    fn row(&mut self, element: usize) -> Result<Row, BoltError> {
+    fn row(&mut self, element: usize) -> Result<Row, BoltReadError> {
         let level = self.path.last().expect("a row is on a page");
         let (flags, key_bytes, value_bytes) =
             (u32_at(&level.elements, element), u32_at(&level.elements, element + 8), u32_at(&level.elements, element + 12));
@@ -125,7 +125,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         Ok(Row { key, value })
     }
 
-    fn descend(&mut self, element: usize) -> Result<(), BoltError> {
+    fn descend(&mut self, element: usize) -> Result<(), BoltReadError> {
         let level = self.path.last().expect("a branch is a page");
         let key = level.branch_key(self.file, element)?;
         let next = element + ELEMENT;
@@ -139,7 +139,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         self.enter(page, Some(key), until)
     }
 
-    fn enter(&mut self, page: u64, from: Option<Bytes>, until: Option<Bytes>) -> Result<(), BoltError> {
+    fn enter(&mut self, page: u64, from: Option<Bytes>, until: Option<Bytes>) -> Result<(), BoltReadError> {
         if self.path.len() == MAX_DEPTH {
             return Err(damaged(page, "is below itself"));
         }
@@ -147,7 +147,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     /// `from`: the key by which the page was found; that of a bucket's root is none.
-    fn push(&mut self, page: Page, from: Option<Bytes>, until: Option<Bytes>) -> Result<(), BoltError> {
+    fn push(&mut self, page: Page, from: Option<Bytes>, until: Option<Bytes>) -> Result<(), BoltReadError> {
         if page.count == 0 && (from.is_some() || page.kind == Kind::Branch) {
             return Err(damaged(page.id, "is empty"));
         }
@@ -169,7 +169,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
 
 impl PageCursor {
     /// Where in the page an element's bytes are.
-    fn place(&self, element: usize, relative: u32) -> Result<u64, BoltError> {
+    fn place(&self, element: usize, relative: u32) -> Result<u64, BoltReadError> {
         let place = (HEADER + element) as u64 + u64::from(relative);
         if place < (HEADER + self.elements.len()) as u64 {
             return Err(damaged(self.page.id, "has a row where its header is"));
@@ -177,18 +177,18 @@ impl PageCursor {
         Ok(place)
     }
 
-    fn branch_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltError> {
+    fn branch_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltReadError> {
         let place = self.place(element, u32_at(&self.elements, element))?;
         file.bytes(&self.page, place, u64::from(u32_at(&self.elements, element + 4)))
     }
 
-    fn leaf_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltError> {
+    fn leaf_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltReadError> {
         let place = self.place(element, u32_at(&self.elements, element + 4))?;
         file.bytes(&self.page, place, u64::from(u32_at(&self.elements, element + 8)))
     }
 }
 
-fn bucket(page: u64, mut value: Bytes) -> Result<Bucket, BoltError> {
+fn bucket(page: u64, mut value: Bytes) -> Result<Bucket, BoltReadError> {
     if value.len() < BUCKET_HEADER {
         return Err(damaged(page, "has a bucket that does not say where it is"));
     }

@@ -1,7 +1,7 @@
 //! What is wrong with a file is named.
 
 use super::written::{Buckets, write};
-use bolt::{BoltError, BoltFile, PAGE_BYTES, Value};
+use bolt::{BoltFile, BoltReadError, PAGE_BYTES, Value};
 
 /// Two leaves below a branch (pages 3, 4 and 5), and the root on page 6.
 fn file() -> Vec<u8> {
@@ -10,7 +10,7 @@ fn file() -> Vec<u8> {
 }
 
 fn trouble(file: &[u8]) -> String {
-    let walk = || -> Result<(), BoltError> {
+    let walk = || -> Result<(), BoltReadError> {
         let file = BoltFile::open(file)?;
         let mut names = file.rows(&file.root());
         while let Some(row) = names.next()? {

@@ -6,7 +6,7 @@
 
 /// The result of a new connection to a member's own address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum AddressProbe {
+pub enum AddressProbeResult {
     /// The process that calls itself by this number.
     Process(u64),
     /// Every address refuses the connection: no process of the member runs.
@@ -15,11 +15,11 @@ pub enum AddressProbe {
     Unknown,
 }
 
-impl AddressProbe {
+impl AddressProbeResult {
     /// Whether a process that calls as the member is the member. Only who answers at its address is, because the member itself may come back
     /// at any time: a copy that was believed while it was down would have voted in its place, and confirmed what it does not have.
     pub fn is(self, caller: u64) -> bool {
-        self == AddressProbe::Process(caller)
+        self == AddressProbeResult::Process(caller)
     }
 }
 
@@ -29,8 +29,11 @@ mod tests {
 
     #[test]
     fn a_member_is_whoever_answers_at_its_address() {
-        assert!(AddressProbe::Process(2).is(2), "it was restarted");
-        assert!(!AddressProbe::Process(1).is(2), "a copy, also if the member's link is down just now");
-        assert!(!AddressProbe::Nobody.is(2) && !AddressProbe::Unknown.is(2), "a copy, while the member is down or stands still");
+        assert!(AddressProbeResult::Process(2).is(2), "it was restarted");
+        assert!(!AddressProbeResult::Process(1).is(2), "a copy, also if the member's link is down just now");
+        assert!(
+            !AddressProbeResult::Nobody.is(2) && !AddressProbeResult::Unknown.is(2),
+            "a copy, while the member is down or stands still"
+        );
     }
 }

@@ -1,9 +1,13 @@
 //! Deprecated names of public types. They are re-exports: a type alias would break `use Name::*` and tuple constructors.
 
-#[deprecated = "renamed to `AddressProbe`"]
-pub use crate::AddressProbe as Home;
+#[deprecated = "renamed to `AddressProbeResult`"]
+pub use crate::AddressProbeResult as Home;
+#[deprecated = "renamed to `AddressProbeResult`"]
+pub use crate::AddressProbeResult as AddressProbe;
 #[deprecated = "renamed to `BirthMismatch`"]
 pub use crate::BirthMismatch as Difference;
+#[deprecated = "renamed to `FetchRecipient`"]
+pub use crate::FetchRecipient as Reader;
 #[deprecated = "renamed to `LinkKind`"]
 pub use crate::LinkKind as Link;
 #[deprecated = "renamed to `LinkLoss`"]

@@ -1,6 +1,6 @@
 //! The inputs of a protocol.
 
-use crate::{Entry, EntryKind, NodeId, Position, Reader, Snapshot, Ticket};
+use crate::{Entry, EntryKind, FetchRecipient, NodeId, Position, Snapshot, Ticket};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -68,7 +68,7 @@ pub enum Input<M> {
     /// for, cut short by the budget. Empty if the log no longer holds the first (Raft), or nothing at all in that range (Zab).
     Fetched {
         /// The reader that the entries were fetched for.
-        reader: Reader,
+        reader: FetchRecipient,
         /// The entries.
         entries: Vec<Entry>,
     },

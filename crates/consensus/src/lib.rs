@@ -34,14 +34,14 @@ mod quorum;
 mod small;
 mod time;
 
-pub use address_probe::AddressProbe;
+pub use address_probe::AddressProbeResult;
 pub use births::{Birth, BirthMismatch, Births};
 pub use chance::Chance;
-pub use former_names::{Difference, Home, How, Link, LongQuery, Note, Tally, Wall};
+pub use former_names::{AddressProbe, Difference, Home, How, Link, LongQuery, Note, Reader, Tally, Wall};
 pub use input::{Input, LinkKind, LinkLoss, ReadId, SessionNote, SideMessage};
 pub use log::{Entry, EntryKind, Position, Promise, Snapshot};
 pub use machine::{LongQueryId, Restore, RestoreError, StateMachine, WallTime};
-pub use output::{Append, DropReason, Dropped, Fetch, Output, Persist, Reader, Role, Ticket};
+pub use output::{Append, DropReason, Dropped, Fetch, FetchRecipient, Output, Persist, Role, Ticket};
 pub use quorum::{Configuration, Hierarchy, VoteResult};
 pub use small::{SmallMap, SmallSet};
 pub use time::Instant;

@@ -130,7 +130,7 @@ pub struct Ticket(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fetch {
     /// The reader that needs the entries.
-    pub reader: Reader,
+    pub reader: FetchRecipient,
     /// The first index wanted. Zab: a zxid. Since those have gaps, the answer begins with the last entry at or before it, or with
     /// the log's first if that is the very next; it is empty if the log begins later.
     pub first: u64,
@@ -142,7 +142,7 @@ pub struct Fetch {
 
 /// The consumer of fetched entries: the state machine or a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Reader {
+pub enum FetchRecipient {
     /// The state machine, which lags behind the log (after a restart, say).
     Machine,
     /// A peer that lags behind what is kept in memory.

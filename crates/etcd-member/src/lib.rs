@@ -29,7 +29,7 @@ mod sweeper;
 mod testing;
 mod watchers;
 
-pub use link::{LinkState, PeerLinkTracker};
+pub use link::{LinkState, SinglePeerLinkTracker};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use options::Options;
@@ -287,7 +287,7 @@ fn done(applied: Position) -> Answer<AnswerOrError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{LimitedDriver, Machine, NoopCodec, put};
+    use crate::testing::{Machine, NoopCodec, StepLimitedTestDriver, put};
     use alloc::vec;
     use consensus::{Configuration, NodeId};
     use keyspace::CreateWatchRequest;
@@ -309,7 +309,7 @@ mod tests {
     }
 
     fn turn(member: &mut Member, housekeeping: &mut Housekeeping<u32>) -> Result<Vec<HousekeepingEffect>, UnreadableDataFile> {
-        let mut driver = LimitedDriver { room: 10, ..LimitedDriver::default() };
+        let mut driver = StepLimitedTestDriver { room: 10, ..StepLimitedTestDriver::default() };
         housekeeping.turn(Instant::ZERO, false, member, &mut driver).map(|()| driver.tasks)
     }
 

@@ -7,7 +7,7 @@ use consensus::LinkLoss;
 
 /// One end of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct PeerLinkTracker {
+pub struct SinglePeerLinkTracker {
     state: LinkState,
     incarnation: u64,
     generation: u64,
@@ -27,7 +27,7 @@ pub enum LinkState {
     Refused,
 }
 
-impl PeerLinkTracker {
+impl SinglePeerLinkTracker {
     /// There is a connection to the other member's process `incarnation`, or 0 if that does not name itself.
     pub fn connect(&mut self, incarnation: u64) {
         (self.state, self.incarnation) = (LinkState::Up, incarnation);
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn nothing_counts_that_was_sent_before_the_link_was_lost() {
-        let mut link = PeerLinkTracker::default();
+        let mut link = SinglePeerLinkTracker::default();
         assert!(link.accepts_request(0, 7), "a request may come before any connection");
         link.connect(7);
         let before = link.generation();

@@ -227,12 +227,12 @@ fn everything<V: ValueStore>(machine: &mut Keyspace<V>) -> Result<HashInProgress
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{LimitedDriver, Machine, compact, put};
+    use crate::testing::{Machine, StepLimitedTestDriver, compact, put};
 
     const NOW: Instant = Instant::ZERO;
 
     /// A turn, with the checksums that it begins.
-    fn turn(sweeper: &mut Sweeper, machine: &mut Machine, driver: &mut LimitedDriver) -> Vec<HashJob> {
+    fn turn(sweeper: &mut Sweeper, machine: &mut Machine, driver: &mut StepLimitedTestDriver) -> Vec<HashJob> {
         sweeper.turn(NOW, false, true, machine, driver);
         assert!(driver.tasks.is_empty(), "what was read may be damaged, so nothing is told before it is handed out");
         sweeper.hand_out(DataFileId(0), machine, driver);
@@ -250,7 +250,8 @@ mod tests {
     /// With a compaction whose checksum was taken.
     fn compacted(machine: &mut Machine) -> Sweeper {
         compact(machine);
-        let (mut sweeper, mut driver) = (Sweeper::new(64), LimitedDriver { room: 100, ..LimitedDriver::default() });
+        let (mut sweeper, mut driver) =
+            (Sweeper::new(64), StepLimitedTestDriver { room: 100, ..StepLimitedTestDriver::default() });
         let jobs = turn(&mut sweeper, machine, &mut driver);
         assert!(driver.spent == 0 && machine.is_sweep_held());
         take(&mut sweeper, machine, jobs);
@@ -259,7 +260,7 @@ mod tests {
 
     #[test]
     fn checksums_are_taken_one_after_the_other_and_as_of_when_they_began() {
-        let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
+        let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), StepLimitedTestDriver::default());
         put(&mut machine, b"key", 1);
         let wanted = machine.read(Query::HashKv { revision: 0 });
         for (token, of) in (1..).zip([ChecksumScope::History(0), ChecksumScope::History(7), ChecksumScope::Everything]) {
@@ -282,7 +283,7 @@ mod tests {
 
     #[test]
     fn a_checksum_of_a_machine_that_was_replaced_is_begun_anew() {
-        let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), LimitedDriver::default());
+        let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), StepLimitedTestDriver::default());
         sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
         assert_eq!(turn(&mut sweeper, &mut machine, &mut driver).len(), 1);
         sweeper.begin_anew();
@@ -291,7 +292,8 @@ mod tests {
 
     #[test]
     fn nobody_takes_a_checksum_for_a_client_that_is_gone() {
-        let (mut sweeper, mut driver) = (Sweeper::new(64), LimitedDriver { gone: true, ..LimitedDriver::default() });
+        let (mut sweeper, mut driver) =
+            (Sweeper::new(64), StepLimitedTestDriver { gone: true, ..StepLimitedTestDriver::default() });
         sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
         assert!(turn(&mut sweeper, &mut Machine::new(), &mut driver).is_empty() && sweeper.checksums.is_empty());
     }
@@ -310,7 +312,7 @@ mod tests {
         let (mut sweeper, mut now) = (compacted(&mut machine), NOW);
         let mut turn = |sweeper: &mut Sweeper, room| {
             now = now + HELD;
-            let mut driver = LimitedDriver { room: 1_000, ..LimitedDriver::default() };
+            let mut driver = StepLimitedTestDriver { room: 1_000, ..StepLimitedTestDriver::default() };
             sweeper.turn(now, false, room, &mut machine, &mut driver);
             assert!(sweeper.deadline() > now && (sweeper.deadline() < Instant::NEVER || !machine.sweep(0)), "it looks again");
             driver.spent
@@ -327,7 +329,7 @@ mod tests {
         let mut machine = Machine::new();
         (0..200_u32).for_each(|_| put(&mut machine, b"key", 1));
         let mut sweeper = compacted(&mut machine);
-        let mut driver = LimitedDriver { room: 1, ..LimitedDriver::default() };
+        let mut driver = StepLimitedTestDriver { room: 1, ..StepLimitedTestDriver::default() };
         sweeper.sweep_all(RequestToken(1));
         let mut now = NOW;
         while !sweeper.is_hurried() {

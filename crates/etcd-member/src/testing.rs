@@ -96,14 +96,14 @@ fn apply(machine: &mut Machine, command: Command) {
 
 /// A test driver that allows a fixed number of steps per turn.
 #[derive(Default)]
-pub(crate) struct LimitedDriver {
+pub(crate) struct StepLimitedTestDriver {
     pub(crate) room: usize,
     pub(crate) spent: usize,
     pub(crate) tasks: Vec<HousekeepingEffect>,
     pub(crate) gone: bool,
 }
 
-impl<V: ValueStore> HousekeepingExecutor<V> for LimitedDriver {
+impl<V: ValueStore> HousekeepingExecutor<V> for StepLimitedTestDriver {
     fn carry_out(&mut self, _: &Keyspace<V>, task: HousekeepingEffect) {
         self.tasks.push(task);
     }

@@ -7,11 +7,11 @@ use super::error::FatalError;
 use consensus::{Configuration, EntryKind, NodeId, SmallMap, StateMachine};
 use etcd::conf_change::ConfChange;
 use etcd::url::Url;
-use keyspace::{LeaseSettings, Member, MemberChange};
+use keyspace::{LeaseFailoverSettings, Member, MemberChange};
 use replica::Options;
 use server::clock::Clock;
 use std::time::Duration;
-use storage::{OpenedMemberFolder, Recovered};
+use storage::{OpenedMemberFolder, RecoveredLogMetadata};
 
 /// How many bytes of the log's beginning are read at a time.
 pub(crate) const READ_BYTES: usize = 1 << 20;
@@ -104,7 +104,7 @@ fn min_lease_ttl(heartbeat: Duration, election: Duration) -> i64 {
 /// The two halves of the member that goes on from there.
 pub(crate) fn member(
     config: &Config,
-    log: &Recovered,
+    log: &RecoveredLogMetadata,
     mut machine: Machine,
     cluster: &StoredMemberList,
     codec: EtcdCodec,
@@ -114,7 +114,7 @@ pub(crate) fn member(
     let me = log.identity.member();
     let configuration = cluster.configuration();
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
-    machine.set_lease_settings(LeaseSettings { extension: config.election_timeout, ..LeaseSettings::default() });
+    machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
     let recovered = raft::Recovered {
         promise: log.promise,
         base: log.base,

@@ -13,7 +13,7 @@ use etcd::peer::http::{CLUSTER_ID, MEMBERS};
 use etcd::url::Url;
 use hyper::header::HeaderMap;
 use std::time::Duration;
-use storage::{BlankFolder, DataMemoryLimits, Identity, OpenedMemberFolder};
+use storage::{BlankFolder, DataFileCacheSizes, Identity, OpenedMemberFolder};
 use tracing::{info, warn};
 
 /// How long another member may take to say whether it knows this one. Of that it may wait 400 ms for a quorum.
@@ -28,7 +28,7 @@ pub(crate) async fn found(blank: BlankFolder, config: &Config, client: &HttpClie
     let identity = Identity::of(bootstrap.cluster_id, me);
     refuse_if_known(config, identity, client).await?;
     info!(%identity, members = bootstrap.entries.len(), "founding a cluster");
-    let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataMemoryLimits::default());
+    let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataFileCacheSizes::default());
     Ok(created.map_err(FatalError::from)?)
 }
 

@@ -8,7 +8,7 @@ use super::status::StatusBoard;
 use consensus::NodeId;
 use raft::{CampaignReason, Decision};
 use server::clock::wall;
-use server::journal_queue::{JournalLimiter, JournalNote};
+use server::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
@@ -19,7 +19,7 @@ use tracing::info;
 #[derive(Clone)]
 pub(crate) struct DecisionLogger {
     me: NodeId,
-    notes: Arc<JournalLimiter>,
+    notes: Arc<BacklogAndRepeatLimiter>,
     board: StatusBoard,
     transport: Arc<Transport>,
     data: Sender<DataCommand>,
@@ -29,7 +29,7 @@ pub(crate) struct DecisionLogger {
 
 impl DecisionLogger {
     pub(crate) fn new(me: NodeId, board: StatusBoard, transport: Arc<Transport>, data: Sender<DataCommand>) -> DecisionLogger {
-        DecisionLogger { me, notes: Arc::new(JournalLimiter::new()), board, transport, data, belongs: Arc::default() }
+        DecisionLogger { me, notes: Arc::new(BacklogAndRepeatLimiter::new()), board, transport, data, belongs: Arc::default() }
     }
 
     /// What each file of the journal is to begin with: of which cluster it tells.

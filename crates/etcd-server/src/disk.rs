@@ -19,7 +19,7 @@ pub(crate) mod reads;
 mod transfer;
 
 pub use bolt_snapshot::ExportError;
-pub(crate) use bolt_snapshot::{BoltSnapshotStream, cluster, write_moment};
+pub(crate) use bolt_snapshot::{FinishedBoltSnapshotReader, cluster, write_moment};
 pub(crate) use data::DataCommand;
 pub(crate) use log::LogCommand;
 pub(crate) use reads::ReadCommand;
@@ -27,7 +27,7 @@ pub(crate) use transfer::SnapshotTransfers;
 
 use super::engine::Machine;
 use super::error::FatalError;
-use consensus::{Entry, Reader, Snapshot, Ticket};
+use consensus::{Entry, FetchRecipient, Snapshot, Ticket};
 use etcd_member::{DataFileId, HashJob};
 use keyspace::{HashKv, Page};
 use storage::DurablePosition;
@@ -38,7 +38,7 @@ pub(crate) enum DiskThreadsEvent {
     /// Everything up to this ticket is synced.
     Persisted(Ticket),
     /// Old entries.
-    Fetched { reader: Reader, entries: Vec<Entry> },
+    Fetched { reader: FetchRecipient, entries: Vec<Entry> },
     /// For the replica.
     Data(DataEvent),
     /// The disk failed, or holds what cannot be understood: the member stops.

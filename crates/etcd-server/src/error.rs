@@ -22,7 +22,7 @@ pub enum StartError {
     },
     /// A certificate, a key or a list cannot be used.
     #[error("TLS: {0}")]
-    Tls(#[from] tls::TlsError),
+    Tls(#[from] tls::TlsSetupError),
     /// The address is taken, or not this machine's.
     #[error("cannot listen on {url}: {source}")]
     Listen {

@@ -29,7 +29,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use storage::{
-    BlankOrKeyspaceFolder, DataMemoryLimits, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError, ReceiveError,
+    BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError, ReceiveError,
     open_keyspace,
 };
 use tracing::info;
@@ -205,7 +205,7 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     membership::complete(contents, &go.join("snap"), &log, is_exact)?;
 
     DirBuilder::new().mode(0o700).recursive(true).create(folder.join(NEW)).map_err(disk("create", &folder.join(NEW)))?;
-    let opened = open_keyspace(Disk::private(&folder.join(NEW)), LogOptions::default(), DataMemoryLimits::default())?;
+    let opened = open_keyspace(Disk::private(&folder.join(NEW)), LogOptions::default(), DataFileCacheSizes::default())?;
     let BlankOrKeyspaceFolder::Blank(blank) = opened else { panic!("nobody is in a folder that was just made") };
     let identity = Identity::of(log.cluster, log.member);
     let first = index.saturating_sub(ENTRIES_KEPT).max(beginning(&log)?.index);
@@ -214,7 +214,7 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     let promise = Promise { committed: first, ..log.promise };
     let mut failed = None;
     let mut pieces = keys.pieces(&mut failed)?;
-    let made = blank.take_over_keyspace(identity, promise, &mut pieces, base, DataMemoryLimits::default());
+    let made = blank.take_over_keyspace(identity, promise, &mut pieces, base, DataFileCacheSizes::default());
     drop(pieces);
     failed.map_or(Ok(()), Err)?;
     let (machine, mut new) = made?;

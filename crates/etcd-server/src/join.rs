@@ -15,7 +15,7 @@ use etcd::peer::http::{CLUSTER_ID, MEMBERS, VERSION, parse_id};
 use etcd::url::Url;
 use etcd::version::{MAX_CLUSTER, Version};
 use std::time::Duration;
-use storage::{BlankFolder, DataMemoryLimits, Identity, OpenedMemberFolder};
+use storage::{BlankFolder, DataFileCacheSizes, Identity, OpenedMemberFolder};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -34,7 +34,7 @@ pub(crate) async fn join(
     let ClusterInfo { cluster, members, me } = ask(config, client).await?;
     let identity = Identity::of(cluster, me);
     info!(%identity, members = members.len(), "joining a cluster");
-    let created = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default());
+    let created = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default());
     let members = members.into_iter().map(|member| keyspace::Member {
         id: member.id,
         name: member.name,

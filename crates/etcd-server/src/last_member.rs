@@ -210,7 +210,7 @@ mod tests {
     use super::*;
     use etcd::bootstrap::{MemberSpec, bootstrap};
     use etcd::url::Url;
-    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, LogOptions, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, LogOptions, open_keyspace};
 
     #[test]
     fn what_a_crash_interrupted_is_done_again() {
@@ -222,9 +222,9 @@ mod tests {
         };
         let founded = bootstrap(&[spec(1), spec(2), spec(3)], "token");
         let (identity, before) = (Identity::of(founded.cluster_id, founded.ids["m2"]), founded.promise);
-        let opened = open_keyspace(disk.clone(), LogOptions::default(), DataMemoryLimits::default());
+        let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
-        let mut store = blank.create_keyspace(identity, before, founded.entries, DataMemoryLimits::default()).unwrap();
+        let mut store = blank.create_keyspace(identity, before, founded.entries, DataFileCacheSizes::default()).unwrap();
         assert_eq!(look(&store).unwrap().others.len(), 2);
         go_on_alone(&mut store, &disk).unwrap();
         assert!(look(&store).unwrap().is_alone());

@@ -55,7 +55,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::{
-    BirthsFile, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, Journal, Lock, Log, LogOptions,
+    BirthsFile, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, Journal, Lock, Log, LogOptions,
     OpenedMemberFolder, keep_private, open_keyspace,
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -266,7 +266,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
     let folders = Folders { data: disk.clone(), log };
     busy(format!("taking over the data in {}", config.data_dir.display()), || import::take_over(config))?;
-    let opened = busy(reading, || open_keyspace(folders, LogOptions::default(), DataMemoryLimits::default()))?;
+    let opened = busy(reading, || open_keyspace(folders, LogOptions::default(), DataFileCacheSizes::default()))?;
     // Only now are they known to be a member's.
     for folder in [Some(&config.data_dir), config.wal_dir.as_ref()].into_iter().flatten() {
         if let Err(exposed) = keep_private(folder) {
@@ -324,8 +324,12 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
         checked?;
     }
     let codec = EtcdCodec::new(me, wall().0);
-    let disk =
-        RecoveredStorage { log, snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()), journal, lock };
+    let disk = StorageWithoutKeyspace {
+        log,
+        snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()),
+        journal,
+        lock,
+    };
     let (protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, unforeseen(), clock);
     let board = StatusBoard::new(replica.status(), replica.machine().revision());
     let cluster_id = identity.cluster();
@@ -334,7 +338,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
 
 /// The parts of a member, before they are connected to each other.
 struct UnconnectedMemberParts {
-    disk: RecoveredStorage,
+    disk: StorageWithoutKeyspace,
     cluster_id: u64,
     protocol: ProtocolRunner,
     replica: Replica,
@@ -345,7 +349,7 @@ struct UnconnectedMemberParts {
 }
 
 /// The state recovered from disk, apart from the state machine.
-struct RecoveredStorage {
+struct StorageWithoutKeyspace {
     log: Log,
     snapshotting: SnapshotTransfers,
     journal: Journal,
@@ -363,7 +367,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let handle = ReplicaHandle::new(asks_tell);
     let (watches, watch_asks) = WatchHandle::new();
 
-    let RecoveredStorage { log, snapshotting, journal, lock } = on_disk;
+    let StorageWithoutKeyspace { log, snapshotting, journal, lock } = on_disk;
     let lock = Arc::new(lock);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone()).map_err(StartError::Thread)?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone())

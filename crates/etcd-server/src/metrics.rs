@@ -23,7 +23,7 @@ pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
 
 use super::status::Status;
 use super::watch::WatchMetrics;
-use clients::ClientMetrics;
+use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
 use disk::DiskMetrics;
 use etcd::version::SERVER;
@@ -72,7 +72,7 @@ pub(crate) struct Metrics {
     disk: DiskMetrics,
     peers: PeerMetrics,
     rpcs: RpcMetrics,
-    clients: ClientMetrics,
+    clients: ClientRequestCounters,
     pub(crate) leases: LeaseMetrics,
     pub(crate) watches: WatchMetrics,
 }
@@ -114,7 +114,7 @@ impl Metrics {
             disk: DiskMetrics::new(r),
             peers: PeerMetrics::new(r),
             rpcs: RpcMetrics::new(r),
-            clients: ClientMetrics::new(r),
+            clients: ClientRequestCounters::new(r),
             leases: LeaseMetrics::new(r),
             watches: WatchMetrics::new(r),
             registry,

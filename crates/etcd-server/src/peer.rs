@@ -49,7 +49,7 @@ use etcd::url::Url;
 use http::HttpClient;
 use hyper::header::HeaderMap;
 use identity::{Identity, PeerUrlsAtIndex};
-use inbox::{Inbox, PeerEvent};
+use inbox::{PeerEvent, PerPeerInboxSender};
 use known_members::{BirthCheckFailure, BirthRegistry};
 use link::Link;
 use members::PeerTable;
@@ -201,7 +201,8 @@ fn start_peer(
     events: &mpsc::UnboundedSender<PeerEvent>,
 ) -> Arc<Peer> {
     let urls = Arc::new(UrlPicker::new(at));
-    let link = Link::new(id, urls.clone(), shared.dial_timeout, Inbox::new(events.clone()), shared.panic_watch.clone());
+    let link =
+        Link::new(id, urls.clone(), shared.dial_timeout, PerPeerInboxSender::new(events.clone()), shared.panic_watch.clone());
     shared.metrics.know_peer(id);
     let probing = spawn(shared.panic_watch.task(probe::keep_probing(shared.clone(), link.clone(), urls.clone())));
     let posts = HttpPostQueue::start(shared, id, &urls);

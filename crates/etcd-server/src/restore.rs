@@ -37,7 +37,7 @@ use scratch::RestoreStagingFolder;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use storage::{
-    BirthsFile, BlankOrKeyspaceFolder, DataError, DataMemoryLimits, Disk, Fault, Folders, Identity, LogOptions, OpenError,
+    BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Disk, Fault, Folders, Identity, LogOptions, OpenError,
     OpenedMemberFolder, ReceiveError, duplicate, duplicate_without_log, is_log_folder, open_keyspace,
 };
 
@@ -293,7 +293,7 @@ impl RecoveredState {
 }
 
 fn open(folders: impl Into<Folders>) -> Result<BlankOrKeyspaceFolder, OpenError> {
-    open_keyspace(folders, LogOptions::default(), DataMemoryLimits::default())
+    open_keyspace(folders, LogOptions::default(), DataFileCacheSizes::default())
 }
 
 /// Opens all copies and keeps the one whose log goes furthest open.
@@ -407,6 +407,6 @@ fn make<E: Into<RestoreFault>>(
             None
         })
     });
-    let made = blank.restore_keyspace(identity, promise, &mut pieces, DataMemoryLimits::default());
+    let made = blank.restore_keyspace(identity, promise, &mut pieces, DataFileCacheSizes::default());
     failed.map_or(Ok(made), |error| Err(error.into()))
 }

@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use storage::{
-    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, LOG_MARKER, LogOptions, MARKER, OpenError,
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, LOG_MARKER, LogOptions, MARKER, OpenError,
     OpenedMemberFolder, open_keyspace,
 };
 
@@ -71,7 +71,7 @@ pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMem
     }
     let data = Disk::private(&folder);
     let log = wal_dir.map(|folder| ConfiguredLogFolder { disk: Disk::private(folder), draw: unforeseen });
-    match open_keyspace(Folders { data: data.clone(), log }, LogOptions::default(), DataMemoryLimits::default()) {
+    match open_keyspace(Folders { data: data.clone(), log }, LogOptions::default(), DataFileCacheSizes::default()) {
         Ok(BlankOrKeyspaceFolder::Member(store)) => Ok((*store, data)),
         Ok(_) => Err(nobody()),
         Err(OpenError::LogApart { log, .. }) => Err(OpenStoppedMemberError::LogApart { folder, log }),

@@ -169,16 +169,16 @@ fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConv
 mod tests {
     use super::*;
     use consensus::NodeId;
-    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, LogOptions, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, LogOptions, open_keyspace};
 
     #[test]
     fn what_a_crash_interrupted_is_ended() {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path();
-        let open = || open_keyspace(Disk::private(folder), LogOptions::default(), DataMemoryLimits::default());
+        let open = || open_keyspace(Disk::private(folder), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open() else { panic!("a blank folder") };
         let identity = Identity::of(1, NodeId(2));
-        drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap());
+        drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());
         let aside = give_to_etcd(folder, None).unwrap();
 
         // As if ours had only begun to move.

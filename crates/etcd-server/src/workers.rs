@@ -15,13 +15,13 @@ type Job = Box<dyn FnOnce() + Send>;
 /// The workers of a member. They start when there is work, and end when there has been none for a while.
 pub(crate) struct Workers {
     /// For reads that are not quick.
-    pub(crate) readers: Pool,
+    pub(crate) readers: WorkerThreadPool,
     /// For checksums and the rest of long ranges. They have a lower priority.
-    pub(crate) background: Pool,
+    pub(crate) background: WorkerThreadPool,
 }
 
 /// Threads with a queue.
-pub(crate) struct Pool(Option<Runtime>);
+pub(crate) struct WorkerThreadPool(Option<Runtime>);
 
 impl Workers {
     pub(crate) fn new(name: &str) -> io::Result<Workers> {
@@ -29,20 +29,20 @@ impl Workers {
         let pool = |kind: &str, begin: fn()| {
             let mut builder = Builder::new_current_thread();
             builder.thread_name(format!("{name}-{kind}")).max_blocking_threads(threads).on_thread_start(begin);
-            builder.build().map(|runtime| Pool(Some(runtime)))
+            builder.build().map(|runtime| WorkerThreadPool(Some(runtime)))
         };
         Ok(Workers { readers: pool("reader", || ())?, background: pool("background", give_way)? })
     }
 }
 
-impl Pool {
+impl WorkerThreadPool {
     /// Runs `make` on one of the pool's threads.
     pub(crate) fn run<T: Send + 'static>(&self, make: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = T> + 'static {
         run_on(self.0.as_ref().expect("it is there until this is dropped").handle().clone(), make)
     }
 }
 
-impl Drop for Pool {
+impl Drop for WorkerThreadPool {
     fn drop(&mut self) {
         // Their jobs only read.
         self.0.take().into_iter().for_each(Runtime::shutdown_background);

@@ -17,7 +17,7 @@ const GO: NodeId = NodeId(0x4395_d6f3_4d49_bbbf);
 const US: NodeId = NodeId(0x2dac_a86d_5cb2_bc1a);
 
 fn messages() -> Vec<ReceivedMessage> {
-    let mut decoder = frame::Decoder::new(GO);
+    let mut decoder = frame::MessageStreamDecoder::new(GO);
     decoder.feed(MESSAGES);
     std::iter::from_fn(|| decoder.next().expect("a Go member said it")).collect()
 }

@@ -132,7 +132,7 @@ proptest! {
             frame::encode_link_heartbeat(&mut out);
             expected.extend([ReceivedMessage::Message(envelope), ReceivedMessage::LinkHeartbeat]);
         }
-        let mut decoder = frame::Decoder::new(REMOTE);
+        let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
         let mut received = Vec::new();
         for piece in out.chunks(piece) {
             decoder.feed(piece);
@@ -192,7 +192,7 @@ proptest! {
     #[test]
     fn garbage_is_refused_and_never_worse(garbage in vec(any::<u8>(), 0..200)) {
         let _ = message::decode(REMOTE, &garbage);
-        let mut decoder = frame::Decoder::new(REMOTE);
+        let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
         decoder.feed(&(garbage.len() as u64).to_be_bytes());
         decoder.feed(&garbage);
         while let Ok(Some(_)) = decoder.next() {}
@@ -367,12 +367,12 @@ fn refusals_name_what_was_wrong() {
 
 #[test]
 fn lengths_are_not_believed() {
-    let mut decoder = frame::Decoder::new(REMOTE);
+    let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
     decoder.feed(&frame::LIMIT.to_be_bytes());
     assert_eq!(decoder.next(), Ok(None));
     assert!(decoder.buffer().capacity() < 1 << 16, "memory comes with the bytes");
 
-    let mut decoder = frame::Decoder::new(REMOTE);
+    let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
     decoder.feed(&u64::MAX.to_be_bytes());
     let error = decoder.next().unwrap_err();
     assert_eq!(error.to_string(), "message: 18446744073709551615 bytes; at most 536870912 are taken");
@@ -440,7 +440,7 @@ fn a_snapshots_bytes_follow_its_message() {
     let mut body = BytesMut::new();
     frame::encode(&envelope, &mut body);
     body.extend_from_slice(b"the snapshot");
-    let mut decoder = frame::Decoder::new(REMOTE);
+    let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
     decoder.feed(&body);
     assert_eq!(decoder.next(), Ok(Some(ReceivedMessage::Message(envelope))));
     assert_eq!(decoder.buffer()[..], b"the snapshot"[..]);

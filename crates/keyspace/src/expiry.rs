@@ -45,7 +45,7 @@ const DECIDED: u64 = u64::MAX;
 
 /// The settings for lease timers on the leader. They are not part of the state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LeaseSettings {
+pub struct LeaseFailoverSettings {
     /// What a leader that has just been elected adds to the life of every lease: an election timeout, as long as clients may have
     /// had nobody to renew with (etcd's Promote).
     pub extension: Duration,
@@ -54,10 +54,10 @@ pub struct LeaseSettings {
     pub checkpoints: bool,
 }
 
-impl Default for LeaseSettings {
+impl Default for LeaseFailoverSettings {
     /// etcd's, for an election timeout of one second.
-    fn default() -> LeaseSettings {
-        LeaseSettings { extension: Duration::from_secs(1), checkpoints: true }
+    fn default() -> LeaseFailoverSettings {
+        LeaseFailoverSettings { extension: Duration::from_secs(1), checkpoints: true }
     }
 }
 
@@ -112,7 +112,7 @@ impl LeaseCounts {
 /// The lease timers, with their settings and counters.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseExpiryTracker {
-    pub(crate) settings: LeaseSettings,
+    pub(crate) settings: LeaseFailoverSettings,
     pub(crate) tally: LeaseCounts,
     now: Instant,
     leading: Option<LeaseTimers>,

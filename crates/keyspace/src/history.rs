@@ -62,21 +62,21 @@ pub(crate) struct KeyHistory {
     /// The newest change.
     latest: KeyRevision,
     /// Those before it. A key may have millions, so copies of the index share them, too.
-    older: SharedMap<Revision, OlderRevision>,
+    older: SharedMap<Revision, CreateRevisionAndVersion>,
     /// The lease that the key is attached to now; 0: none.
     pub(crate) lease: i64,
 }
 
 /// A [`KeyRevision`] without its revision.
 #[derive(Clone, Copy)]
-struct OlderRevision {
+struct CreateRevisionAndVersion {
     created: i64,
     version: i64,
 }
 
-impl Counted for OlderRevision {}
+impl Counted for CreateRevisionAndVersion {}
 
-fn mark(&(at, OlderRevision { created, version }): &(Revision, OlderRevision)) -> KeyRevision {
+fn mark(&(at, CreateRevisionAndVersion { created, version }): &(Revision, CreateRevisionAndVersion)) -> KeyRevision {
     KeyRevision { at, created, version }
 }
 
@@ -124,7 +124,7 @@ impl KeyHistory {
     pub(crate) fn push(&mut self, mark: KeyRevision) {
         assert!(self.latest.at < mark.at, "a key's history goes forward: {} after {}", mark.at, self.latest.at);
         let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, mark);
-        self.older.insert(&at, OlderRevision { created, version });
+        self.older.insert(&at, CreateRevisionAndVersion { created, version });
     }
 
     /// Whether `mark` can be the first that is known of a key. Where the past was compacted away, a key may begin in the middle of

@@ -72,7 +72,7 @@ pub use command::{
     Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
 };
 pub use error::KeyspaceError;
-pub use expiry::{LeaseCounts, LeaseSettings, Renewal, TTL_BUCKETS};
+pub use expiry::{LeaseCounts, LeaseFailoverSettings, Renewal, TTL_BUCKETS};
 pub use flush::FlushBatch;
 use hash::CompactionHash;
 pub use hash::{HashInProgress, etcd_row};
@@ -255,7 +255,7 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     /// Tells this member how it keeps leases' clocks when it leads.
-    pub fn set_lease_settings(&mut self, settings: LeaseSettings) {
+    pub fn set_lease_settings(&mut self, settings: LeaseFailoverSettings) {
         self.expiry.settings = settings;
     }
 
@@ -278,7 +278,7 @@ impl<V: ValueStore> Keyspace<V> {
         self.fetches_all = true;
     }
 
-    /// Tells this member whether its notes of what leases have left are welcome: see [`LeaseSettings::checkpoints`].
+    /// Tells this member whether its notes of what leases have left are welcome: see [`LeaseFailoverSettings::checkpoints`].
     pub fn keep_lease_checkpoints(&mut self, checkpoints: bool) {
         self.expiry.settings.checkpoints = checkpoints;
     }

@@ -2,8 +2,8 @@
 
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
 use keyspace::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Keyspace, LeaseCheckpoint, LeaseGrantRequest, LeaseSettings,
-    Query, Renewal,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, Keyspace, LeaseCheckpoint, LeaseFailoverSettings,
+    LeaseGrantRequest, Query, Renewal,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ impl Cluster {
         cluster
     }
 
-    fn tell_all(&mut self, settings: LeaseSettings) {
+    fn tell_all(&mut self, settings: LeaseFailoverSettings) {
         self.machines.iter_mut().for_each(|machine| machine.set_lease_settings(settings));
     }
 
@@ -237,7 +237,7 @@ proptest! {
     fn no_lease_ends_early_and_none_lives_for_ever(steps in steps()) {
         let mut cluster = Cluster::new();
         // The extension would hide what is lost elsewhere.
-        cluster.tell_all(LeaseSettings { extension: Duration::ZERO, checkpoints: true });
+        cluster.tell_all(LeaseFailoverSettings { extension: Duration::ZERO, checkpoints: true });
         cluster.settle();
         for step in steps {
             match step {
@@ -410,7 +410,7 @@ fn after_a_change_of_leader_they_do_not_run_out_all_at_once() {
 #[test]
 fn a_member_that_was_told_so_makes_no_checkpoints() {
     let mut cluster = Cluster::new();
-    cluster.tell_all(LeaseSettings { checkpoints: false, ..LeaseSettings::default() });
+    cluster.tell_all(LeaseFailoverSettings { checkpoints: false, ..LeaseFailoverSettings::default() });
     cluster.settle();
     cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 60 }));
     cluster.settle();

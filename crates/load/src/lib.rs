@@ -15,7 +15,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 /// A boxed future whose code is compiled in this crate.
-pub type LoadFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a>>;
+pub type BoxedResultFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + 'a>>;
 
 /// A progress callback. Its argument is the number of additional requests made.
 pub type ProgressCallback = Rc<dyn Fn(u64)>;

@@ -1,6 +1,6 @@
 //! A load for ZooKeeper: one client with a given number of requests in flight.
 
-use crate::{LoadFuture, PROGRESS_EVERY, ProgressCallback, RequestStats};
+use crate::{BoxedResultFuture, PROGRESS_EVERY, ProgressCallback, RequestStats};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -48,7 +48,7 @@ impl ClientWorkload {
         (stream, received): (&'a mut Stream, &'a mut BytesMut),
         counts: &'a RefCell<RequestStats>,
         progress: ProgressCallback,
-    ) -> LoadFuture<'a, ()> {
+    ) -> BoxedResultFuture<'a, ()> {
         Box::pin(self.drive(stream, received, counts, progress))
     }
 

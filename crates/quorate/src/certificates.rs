@@ -10,7 +10,7 @@
 use crate::client::DevTlsFiles;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tls::{CertificateAndKeyPaths, CertificateParams, Connector, Issuer, Settings, TlsError};
+use tls::{CertificateAndKeyPaths, CertificateParams, Connector, Issuer, Settings, TlsSetupError};
 
 /// Ten years: a cluster to play with shall not end by itself.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
@@ -34,7 +34,7 @@ impl CertificateFolder {
         self.make().map_err(|error| format!("cannot make certificates: {error}"))
     }
 
-    fn make(&self) -> Result<(), TlsError> {
+    fn make(&self) -> Result<(), TlsSetupError> {
         let issuer = Issuer::new("quorate dev", GOOD_FOR)?;
         let hosts = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
         let member = issuer.issue(CertificateParams { common_name: "member", hosts: &hosts, good_for: GOOD_FOR })?;

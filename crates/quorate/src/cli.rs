@@ -18,7 +18,7 @@ pub(crate) use client::{
 };
 pub(crate) use login::{AuthCommand, LoginArgs, Permission, RoleCommand, Secret, UserCommand};
 pub(crate) use recover::{RecoverArgs, ToEtcdArgs};
-pub(crate) use restore::RestoreArgs;
+pub(crate) use restore::RestoreFromCopiesArgs;
 pub(crate) use snapshot::{SnapshotCommand, SnapshotSaveArgs, SnapshotStatusArgs};
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
@@ -108,7 +108,7 @@ pub(crate) enum Command {
         action: SnapshotCommand,
     },
     /// Make a new cluster of what stopped members of another one left, or of a snapshot
-    Restore(RestoreArgs),
+    Restore(RestoreFromCopiesArgs),
     /// Go on with one member of a cluster that lost its majority
     Recover(RecoverArgs),
     /// Give a stopped member's folder back to Go etcd, which goes on as that member

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Restores one member, and says of what.
-pub(crate) fn run(options: &cli::RestoreArgs) -> ExitCode {
+pub(crate) fn run(options: &cli::RestoreFromCopiesArgs) -> ExitCode {
     match order(options).and_then(|order| restore(&order).map(|restored| tell(&order, &restored)).map_err(|why| why.to_string()))
     {
         Ok(()) => ExitCode::SUCCESS,
@@ -20,7 +20,7 @@ pub(crate) fn run(options: &cli::RestoreArgs) -> ExitCode {
     }
 }
 
-fn order(options: &cli::RestoreArgs) -> Result<RestoreOptions, String> {
+fn order(options: &cli::RestoreFromCopiesArgs) -> Result<RestoreOptions, String> {
     let initial_cluster =
         parse_initial_cluster(&options.initial_cluster).map_err(|error| format!("--initial-cluster {error}"))?;
     let urls: Result<Vec<Url>, _> = options.initial_advertise_peer_urls.iter().map(|url| Url::parse(url)).collect();

@@ -11,7 +11,7 @@ use crate::cli;
 use cause::LeadershipLossCause;
 use jiff::{SignedDuration, Timestamp};
 use journals::{Entry, Journals};
-use leader_period::{EvidenceStrength, LeaderPeriod};
+use leader_period::{LeaderPeriod, LeadershipWitnessRole};
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -120,7 +120,7 @@ fn leads(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>)
         None => format!("{leader} has led since {since} ({era})."),
         Some(_) => format!("{leader} led from {since} on ({era})."),
     };
-    if reign.by != EvidenceStrength::Leader {
+    if reign.by != LeadershipWitnessRole::Leader {
         told += " Others say so; its own journal was not given.";
     }
     // Any majority of the members holds one that voted for the latest leader.

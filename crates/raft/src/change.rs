@@ -26,7 +26,7 @@ use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Reader};
+use consensus::{DropReason, Dropped, Entry, EntryKind, FetchRecipient, Instant, NodeId};
 
 /// The log indexes of membership changes, from the applied index on.
 #[derive(Clone, Debug)]
@@ -267,7 +267,7 @@ impl Raft {
         self.incarnations.remove(&gone);
         self.sending.remove(&gone);
         self.holds.remove(&gone);
-        self.fetches.remove(&Reader::Peer(gone));
+        self.fetches.remove(&FetchRecipient::Peer(gone));
         if let Some(leading) = self.role.leading_mut() {
             leading.progress.remove(&gone);
             leading.rounds.forget(gone);

@@ -3,7 +3,7 @@
 use crate::Raft;
 use crate::mutant::Mutant;
 use alloc::vec::Vec;
-use consensus::{Configuration, Entry, Fetch, NodeId, Output, Position, Reader};
+use consensus::{Configuration, Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 
 impl Raft {
     /// Counts what a quorum holds. This leader counts itself only with what is synced here.
@@ -53,7 +53,7 @@ impl Raft {
 
     /// Whether there is something to apply, and nothing on its way that leads to it.
     pub(crate) fn has_to_apply(&self) -> bool {
-        let busy = self.applying.is_some() || self.installing.is_some() || self.fetches.contains_key(&Reader::Machine);
+        let busy = self.applying.is_some() || self.installing.is_some() || self.fetches.contains_key(&FetchRecipient::Machine);
         !busy && self.applied < self.committed.min(self.disk.synced())
     }
 
@@ -66,7 +66,7 @@ impl Raft {
         let first = self.applied + 1;
         match self.cache.run(first, upto, self.config.apply_bytes_max) {
             Some(entries) => self.apply(entries),
-            None => self.fetch(Reader::Machine, first, upto.min(self.cache.first() - 1), self.config.apply_bytes_max),
+            None => self.fetch(FetchRecipient::Machine, first, upto.min(self.cache.first() - 1), self.config.apply_bytes_max),
         }
     }
 
@@ -85,7 +85,7 @@ impl Raft {
     }
 
     /// Entries were read from the log on disk.
-    pub(crate) fn on_fetched(&mut self, reader: Reader, entries: Vec<Entry>) {
+    pub(crate) fn on_fetched(&mut self, reader: FetchRecipient, entries: Vec<Entry>) {
         let Some(fetch) = self.fetches.remove(&reader) else { return };
         // The log may have changed since: only what it still holds, from where it was asked for, counts.
         let fits = |(offset, entry): &(usize, Entry)| {
@@ -93,7 +93,7 @@ impl Raft {
         };
         let entries: Vec<Entry> = entries.into_iter().enumerate().take_while(fits).map(|(_, entry)| entry).collect();
         match reader {
-            Reader::Machine => {
+            FetchRecipient::Machine => {
                 let upto = self.committed.min(self.disk.synced());
                 let wanted = self.applying.is_none() && self.installing.is_none() && fetch.first == self.applied + 1;
                 let entries: Vec<Entry> = entries.into_iter().take_while(|entry| entry.position.index <= upto).collect();
@@ -101,12 +101,12 @@ impl Raft {
                     self.apply(entries);
                 }
             }
-            Reader::Peer(peer) => self.on_fetched_for_peer(peer, entries),
+            FetchRecipient::Peer(peer) => self.on_fetched_for_peer(peer, entries),
         }
     }
 
     /// Asks for old entries, unless this reader's last question is open.
-    pub(crate) fn fetch(&mut self, reader: Reader, first: u64, last: u64, budget: usize) {
+    pub(crate) fn fetch(&mut self, reader: FetchRecipient, first: u64, last: u64, budget: usize) {
         if self.fetches.contains_key(&reader) {
             return;
         }

@@ -148,8 +148,8 @@ use bytes::Bytes;
 use cache::EntryCache;
 use change::ConfChangeIndexes;
 use consensus::{
-    Chance, Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, Input, Instant, NodeId, Output, Position, Promise,
-    Reader, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
+    Chance, Configuration, Consensus, DropReason, Dropped, EntryKind, Fetch, FetchRecipient, Input, Instant, NodeId, Output,
+    Position, Promise, SideMessage, SmallMap, SmallSet, Snapshot, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
@@ -205,7 +205,7 @@ pub struct Raft {
     /// The last entry that the state machine was handed and has not confirmed.
     applying: Option<u64>,
     /// Reads of old entries that are open.
-    fetches: SmallMap<Reader, Fetch>,
+    fetches: SmallMap<FetchRecipient, Fetch>,
     reads: OwnPendingReads,
 
     /// The newest snapshot.

@@ -6,7 +6,7 @@ use crate::{Body, Decision, Raft, ReplicationMode};
 use alloc::vec;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Append, DropReason, Dropped, Entry, EntryKind, NodeId, Position, Reader};
+use consensus::{Append, DropReason, Dropped, Entry, EntryKind, FetchRecipient, NodeId, Position};
 
 impl Raft {
     /// Clients' commands, encoded. They become one change of the log, and one append to each follower that can take it.
@@ -202,7 +202,7 @@ impl Raft {
                     None => {
                         let upto = last.min(self.cache.first() - 1);
                         // As much as may be on its way: a disk that answers late does not slow it.
-                        self.fetch(Reader::Peer(to), next, upto, room);
+                        self.fetch(FetchRecipient::Peer(to), next, upto, room);
                         return;
                     }
                 }

@@ -47,7 +47,7 @@ fn a_leader_takes_one_change_at_a_time() {
     leader.receive(2, 2, Body::Appended { upto: 2 });
     leader.step(change("add 4"));
     assert!(is_busy(&leader), "committed is not applied");
-    leader.step(Input::Fetched { reader: consensus::Reader::Machine, entries: vec![crate::support::entry(1, 1, "")] });
+    leader.step(Input::Fetched { reader: consensus::FetchRecipient::Machine, entries: vec![crate::support::entry(1, 1, "")] });
     leader.step(Input::Applied { position: at(1, 1) });
     leader.step(Input::Applied { position: at(2, 2) });
     leader.step(change("add 4"));
@@ -107,7 +107,7 @@ fn nobody_stands_with_a_committed_change_that_it_has_not_applied() {
     assert_eq!(member.raft.role(), Role::Follower { leader: None }, "nobody has said what its log held at the start");
     assert_eq!(member.sent(), []);
     let entries = vec![crate::support::entry(1, 1, ""), crate::support::entry(1, 2, "")];
-    member.step(Input::Fetched { reader: consensus::Reader::Machine, entries });
+    member.step(Input::Fetched { reader: consensus::FetchRecipient::Machine, entries });
     member.step(Input::Applied { position: at(1, 2) });
     assert_eq!(member.raft.role(), Role::PreCandidate, "it stands the moment that it has");
 }

@@ -2,7 +2,9 @@
 
 use crate::support::{Cluster, Disk, Single, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Fetch, Input, LinkKind, NodeId, Output, Position, Reader, Role, Snapshot};
+use consensus::{
+    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, Role, Snapshot,
+};
 use raft::{Body, Config, Message, Progress, ReplicationMode};
 
 /// Member 1 of three leads term 1, and both others hold its first entry.
@@ -146,7 +148,7 @@ fn old_entries_are_read_ahead_and_leave_in_messages_of_the_usual_size() {
     };
     let read = |leader: &mut Single, entries: std::ops::RangeInclusive<u64>| {
         let entries = entries.map(|index| entry(1, index, "a")).collect();
-        leader.step(Input::Fetched { reader: Reader::Peer(id(2)), entries });
+        leader.step(Input::Fetched { reader: FetchRecipient::Peer(id(2)), entries });
     };
     leader.receive(2, term, Body::Refused { previous: 9, hint: at(1, 1) });
     let first = fetch(&leader);
@@ -167,7 +169,7 @@ fn what_was_fetched_for_a_log_that_changed_is_not_used() {
     leader.elect();
     let term = leader.raft.term();
     leader.receive(2, term, Body::Refused { previous: 4, hint: at(1, 1) });
-    let fetch = Fetch { reader: Reader::Peer(id(2)), first: 2, last: 4, budget: 1 << 20 };
+    let fetch = Fetch { reader: FetchRecipient::Peer(id(2)), first: 2, last: 4, budget: 1 << 20 };
     assert!(leader.out.contains(&Output::Fetch(fetch)));
     leader.receive(2, term, ack());
     assert!(!leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), "one at a time");

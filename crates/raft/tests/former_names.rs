@@ -10,6 +10,8 @@ fn former_names_are_the_same_types() {
     assert_eq!(TypeId::of::<consensus::Difference>(), TypeId::of::<consensus::BirthMismatch>());
     assert_eq!(TypeId::of::<consensus::Link>(), TypeId::of::<consensus::LinkKind>());
     assert_eq!(TypeId::of::<consensus::LongQuery>(), TypeId::of::<consensus::LongQueryId>());
+    assert_eq!(TypeId::of::<consensus::AddressProbe>(), TypeId::of::<consensus::AddressProbeResult>());
+    assert_eq!(TypeId::of::<consensus::Reader>(), TypeId::of::<consensus::FetchRecipient>());
     assert_eq!(TypeId::of::<consensus::How>(), TypeId::of::<consensus::LinkLoss>());
     assert_eq!(TypeId::of::<consensus::Note>(), TypeId::of::<consensus::SideMessage>());
     assert_eq!(TypeId::of::<consensus::Tally>(), TypeId::of::<consensus::VoteResult>());

@@ -1,7 +1,7 @@
 //! Invariants that are checked after every command, against a record kept outside the members.
 
 use crate::disk::PromiseAndLog;
-use crate::members::JointConfiguration;
+use crate::members::ClusterMembership;
 use crate::words;
 use consensus::{Entry, NodeId, Position, Promise, SmallMap};
 use core::fmt;
@@ -190,7 +190,7 @@ impl InvariantChecker {
         &mut self,
         member: NodeId,
         position: Position,
-        members: &JointConfiguration,
+        members: &ClusterMembership,
         synced: &SmallMap<NodeId, &PromiseAndLog>,
     ) -> Result<(), Violation> {
         if position <= self.secured {
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn committed_means_synced_on_a_quorum() {
         let (full, empty) = (log(&[entry(1, 1, "x")]), log(&[]));
-        let members = JointConfiguration::founders(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
+        let members = ClusterMembership::founders(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
         let mut one = SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
         let commit = |synced: &SmallMap<NodeId, &PromiseAndLog>| {
             InvariantChecker::default().commits(NodeId(1), Position::new(1, 1), &members, synced)

@@ -122,7 +122,7 @@ pub use args::{Args, BadArgument};
 pub use command::{Argument, Command, SyntaxError};
 pub use disk::PromiseAndLog;
 pub use invariant::Violation;
-pub use members::JointConfiguration;
+pub use members::ClusterMembership;
 pub use player::{Player, ScriptFailure, ScriptLimits, on_raft, on_zab};
 pub use protocol::{CommandResult, Protocol, RecoveredState};
 pub use raft::Raft;

@@ -1,6 +1,6 @@
 //! A state machine that remembers what it was given.
 
-use crate::members::JointConfiguration;
+use crate::members::ClusterMembership;
 use crate::zab;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
@@ -16,7 +16,7 @@ pub(crate) struct Machine {
     /// The newest command that said something.
     pub(crate) newest: Option<Bytes>,
     /// Who is a member.
-    pub(crate) members: JointConfiguration,
+    pub(crate) members: ClusterMembership,
 }
 
 impl Machine {
@@ -28,7 +28,7 @@ impl Machine {
             return self.members.change(str::from_utf8(&entry.data)?);
         }
         if let Some(configuration) = zab::memberships::voters(&entry.data) {
-            self.members = JointConfiguration::founders(&configuration);
+            self.members = ClusterMembership::founders(&configuration);
         }
         let reads = entry.data.starts_with(b"read ");
         if !entry.data.is_empty() && !reads {

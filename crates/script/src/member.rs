@@ -2,7 +2,7 @@
 
 use crate::disk::{Disk, SavedSnapshot};
 use crate::machine::Machine;
-use crate::members::JointConfiguration;
+use crate::members::ClusterMembership;
 use crate::protocol::{Protocol, RecoveredState};
 use consensus::{Configuration, Consensus, Instant, NodeId, Position, Role};
 use core::time::Duration;
@@ -58,7 +58,7 @@ impl<P: Protocol> Member<P> {
 
     /// Starts its process from what its disk holds. The state machine begins with the last snapshot, or with the founders.
     pub(crate) fn start(&mut self, now: Instant, configuration: &Configuration) {
-        let nothing = || Machine { members: JointConfiguration::founders(configuration), ..Machine::default() };
+        let nothing = || Machine { members: ClusterMembership::founders(configuration), ..Machine::default() };
         self.machine = self.disk.snapshot.as_ref().map_or_else(nothing, |saved| saved.machine.clone());
         let core = P::start(
             &self.settings,

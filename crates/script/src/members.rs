@@ -9,17 +9,17 @@ use std::error::Error;
 
 /// The members, and which of them vote.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub struct JointConfiguration {
+pub struct ClusterMembership {
     /// The configuration.
     pub(crate) new: Configuration,
     /// While several members change at once: the voters of before, who decide as well.
     pub(crate) old: BTreeSet<NodeId>,
 }
 
-impl JointConfiguration {
+impl ClusterMembership {
     /// Those who make a cluster.
-    pub(crate) fn founders(configuration: &Configuration) -> JointConfiguration {
-        JointConfiguration { new: configuration.clone(), old: BTreeSet::new() }
+    pub(crate) fn founders(configuration: &Configuration) -> ClusterMembership {
+        ClusterMembership { new: configuration.clone(), old: BTreeSet::new() }
     }
 
     /// Applies a change as scripts write it: `add 4`, `learn 4`, `remove 4`, several of them with commas between, or `end`.
@@ -63,7 +63,7 @@ impl JointConfiguration {
     }
 }
 
-impl fmt::Display for JointConfiguration {
+impl fmt::Display for ClusterMembership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let or_nobody = |members: &BTreeSet<NodeId>| {
             if members.is_empty() { "nobody".into() } else { words::nodes(members.iter().copied()) }

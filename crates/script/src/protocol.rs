@@ -2,7 +2,7 @@
 
 use crate::args::Args;
 use crate::disk::PromiseAndLog;
-use crate::members::JointConfiguration;
+use crate::members::ClusterMembership;
 use crate::world::World;
 use consensus::{Configuration, Consensus, Entry, Instant, LinkKind, NodeId, Output, Position, Promise};
 use core::fmt;
@@ -95,14 +95,14 @@ pub trait Protocol: Sized + 'static {
     fn reconfigure(
         core: &mut Self::Core,
         now: Instant,
-        members: &JointConfiguration,
+        members: &ClusterMembership,
         out: &mut Vec<Output<Self::Message, Self::Decision>>,
     ) {
         core.reconfigure(now, members.new.clone(), out);
     }
 
     /// A member has installed a snapshot of these members.
-    fn resume(_core: &mut Self::Core, _members: &JointConfiguration) {}
+    fn resume(_core: &mut Self::Core, _members: &ClusterMembership) {}
 
     /// What `core` sends along with this message.
     fn beside(_core: &Self::Core, _message: &Self::Message) -> Self::Beside {
@@ -145,5 +145,5 @@ pub struct RecoveredState<'a, K> {
     /// What it kept.
     pub kept: &'a K,
     /// The members there.
-    pub members: &'a JointConfiguration,
+    pub members: &'a ClusterMembership,
 }

@@ -8,8 +8,8 @@ use crate::words;
 use crate::world::World;
 use bytes::Bytes;
 use consensus::{
-    Append, Consensus, Dropped, Entry, EntryKind, Fetch, Input, NodeId, Output, Persist, Position, Reader, Role, SideMessage,
-    Ticket,
+    Append, Consensus, Dropped, Entry, EntryKind, Fetch, FetchRecipient, Input, NodeId, Output, Persist, Position, Role,
+    SideMessage, Ticket,
 };
 use std::collections::VecDeque;
 use std::error::Error;
@@ -233,8 +233,8 @@ impl<P: Protocol> World<P> {
             .cloned()
             .collect();
         let reader = match fetch.reader {
-            Reader::Machine => "its state machine".into(),
-            Reader::Peer(peer) => format!("{peer}"),
+            FetchRecipient::Machine => "its state machine".into(),
+            FetchRecipient::Peer(peer) => format!("{peer}"),
         };
         self.say(format!("{id} reads from its disk for {reader}: {}", words::entries(&entries)));
         inputs.push_back(Input::Fetched { reader: fetch.reader, entries });

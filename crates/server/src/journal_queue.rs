@@ -26,7 +26,7 @@ const KINDS_MAX: usize = 512;
 const UNSYNCED: Duration = Duration::from_secs(2);
 
 /// Limits the number of pending notes and tracks recent repeats.
-pub struct JournalLimiter {
+pub struct BacklogAndRepeatLimiter {
     room: Arc<Semaphore>,
     repeats: Mutex<RepeatCounter>,
 }
@@ -40,11 +40,11 @@ pub struct JournalNote {
     _room: OwnedSemaphorePermit,
 }
 
-impl JournalLimiter {
+impl BacklogAndRepeatLimiter {
     /// No notes.
     #[expect(clippy::new_without_default, reason = "there is one for each server")]
-    pub fn new() -> JournalLimiter {
-        JournalLimiter { room: Arc::new(Semaphore::new(NOTES_MAX)), repeats: Mutex::default() }
+    pub fn new() -> BacklogAndRepeatLimiter {
+        BacklogAndRepeatLimiter { room: Arc::new(Semaphore::new(NOTES_MAX)), repeats: Mutex::default() }
     }
 
     /// What of `text` is worth a line. A member that looks for a majority all night says the same thousands of times, and the journal is to
@@ -197,7 +197,7 @@ mod tests {
         let disk = Disk::lossy(folder.path());
         disk.create_dir("").expect("a folder");
         let mut keeper = JournalWriter::new(Journal::open(&disk).expect("a journal"));
-        let notes = JournalLimiter::new();
+        let notes = BacklogAndRepeatLimiter::new();
         keeper.write(notes.note(Duration::ZERO, || "m1 led".to_owned()).expect("room"));
         let (commands, received) = channel();
         let (told, next) = std::thread::scope(|scope| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// The result of probing a silent member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ProbeResult {
+pub enum SilentLeaderDiagnosis {
     /// It answers, after so long.
     Answers(Duration),
     /// Its machine takes the connection, and nobody answers.
@@ -18,14 +18,14 @@ pub enum ProbeResult {
     Unreachable,
 }
 
-impl fmt::Display for ProbeResult {
+impl fmt::Display for SilentLeaderDiagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ProbeResult::Answers(after) => write!(f, "it answered again after {} ms", after.as_millis()),
-            ProbeResult::StandsStill => f.write_str("its machine takes connections, and its process answers nothing"),
-            ProbeResult::Accepts => f.write_str("its machine takes connections"),
-            ProbeResult::Gone => f.write_str("no process listens there"),
-            ProbeResult::Unreachable => f.write_str("no connection comes about"),
+            SilentLeaderDiagnosis::Answers(after) => write!(f, "it answered again after {} ms", after.as_millis()),
+            SilentLeaderDiagnosis::StandsStill => f.write_str("its machine takes connections, and its process answers nothing"),
+            SilentLeaderDiagnosis::Accepts => f.write_str("its machine takes connections"),
+            SilentLeaderDiagnosis::Gone => f.write_str("no process listens there"),
+            SilentLeaderDiagnosis::Unreachable => f.write_str("no connection comes about"),
         }
     }
 }

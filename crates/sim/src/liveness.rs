@@ -31,7 +31,7 @@ const CATCHING_UP_MAX: u32 = 1000;
 
 /// How a member takes part after the chaos.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum ConnectivityAfterChaos {
+enum MemberConnectivityAfterChaos {
     /// Nothing passes in either direction.
     Apart,
     /// It receives the core's messages, but the core receives none of its own.
@@ -81,7 +81,7 @@ impl<P: SystemUnderTest> World<P> {
         self.clients_stopped = true;
         let (changes, excused) = (self.checker.borrow().leader_changes, P::excused_changes(&self.checker.borrow()));
         let returning: Vec<usize> =
-            (0..outside.len()).filter(|&member| outside[member] == ConnectivityAfterChaos::Returns).collect();
+            (0..outside.len()).filter(|&member| outside[member] == MemberConnectivityAfterChaos::Returns).collect();
         if !returning.is_empty() && !self.write_past_log(leader) {
             return false;
         }
@@ -265,28 +265,28 @@ impl<P: SystemUnderTest> World<P> {
         let runs = |&member: &usize| self.members[member].restart_policy == RestartPolicy::Restart;
         let core: Vec<usize> = everybody().filter(runs).collect();
         let takes_part =
-            |member| if core.contains(&member) { ConnectivityAfterChaos::Full } else { ConnectivityAfterChaos::Down };
-        let outside: Vec<ConnectivityAfterChaos> = everybody().map(takes_part).collect();
+            |member| if core.contains(&member) { MemberConnectivityAfterChaos::Full } else { MemberConnectivityAfterChaos::Down };
+        let outside: Vec<MemberConnectivityAfterChaos> = everybody().map(takes_part).collect();
         self.heal(&core, &outside);
     }
 
-    fn draw_outside(&mut self, core: &[usize]) -> Vec<ConnectivityAfterChaos> {
+    fn draw_outside(&mut self, core: &[usize]) -> Vec<MemberConnectivityAfterChaos> {
         let draw = |world: &mut World<P>, member: usize| {
             if core.contains(&member) {
-                return ConnectivityAfterChaos::Full;
+                return MemberConnectivityAfterChaos::Full;
             }
             let how = match world.chance.below(6) {
-                0 => ConnectivityAfterChaos::Apart,
-                1 => ConnectivityAfterChaos::Hears,
-                2 => ConnectivityAfterChaos::Speaks,
-                3 => ConnectivityAfterChaos::Down,
-                _ if world.may_return(member, core) => ConnectivityAfterChaos::Returns,
-                _ => ConnectivityAfterChaos::Speaks,
+                0 => MemberConnectivityAfterChaos::Apart,
+                1 => MemberConnectivityAfterChaos::Hears,
+                2 => MemberConnectivityAfterChaos::Speaks,
+                3 => MemberConnectivityAfterChaos::Down,
+                _ if world.may_return(member, core) => MemberConnectivityAfterChaos::Returns,
+                _ => MemberConnectivityAfterChaos::Speaks,
             };
             if world.plan.isolated_members_disrupt
-                && matches!(how, ConnectivityAfterChaos::Speaks | ConnectivityAfterChaos::Returns)
+                && matches!(how, MemberConnectivityAfterChaos::Speaks | MemberConnectivityAfterChaos::Returns)
             {
-                ConnectivityAfterChaos::Apart
+                MemberConnectivityAfterChaos::Apart
             } else {
                 how
             }
@@ -302,12 +302,13 @@ impl<P: SystemUnderTest> World<P> {
         it.is_healthy() && it.process.is_some() && !it.paused && checker.members[member].term <= core_term
     }
 
-    fn reconnect_returning(&mut self, outside: &[ConnectivityAfterChaos]) {
+    fn reconnect_returning(&mut self, outside: &[MemberConnectivityAfterChaos]) {
         let healthy_conditions = self.plan.healthy_conditions;
-        for member in (0..outside.len()).filter(|&member| outside[member] == ConnectivityAfterChaos::Returns) {
+        for member in (0..outside.len()).filter(|&member| outside[member] == MemberConnectivityAfterChaos::Returns) {
             self.trace.note(self.now, 21, || format!("** m{} returns", member + 1));
             let there = |&other: &usize| {
-                other != member && matches!(outside[other], ConnectivityAfterChaos::Full | ConnectivityAfterChaos::Returns)
+                other != member
+                    && matches!(outside[other], MemberConnectivityAfterChaos::Full | MemberConnectivityAfterChaos::Returns)
             };
             for other in (0..outside.len()).filter(there) {
                 self.network.heal(member, other, healthy_conditions);
@@ -317,7 +318,7 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    fn heal(&mut self, core: &[usize], outside: &[ConnectivityAfterChaos]) {
+    fn heal(&mut self, core: &[usize], outside: &[MemberConnectivityAfterChaos]) {
         self.phase = Phase::Calm { core: core.to_vec() };
         self.end_copy();
         let names: Vec<String> = core.iter().map(|member| format!("m{}", member + 1)).collect();
@@ -330,27 +331,27 @@ impl<P: SystemUnderTest> World<P> {
         P::finish_lists(self);
         for (member, &how) in outside.iter().enumerate() {
             match how {
-                ConnectivityAfterChaos::Full => self.heal_member(member),
-                ConnectivityAfterChaos::Down => {
+                MemberConnectivityAfterChaos::Full => self.heal_member(member),
+                MemberConnectivityAfterChaos::Down => {
                     self.members[member].restart_policy = RestartPolicy::StayDown;
                     if self.members[member].process.is_some() {
                         self.crash(member, true);
                     }
                 }
-                ConnectivityAfterChaos::Apart
-                | ConnectivityAfterChaos::Hears
-                | ConnectivityAfterChaos::Speaks
-                | ConnectivityAfterChaos::Returns => self.members[member].crash_loop = 0,
+                MemberConnectivityAfterChaos::Apart
+                | MemberConnectivityAfterChaos::Hears
+                | MemberConnectivityAfterChaos::Speaks
+                | MemberConnectivityAfterChaos::Returns => self.members[member].crash_loop = 0,
             }
         }
     }
 
-    fn set_path(&mut self, from: usize, to: usize, sender: ConnectivityAfterChaos, receiver: ConnectivityAfterChaos) {
+    fn set_path(&mut self, from: usize, to: usize, sender: MemberConnectivityAfterChaos, receiver: MemberConnectivityAfterChaos) {
         let healthy_conditions = self.plan.healthy_conditions;
         let passes = matches!(
             (sender, receiver),
-            (ConnectivityAfterChaos::Full | ConnectivityAfterChaos::Speaks, ConnectivityAfterChaos::Full)
-                | (ConnectivityAfterChaos::Full, ConnectivityAfterChaos::Hears)
+            (MemberConnectivityAfterChaos::Full | MemberConnectivityAfterChaos::Speaks, MemberConnectivityAfterChaos::Full)
+                | (MemberConnectivityAfterChaos::Full, MemberConnectivityAfterChaos::Hears)
         );
         self.network.heal(from, to, healthy_conditions);
         if !passes {

@@ -5,7 +5,7 @@ use crate::clock::Clock;
 use crate::disk::SimDisk;
 use crate::member_queues::MemberQueues;
 use crate::system_under_test::{ArrivedSnapshot, Machine, SystemUnderTest};
-use consensus::{Chance, Entry, Instant, Position, Reader, Snapshot, Ticket};
+use consensus::{Chance, Entry, FetchRecipient, Instant, Position, Snapshot, Ticket};
 use replica::{ProtocolRunner, Replica};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -118,7 +118,7 @@ pub(crate) enum DiskEvent {
     /// The current job of the log's thread is done.
     Synced,
     /// Old entries were read.
-    Fetched(Reader, Vec<Entry>),
+    Fetched(FetchRecipient, Vec<Entry>),
     /// A chunk of a snapshot is written.
     ChunkWritten(Position),
     /// All chunks of a snapshot are written: it must be synced and published.

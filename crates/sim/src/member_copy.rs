@@ -22,7 +22,7 @@ const CONNECT_INTERVAL: (Duration, Duration) = (Duration::from_millis(50), Durat
 const FIRST_INCARNATION: u64 = 1 << 32;
 
 /// The copies of a run. Only one runs at a time.
-pub(crate) struct MemberCopies<P: SystemUnderTest> {
+pub(crate) struct MemberCopyInjector<P: SystemUnderTest> {
     chance: Chance,
     running: Option<MemberCopy<P>>,
     /// The incarnation of the latest copy.
@@ -75,9 +75,9 @@ impl<P: SystemUnderTest> CopyEvent<P> {
     }
 }
 
-impl<P: SystemUnderTest> MemberCopies<P> {
-    pub(crate) fn new(seed: u64) -> MemberCopies<P> {
-        MemberCopies { chance: Chance::new(seed ^ 0x00c0_91e5), running: None, incarnation: FIRST_INCARNATION }
+impl<P: SystemUnderTest> MemberCopyInjector<P> {
+    pub(crate) fn new(seed: u64) -> MemberCopyInjector<P> {
+        MemberCopyInjector { chance: Chance::new(seed ^ 0x00c0_91e5), running: None, incarnation: FIRST_INCARNATION }
     }
 
     /// Draws whether this run has copies.

@@ -7,7 +7,7 @@ use crate::event_queue::EventQueue;
 use crate::fault::{Fault, FaultCounts};
 use crate::invariant::{Invariant, Violation};
 use crate::member::{DiskEvent, Member, RestartPolicy};
-use crate::member_copy::{CopyEvent, MemberCopies};
+use crate::member_copy::{CopyEvent, MemberCopyInjector};
 use crate::member_queues::{MemberHalf, draw_threads};
 use crate::network::Network;
 use crate::options::{SimOptions, is_late};
@@ -46,7 +46,7 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) film: Option<Recording>,
     pub(crate) faults: FaultCounts,
     pub(crate) chance: Chance,
-    pub(crate) copies: MemberCopies<P>,
+    pub(crate) copies: MemberCopyInjector<P>,
     pub(crate) phase: Phase,
     /// Reused for every event.
     pub(crate) effects: replica::Effects<Machine<P>>,
@@ -146,7 +146,7 @@ impl<P: SystemUnderTest> World<P> {
             film: options.film_after.map(Recording::after),
             faults: FaultCounts::default(),
             chance,
-            copies: MemberCopies::new(options.seed),
+            copies: MemberCopyInjector::new(options.seed),
             phase: Phase::Chaos,
             effects: Vec::new(),
             protocol_effects: Vec::new(),

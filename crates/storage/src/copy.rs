@@ -1,7 +1,7 @@
 //! Copies a stopped member's folder, to read it without changing it. Opening a folder writes to it, so the copy is opened instead.
 
 use crate::births;
-use crate::data::{self, DataFolder, DataMemoryLimits};
+use crate::data::{self, DataFileCacheSizes, DataFolder};
 use crate::disk::{self, Disk, FileLock, RealFiles, fault};
 use crate::fault::DiskOperation;
 use crate::log::{Log, LogOptions, remove_segments};
@@ -63,7 +63,7 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenErro
     if let Some(MarkerFile { identity, log: Some(at), .. }) = MarkerFile::read(&copy)?
         && at.stage != LogMoveStage::Moving
     {
-        let machine = DataFolder::open(&copy, identity, DataMemoryLimits::default())?.load()?;
+        let machine = DataFolder::open(&copy, identity, DataFileCacheSizes::default())?.load()?;
         let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
         // A move may have been interrupted before these were gone.
         remove_segments(&copy)?;

@@ -40,7 +40,7 @@ pub use frozen::FrozenValues;
 pub use moment::DataFileExportReader;
 pub use store::{BlankOrKeyspaceFolder, OpenedMemberFolder, open_keyspace};
 pub use stream::SnapshotStream;
-pub use unnamed::UnnamedFile;
+pub use unnamed::AnonymousTempFile;
 pub use values::{DataValues, HistoryReader};
 
 pub(crate) use folder::FOLDER;
@@ -50,15 +50,15 @@ pub type Machine = keyspace::Keyspace<DataValues>;
 
 /// The memory limits of a data file. They may differ at each start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DataMemoryLimits {
+pub struct DataFileCacheSizes {
     /// Bytes of pages that redb keeps. 8 MiB: the operating system keeps the rest.
     pub cache_bytes: usize,
     /// Bytes of changes that stay in memory once they are durable. 16 MiB.
     pub memory_bytes: usize,
 }
 
-impl Default for DataMemoryLimits {
-    fn default() -> DataMemoryLimits {
-        DataMemoryLimits { cache_bytes: 8 << 20, memory_bytes: 16 << 20 }
+impl Default for DataFileCacheSizes {
+    fn default() -> DataFileCacheSizes {
+        DataFileCacheSizes { cache_bytes: 8 << 20, memory_bytes: 16 << 20 }
     }
 }

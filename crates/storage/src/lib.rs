@@ -45,15 +45,15 @@ pub mod zookeeper;
 pub use births::BirthsFile;
 pub use copy::{duplicate, duplicate_without_log, is_log_folder};
 pub use data::{
-    BlankOrKeyspaceFolder, DataError, DataFile, DataFileExportReader, DataFolder, DataMemoryLimits, DataValues, DurablePosition,
-    FrozenValues, HistoryReader, Machine, OpenedMemberFolder, ReceiveError, SealedData, SnapshotStream, UnnamedFile,
-    open_keyspace,
+    AnonymousTempFile, BlankOrKeyspaceFolder, DataError, DataFile, DataFileCacheSizes, DataFileExportReader, DataFolder,
+    DataValues, DurablePosition, FrozenValues, HistoryReader, Machine, OpenedMemberFolder, ReceiveError, SealedData,
+    SnapshotStream, open_keyspace,
 };
 pub use disk::{Disk, DiskFile, File, FileLock, FileSystem, Lock, LoosePermissions, keep_private};
 pub use fault::{DiskOperation, Fault};
 pub use identity::Identity;
 pub use journal::{Journal, JournalLine};
-pub use log::{Log, LogOptions, LogReader, Recovered, RecoveryError};
+pub use log::{Log, LogOptions, LogReader, RecoveredLogMetadata, RecoveryError};
 pub use log_folder::{ConfiguredLogFolder, FILE as LOG_MARKER, Folders};
 pub use log_schedule::{LogSchedule, LogStep};
 pub use marker::FILE as MARKER;

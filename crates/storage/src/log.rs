@@ -73,7 +73,7 @@ impl Default for LogOptions {
 
 /// The state recovered from the log. All of it is synced.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Recovered {
+pub struct RecoveredLogMetadata {
     /// Whose log it is.
     pub identity: Identity,
     /// The last promise.
@@ -243,8 +243,8 @@ impl Log {
     }
 
     /// What the log says, synced or not: right after [`Log::open`], what was found.
-    pub fn contents(&self) -> Recovered {
-        Recovered {
+    pub fn contents(&self) -> RecoveredLogMetadata {
+        RecoveredLogMetadata {
             identity: self.identity,
             promise: self.promise,
             base: self.history.base(),

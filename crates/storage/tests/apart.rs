@@ -8,11 +8,11 @@ use std::cell::Cell;
 use std::io;
 use storage::FileSystem;
 use storage::{
-    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, Identity, OpenError, OpenedMemberFolder,
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, Identity, OpenError, OpenedMemberFolder,
     open_keyspace,
 };
 
-const DATA: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const DATA: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const PROMISE: Promise = Promise { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };
 
 /// A folder of a disk, as a disk of its own: the power fails for all of them at once.

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command as Shell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::{
-    BlankFolder, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataMemoryLimits, Disk, Folders, OpenError, OpenedMemberFolder,
+    BlankFolder, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, OpenError, OpenedMemberFolder,
     duplicate, duplicate_without_log, open_keyspace,
 };
 use tempfile::TempDir;
@@ -24,7 +24,7 @@ fn draw() -> u64 {
 /// Opens `data` in a folder, with the log in `fast` if it is to be apart.
 fn open(root: &Path, apart: bool) -> Result<BlankOrKeyspaceFolder, OpenError> {
     let log = apart.then(|| ConfiguredLogFolder { disk: Disk::real(&root.join("fast")), draw });
-    open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataMemoryLimits::default())
+    open_keyspace(Folders { data: Disk::real(&root.join("data")), log }, SMALL, DataFileCacheSizes::default())
 }
 
 fn blank(root: &Path, apart: bool) -> BlankFolder {
@@ -36,12 +36,12 @@ fn blank(root: &Path, apart: bool) -> BlankFolder {
 }
 
 fn found(root: &Path, apart: bool) -> OpenedMemberFolder {
-    blank(root, apart).create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap()
+    blank(root, apart).create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap()
 }
 
 /// Opens a copy that was made to be looked at.
 fn is_member(folders: Folders) -> bool {
-    matches!(open_keyspace(folders, SMALL, DataMemoryLimits::default()).unwrap(), BlankOrKeyspaceFolder::Member(_))
+    matches!(open_keyspace(folders, SMALL, DataFileCacheSizes::default()).unwrap(), BlankOrKeyspaceFolder::Member(_))
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_founder_puts_nothing_into_a_folder_that_came_while_it_waited() {
         fs::rename(&folder, root.path().join("beneath")).unwrap();
         fs::create_dir(&folder).unwrap();
         let refused = waiting
-            .create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default())
+            .create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default())
             .map(|_| ())
             .unwrap_err();
         assert!(refused.to_string().contains("if it is the right one, start again"), "{refused}");
@@ -124,7 +124,7 @@ fn without_its_log_a_member_is_copied_as_far_as_its_data_file_goes() {
 
     assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::LogLeftOut { .. })));
     let folders = duplicate_without_log(&data, &second).unwrap();
-    let BlankOrKeyspaceFolder::Member(store) = open_keyspace(folders, SMALL, DataMemoryLimits::default()).unwrap() else {
+    let BlankOrKeyspaceFolder::Member(store) = open_keyspace(folders, SMALL, DataFileCacheSizes::default()).unwrap() else {
         panic!("the member is gone")
     };
     assert_eq!((store.log.last(), store.machine.applied()), (Position::new(1, 3), Position::new(1, 3)));

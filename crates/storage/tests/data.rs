@@ -8,11 +8,11 @@ use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Re
 use keyspace::{AnswerOrError, Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
 use std::collections::BTreeMap;
 use storage::{
-    BlankOrKeyspaceFolder, DataError, DataMemoryLimits, Machine, OpenError, OpenedMemberFolder, ReceiveError, open_keyspace,
+    BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Machine, OpenError, OpenedMemberFolder, ReceiveError, open_keyspace,
 };
 
 /// Little enough that most reads miss memory.
-const LITTLE: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 
 fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberFolder> {
     match open_keyspace(disk.disk(), SMALL, LITTLE) {

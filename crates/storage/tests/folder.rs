@@ -4,7 +4,7 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Chance, Entry, EntryKind, Position, Promise};
-use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Journal, OpenError, OpenedMemberFolder, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Journal, OpenError, OpenedMemberFolder, open_keyspace};
 
 const PROMISE: Promise = Promise { epoch: 1, current: 0, vote: None, committed: 0 };
 
@@ -13,12 +13,12 @@ fn entry(index: u64) -> Entry {
 }
 
 fn open(disk: &MemoryDisk) -> Result<BlankOrKeyspaceFolder, OpenError> {
-    open_keyspace(disk.disk(), SMALL, DataMemoryLimits::default())
+    open_keyspace(disk.disk(), SMALL, DataFileCacheSizes::default())
 }
 
 fn member(disk: &MemoryDisk) -> OpenedMemberFolder {
     let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk) else { panic!("not blank") };
-    blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1), entry(2)], DataMemoryLimits::default()).unwrap()
+    blank.create_keyspace(IDENTITY, PROMISE, vec![entry(1), entry(2)], DataFileCacheSizes::default()).unwrap()
 }
 
 fn reopen(disk: &MemoryDisk) -> OpenedMemberFolder {

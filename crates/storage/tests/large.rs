@@ -10,7 +10,7 @@ use bytes::Bytes;
 use consensus::{Promise, StateMachine};
 use keyspace::{Answer, Command, DeleteRangeRequest, PutRequest, Query, RangeRequest};
 use std::time::Instant;
-use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, LogOptions, Machine, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, LogOptions, Machine, open_keyspace};
 
 const KEYS: usize = 200_000;
 const VALUE_BYTES: usize = 5_000;
@@ -41,11 +41,11 @@ fn flush(machine: &mut Machine) {
 fn large_questions_and_commands() {
     let folder = std::env::temp_dir().join(format!("quorate-large-{}", std::process::id()));
     let Ok(BlankOrKeyspaceFolder::Blank(blank)) =
-        open_keyspace(Disk::real(&folder), LogOptions::default(), DataMemoryLimits::default())
+        open_keyspace(Disk::real(&folder), LogOptions::default(), DataFileCacheSizes::default())
     else {
         panic!("not blank")
     };
-    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
+    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
     let machine = &mut store.machine;
     for number in 0..KEYS {
         let key = Bytes::from(format!("/registry/things/{:08}", number * 7_919 % KEYS));

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, Ticket};
 use std::path::PathBuf;
 use storage::{
-    BlankOrKeyspaceFolder, DataMemoryLimits, Disk, DurablePosition, Identity, Log, LogOptions, OpenError, OpenedMemberFolder,
+    BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, DurablePosition, Identity, Log, LogOptions, OpenError, OpenedMemberFolder,
     open_keyspace,
 };
 
@@ -44,7 +44,7 @@ fn write(log: &mut Log, indexes: std::ops::RangeInclusive<u64>) {
 }
 
 fn open(disk: Disk) -> Result<BlankOrKeyspaceFolder, OpenError> {
-    open_keyspace(disk, OPTIONS, DataMemoryLimits::default())
+    open_keyspace(disk, OPTIONS, DataFileCacheSizes::default())
 }
 
 fn reopen(disk: Disk) -> OpenedMemberFolder {
@@ -59,7 +59,7 @@ fn reopen(disk: Disk) -> OpenedMemberFolder {
 fn live(disk: impl Fn() -> Disk, forgets: bool) {
     let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk()) else { panic!("not blank") };
     assert!(matches!(open(disk()), Err(OpenError::InUse { .. })));
-    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
+    let mut store = blank.create_keyspace(IDENTITY, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
     write(&mut store.log, 1..=200);
     store.log.sync().unwrap();
     store.journal.append("2026-12-18T16:49:07Z", "led").unwrap();

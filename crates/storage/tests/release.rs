@@ -6,9 +6,9 @@ use crate::workload::{IDENTITY, SMALL};
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
 use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest};
 use std::os::unix::fs::MetadataExt;
-use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, OpenedMemberFolder, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, OpenedMemberFolder, open_keyspace};
 
-const LITTLE: DataMemoryLimits = DataMemoryLimits { cache_bytes: 256 << 10, memory_bytes: 0 };
+const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 256 << 10, memory_bytes: 0 };
 
 fn open(disk: &Disk) -> OpenedMemberFolder {
     match open_keyspace(disk.clone(), SMALL, LITTLE).unwrap() {

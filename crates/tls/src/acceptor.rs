@@ -4,13 +4,13 @@ use super::address;
 use super::certificate::Certificate;
 use super::der::{day, unix_seconds};
 use super::encrypted_socket::EncryptedSocket;
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::explain::explain;
 use super::material::LoadedTlsFiles;
 use super::reload::Reloading;
 use super::settings::Settings;
 use super::shown::VerifiedPeerCertificate;
-use super::stream::{HandshakeTimeoutSocket, LastAlert, Socket, SocketUnderTls, Stream};
+use super::stream::{HandshakeIdleTimeoutSocket, LastAlert, Socket, Stream, ThreadHandoverSocket};
 use super::thread::HandshakeThread;
 use super::verifier::ClientVerifier;
 use rustls::pki_types::UnixTime;
@@ -60,7 +60,7 @@ pub struct ClientCertificateIdentity {
 
 impl Acceptor {
     /// With these settings.
-    pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsError> {
+    pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsSetupError> {
         Ok(Acceptor { port: Arc::new(Reloading::new(settings, LoadedTlsFiles::of_server, port)?), thread })
     }
 
@@ -73,7 +73,7 @@ impl Acceptor {
     ) -> Result<(Stream, ClientCertificateIdentity)> {
         let socket = socket.into_std()?;
         let (mut stream, socket, caller) = self.thread.run(greet(self.port.clone(), socket, from)).await??;
-        *stream.get_mut().0 = SocketUnderTls::Carrying(Box::new(carry(TcpStream::from_std(socket)?)));
+        *stream.get_mut().0 = ThreadHandoverSocket::Carrying(Box::new(carry(TcpStream::from_std(socket)?)));
         Ok((Stream::secure(stream, LastAlert::default()), caller))
     }
 
@@ -92,11 +92,11 @@ async fn greet(
     port: Arc<Reloading<LoadedServerConfig>>,
     socket: StdStream,
     from: IpAddr,
-) -> Result<(TlsStream<SocketUnderTls>, StdStream, ClientCertificateIdentity)> {
+) -> Result<(TlsStream<ThreadHandoverSocket>, StdStream, ClientCertificateIdentity)> {
     let port_settings = port.settings().clone();
     let port = port.get();
     let LoadedServerConfig { config, clients } = &*port;
-    let carrier = SocketUnderTls::Greeting(HandshakeTimeoutSocket::new(TcpStream::from_std(socket)?, PATIENCE));
+    let carrier = ThreadHandoverSocket::Greeting(HandshakeIdleTimeoutSocket::new(TcpStream::from_std(socket)?, PATIENCE));
     let shaken = timeout(PATIENCE_IN_ALL, TlsAcceptor::from(config.clone()).accept(carrier)).await;
     let mut stream = shaken.map_err(|_| Error::new(ErrorKind::TimedOut, "its handshake does not end"))?.map_err(explain)?;
     let session = stream.get_ref().1;
@@ -119,23 +119,23 @@ async fn greet(
         }
     }
     let common_name = shown.first().and_then(|own| Certificate::parse(own)?.common_name());
-    let SocketUnderTls::Greeting(greeting) = std::mem::replace(stream.get_mut().0, SocketUnderTls::Moving) else {
+    let ThreadHandoverSocket::Greeting(greeting) = std::mem::replace(stream.get_mut().0, ThreadHandoverSocket::Moving) else {
         return Err(ErrorKind::NotConnected.into());
     };
     Ok((stream.into(), greeting.into_socket().into_std()?, ClientCertificateIdentity { common_name }))
 }
 
-fn port(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<LoadedServerConfig, TlsError> {
+fn port(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<LoadedServerConfig, TlsSetupError> {
     let provider = settings.protocol.provider();
     let Some(own) = material.own()? else {
-        return Err(TlsError::Settings("a certificate and its key are needed to be called over TLS".to_owned()));
+        return Err(TlsSetupError::Settings("a certificate and its key are needed to be called over TLS".to_owned()));
     };
     let validity = Certificate::parse(&own.cert[0]).map(|own| own.validity);
     if let (Some(validity), Some((file, _))) = (validity.filter(|validity| !validity.holds(unix_seconds())), &material.own) {
         let (from, to) = (day(validity.from), day(validity.to));
         warn!(path = %file.path.display(), "this certificate is good from {from} to {to}, and not today: others will refuse it");
     }
-    let wrong = |error: rustls::Error| TlsError::Settings(error.to_string());
+    let wrong = |error: rustls::Error| TlsSetupError::Settings(error.to_string());
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&settings.protocol.versions())
         .map_err(wrong)?;

@@ -4,7 +4,7 @@
 //! that could itself sign others; and one that is its own authority. Those are taken if an authority has signed them with its own hand, or is them.
 
 use super::certificate::{Certificate, CertificateUsage, PublicKey, Validity};
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::material::LoadedFile;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
@@ -24,7 +24,7 @@ pub(crate) struct Authorities {
 }
 
 impl Authorities {
-    pub(crate) fn of(file: Option<&LoadedFile>) -> Result<Authorities, TlsError> {
+    pub(crate) fn of(file: Option<&LoadedFile>) -> Result<Authorities, TlsSetupError> {
         let mut authorities = Authorities::default();
         let Some(file) = file else { return Ok(authorities) };
         for certificate in file.trusted()? {

@@ -1,6 +1,6 @@
 //! Versions and ciphers, by the names that Go gives them.
 
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, SupportedProtocolVersion};
@@ -60,8 +60,8 @@ impl Default for ProtocolSettings {
 
 impl ProtocolSettings {
     /// Builds it from etcd's flags. Entries of `ciphers` that are left out are reported in `warnings`.
-    pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<ProtocolSettings, TlsError> {
-        let wrong = |sentence: String| Err(TlsError::Settings(sentence));
+    pub fn new(min: &str, max: &str, ciphers: &[String], warnings: &mut Vec<String>) -> Result<ProtocolSettings, TlsSetupError> {
+        let wrong = |sentence: String| Err(TlsSetupError::Settings(sentence));
         for (flag, version) in [("min", min), ("max", max)] {
             if !["", "TLS1.2", "TLS1.3"].contains(&version) {
                 return wrong(format!("--tls-{flag}-version={version}: unexpected TLS version (must be one of: TLS1.2, TLS1.3)"));
@@ -95,11 +95,11 @@ impl ProtocolSettings {
     }
 
     /// Whether TLS can be spoken so.
-    pub fn check(&self) -> Result<(), TlsError> {
+    pub fn check(&self) -> Result<(), TlsSetupError> {
         if self.only_weak.is_empty() {
             return Ok(());
         }
-        Err(TlsError::Settings(format!(
+        Err(TlsSetupError::Settings(format!(
             "--cipher-suites names only ciphers that are weak, and not built for that reason: {}; add \
              TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 and TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
             self.only_weak
@@ -130,7 +130,7 @@ fn is_older(cipher: CipherSuite) -> bool {
 mod tests {
     use super::*;
 
-    fn protocol(min: &str, max: &str, ciphers: &str) -> (Result<ProtocolSettings, TlsError>, Vec<String>) {
+    fn protocol(min: &str, max: &str, ciphers: &str) -> (Result<ProtocolSettings, TlsSetupError>, Vec<String>) {
         let ciphers: Vec<String> = ciphers.split(',').map(str::to_owned).collect();
         let mut warnings = Vec::new();
         (ProtocolSettings::new(min, max, &ciphers, &mut warnings), warnings)

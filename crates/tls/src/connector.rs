@@ -1,13 +1,13 @@
 //! The client side of TLS.
 
 use super::encrypted_socket::EncryptedSocket;
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::explain::explain;
 use super::material::LoadedTlsFiles;
 use super::reload::Reloading;
 use super::settings::Settings;
 use super::shown::VerifiedPeerCertificate;
-use super::stream::{HandshakeTimeoutSocket, LastAlert, SocketUnderTls, Stream};
+use super::stream::{HandshakeIdleTimeoutSocket, LastAlert, Stream, ThreadHandoverSocket};
 use super::thread::HandshakeThread;
 use super::verifier::ServerVerifier;
 use rustls::ClientConfig;
@@ -43,7 +43,7 @@ impl fmt::Debug for Connector {
 impl Connector {
     /// With these settings. Files are read on `thread`, if there is one; those that the settings do not name, the system's authorities, only once
     /// they are needed.
-    pub fn new(settings: Settings, thread: Option<HandshakeThread>) -> std::result::Result<Connector, TlsError> {
+    pub fn new(settings: Settings, thread: Option<HandshakeThread>) -> std::result::Result<Connector, TlsSetupError> {
         let named = settings.own.is_some() || settings.own_to_servers.is_some() || settings.authorities.is_some();
         let connector =
             Connector { settings: Arc::new(settings), config: Arc::default(), thread, last_words: LastAlert::default() };
@@ -54,7 +54,7 @@ impl Connector {
     }
 
     /// What follows from the files as they are now. Reads them.
-    fn config(&self) -> std::result::Result<Arc<ClientConfig>, TlsError> {
+    fn config(&self) -> std::result::Result<Arc<ClientConfig>, TlsSetupError> {
         if let Some(known) = self.config.get() {
             return Ok(known.get());
         }
@@ -69,20 +69,22 @@ impl Connector {
 
     /// Agrees with the server at the other end on how to encrypt; it must be `host`, a name or an address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
-        let stream = self.greet(SocketUnderTls::Carrying(Box::new(socket)), host).await?;
+        let stream = self.greet(ThreadHandoverSocket::Carrying(Box::new(socket)), host).await?;
         Ok(Stream::secure(stream.into(), self.last_words.clone()))
     }
 
     /// Like `connect`, for callers that use non-blocking writes. Also returns the server's certificate.
     pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
-        let (carrier, session) =
-            self.greet(SocketUnderTls::Greeting(HandshakeTimeoutSocket::new(socket, PATIENCE)), host).await?.into_inner();
-        let SocketUnderTls::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
+        let (carrier, session) = self
+            .greet(ThreadHandoverSocket::Greeting(HandshakeIdleTimeoutSocket::new(socket, PATIENCE)), host)
+            .await?
+            .into_inner();
+        let ThreadHandoverSocket::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
         let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| VerifiedPeerCertificate(own.to_vec()));
         Ok((EncryptedSocket::new(greeting.into_socket(), session.into()), shown))
     }
 
-    async fn greet(&self, carrier: SocketUnderTls, host: &str) -> Result<TlsStream<SocketUnderTls>> {
+    async fn greet(&self, carrier: ThreadHandoverSocket, host: &str) -> Result<TlsStream<ThreadHandoverSocket>> {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
@@ -99,9 +101,9 @@ impl Connector {
     }
 }
 
-fn make(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<ClientConfig, TlsError> {
+fn make(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<ClientConfig, TlsSetupError> {
     let provider = settings.protocol.provider();
-    let wrong = |error: rustls::Error| TlsError::Settings(error.to_string());
+    let wrong = |error: rustls::Error| TlsSetupError::Settings(error.to_string());
     let servers = Arc::new(ServerVerifier::new(settings, material, &provider)?);
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&settings.protocol.versions())

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 /// An error in the TLS files or settings.
 #[derive(Debug, thiserror::Error)]
-pub enum TlsError {
+pub enum TlsSetupError {
     /// A file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
@@ -37,14 +37,14 @@ pub enum TlsError {
     Settings(String),
 }
 
-impl TlsError {
-    pub(crate) fn file(path: &Path, why: impl Into<String>) -> TlsError {
-        TlsError::File { path: path.to_owned(), why: why.into() }
+impl TlsSetupError {
+    pub(crate) fn file(path: &Path, why: impl Into<String>) -> TlsSetupError {
+        TlsSetupError::File { path: path.to_owned(), why: why.into() }
     }
 }
 
-impl From<ring::error::Unspecified> for TlsError {
-    fn from(_: ring::error::Unspecified) -> TlsError {
-        TlsError::Random
+impl From<ring::error::Unspecified> for TlsSetupError {
+    fn from(_: ring::error::Unspecified) -> TlsSetupError {
+        TlsSetupError::Random
     }
 }

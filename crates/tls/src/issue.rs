@@ -2,7 +2,7 @@
 
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, BOOLEAN, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, UTF8, element, group, time, unix_seconds};
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
 use super::settings::{CertificateAndKeyPaths as Files, Settings};
 use base64::Engine;
@@ -68,7 +68,7 @@ pub struct Issuer {
 }
 
 /// A certificate that nobody stands behind but itself.
-fn self_signed(wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsError> {
+fn self_signed(wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsSetupError> {
     let random = SystemRandom::new();
     let (key, pem) = new_key(&random)?;
     let name = name(wanted.common_name);
@@ -78,14 +78,14 @@ fn self_signed(wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsEr
 
 impl IssuedCertificate {
     /// Writes both into a folder, as `NAME.pem` and `NAME-key.pem`; the key only for its owner.
-    pub fn write(&self, folder: &Path, name: &str) -> Result<Files, TlsError> {
+    pub fn write(&self, folder: &Path, name: &str) -> Result<Files, TlsSetupError> {
         self.write_as(folder, &format!("{name}.pem"), &format!("{name}-key.pem"))
     }
 
-    fn write_as(&self, folder: &Path, certificate: &str, key: &str) -> Result<Files, TlsError> {
+    fn write_as(&self, folder: &Path, certificate: &str, key: &str) -> Result<Files, TlsSetupError> {
         let failed = |path: &Path| {
             let path = path.to_owned();
-            move |source| TlsError::Write { path, source }
+            move |source| TlsSetupError::Write { path, source }
         };
         DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed(folder))?;
         for (name, text, mode) in [(certificate, &self.certificate, 0o644), (key, &self.key, 0o600)] {
@@ -98,7 +98,7 @@ impl IssuedCertificate {
 }
 
 /// The certificate of its own making that a folder holds: `cert.pem` and `key.pem`, as in etcd. Where there is none, or it is good no more, one is made.
-pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<Files, TlsError> {
+pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<Files, TlsSetupError> {
     let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
     let settings = Settings { own: Some(files.clone()), ..Settings::default() };
     let known = LoadedTlsFiles::of_server(&settings).and_then(|known| known.own());
@@ -110,7 +110,7 @@ pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<
 
 impl Issuer {
     /// Makes one.
-    pub fn new(common_name: &str, good_for: Duration) -> Result<Issuer, TlsError> {
+    pub fn new(common_name: &str, good_for: Duration) -> Result<Issuer, TlsSetupError> {
         let random = SystemRandom::new();
         let (key, pem) = new_key(&random)?;
         let name = name(common_name);
@@ -119,7 +119,7 @@ impl Issuer {
     }
 
     /// Makes a certificate for servers and clients.
-    pub fn issue(&self, wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsError> {
+    pub fn issue(&self, wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsSetupError> {
         let (key, pem) = new_key(&self.random)?;
         let (subject, more) = (name(wanted.common_name), extensions(wanted.hosts, false));
         let certificate = sign(&self.random, &self.key, &self.name, &subject, &key, &more, wanted.good_for)?;
@@ -127,10 +127,10 @@ impl Issuer {
     }
 }
 
-fn new_key(random: &SystemRandom) -> Result<(EcdsaKeyPair, String), TlsError> {
+fn new_key(random: &SystemRandom) -> Result<(EcdsaKeyPair, String), TlsSetupError> {
     let written = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, random)?;
     let key =
-        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, written.as_ref(), random).map_err(|_| TlsError::Random)?;
+        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, written.as_ref(), random).map_err(|_| TlsSetupError::Random)?;
     Ok((key, pem("PRIVATE KEY", written.as_ref())))
 }
 
@@ -176,7 +176,7 @@ fn sign(
     key: &EcdsaKeyPair,
     extensions: &[u8],
     good_for: Duration,
-) -> Result<String, TlsError> {
+) -> Result<String, TlsSetupError> {
     let mut serial = [0; 16];
     random.fill(&mut serial)?;
     // A number above zero that has sixteen bytes.

@@ -44,7 +44,7 @@ pub use acceptor::{Acceptor, ClientCertificateIdentity};
 pub use ciphers::ProtocolSettings;
 pub use connector::Connector;
 pub use encrypted_socket::EncryptedSocket;
-pub use error::TlsError;
+pub use error::TlsSetupError;
 pub use http::HttpConnector;
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, keep_self_signed};
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};

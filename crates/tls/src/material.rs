@@ -2,7 +2,7 @@
 
 use super::certificate::Certificate;
 use super::der::{BIT_STRING, DerReader, INTEGER, OCTET_STRING, SEQUENCE, element, group};
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::settings::{CertificateAndKeyPaths, Settings};
 use super::store::{StoreFormatAndPassword, StoreKind};
 use rustls::crypto::ring::sign::any_supported_type;
@@ -35,27 +35,30 @@ impl LoadedFile {
         LoadedFile { path: path.into(), bytes: text.as_bytes().to_vec(), store: StoreFormatAndPassword::default() }
     }
 
-    fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsError> {
-        let bytes = fs::read(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })?;
+    fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsSetupError> {
+        let bytes = fs::read(path).map_err(|source| TlsSetupError::Read { path: path.to_owned(), source })?;
         let bytes = if store.kind == StoreKind::Pem { plain(bytes) } else { bytes };
         Ok(LoadedFile { path: path.to_owned(), bytes, store: store.clone() })
     }
 
     /// The certificates that are trusted.
-    pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, TlsSetupError> {
         if self.store.kind == StoreKind::Pem {
             return self.certificates();
         }
         let trusted = self.store.open(&self.path, &self.bytes)?.trusted;
         if trusted.is_empty() {
-            return Err(TlsError::file(&self.path, "it holds no certificate that is trusted; add one with keytool -importcert"));
+            return Err(TlsSetupError::file(
+                &self.path,
+                "it holds no certificate that is trusted; add one with keytool -importcert",
+            ));
         }
         Ok(trusted)
     }
 
     /// All certificates, in their order.
-    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-        let wrong = |why: String| TlsError::file(&self.path, why);
+    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsSetupError> {
+        let wrong = |why: String| TlsSetupError::file(&self.path, why);
         let found: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&self.bytes)
             .collect::<Result<_, _>>()
             .map_err(|error| wrong(format!("it cannot be read as PEM ({}); expected certificates", in_words(&error))))?;
@@ -71,13 +74,13 @@ impl LoadedFile {
 
 impl LoadedTlsFiles {
     /// Reads the files for the server side.
-    pub(crate) fn of_server(settings: &Settings) -> Result<LoadedTlsFiles, TlsError> {
+    pub(crate) fn of_server(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
         let authorities = settings.asks_clients().then(|| settings.authorities()).flatten();
         LoadedTlsFiles::read(settings, settings.own.as_ref(), authorities, settings.revoked.as_deref())
     }
 
     /// Reads the files for the client side.
-    pub(crate) fn of_client(settings: &Settings) -> Result<LoadedTlsFiles, TlsError> {
+    pub(crate) fn of_client(settings: &Settings) -> Result<LoadedTlsFiles, TlsSetupError> {
         let authorities = (!settings.trust_any_server).then(|| settings.authorities()).flatten();
         let revoked = settings.revoked.as_deref().filter(|_| settings.are_servers_revoked);
         LoadedTlsFiles::read(settings, settings.own_to_servers.as_ref().or(settings.own.as_ref()), authorities, revoked)
@@ -88,9 +91,9 @@ impl LoadedTlsFiles {
         own: Option<&CertificateAndKeyPaths>,
         authorities: Option<PathBuf>,
         revoked: Option<&Path>,
-    ) -> Result<LoadedTlsFiles, TlsError> {
+    ) -> Result<LoadedTlsFiles, TlsSetupError> {
         let own_file = |path| LoadedFile::read(path, &settings.own_store);
-        let own = own.map(|own| Ok::<_, TlsError>((own_file(&own.certificate)?, own_file(&own.key)?))).transpose()?;
+        let own = own.map(|own| Ok::<_, TlsSetupError>((own_file(&own.certificate)?, own_file(&own.key)?))).transpose()?;
         Ok(LoadedTlsFiles {
             own,
             authorities: authorities.map(|path| LoadedFile::read(&path, &settings.authorities_store)).transpose()?,
@@ -99,12 +102,12 @@ impl LoadedTlsFiles {
     }
 
     /// The own certificate and its key, if they belong together.
-    pub(crate) fn own(&self) -> Result<Option<Arc<CertifiedKey>>, TlsError> {
+    pub(crate) fn own(&self) -> Result<Option<Arc<CertifiedKey>>, TlsSetupError> {
         let Some((certificate, key)) = &self.own else { return Ok(None) };
         let (private, chain) = own_pair(certificate, key)?;
         let completed = || any_supported_type(&with_public_key(&private, &chain[0])?).ok();
         let signing = any_supported_type(&private).or_else(|error| completed().ok_or(error)).map_err(|_| {
-            TlsError::file(
+            TlsSetupError::file(
                 &key.path,
                 "its key is of a kind that is not built; expected RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519",
             )
@@ -113,7 +116,7 @@ impl LoadedTlsFiles {
         let fits = signing.public_key().is_none_or(|public| shown.as_deref() == Some(public.as_ref()));
         if !fits {
             let first = if chain.len() > 1 { ", which is the first of several in its file" } else { "" };
-            return Err(TlsError::file(
+            return Err(TlsSetupError::file(
                 &key.path,
                 format!("this key does not belong to the certificate in {}{first}", certificate.path.display()),
             ));
@@ -126,21 +129,21 @@ impl LoadedTlsFiles {
 fn own_pair(
     certificate: &LoadedFile,
     key: &LoadedFile,
-) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>), TlsError> {
+) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>), TlsSetupError> {
     if key.store.kind == StoreKind::Pem {
         return Ok((private_key(key)?, certificate.certificates()?));
     }
     let pair = key.store.open(&key.path, &key.bytes)?.keys.into_iter().find(|(_, chain)| !chain.is_empty());
-    pair.ok_or_else(|| TlsError::file(&key.path, "it holds no key with a certificate; make one with keytool -genkeypair"))
+    pair.ok_or_else(|| TlsSetupError::file(&key.path, "it holds no key with a certificate; make one with keytool -genkeypair"))
 }
 
-fn private_key(key: &LoadedFile) -> Result<PrivateKeyDer<'static>, TlsError> {
+fn private_key(key: &LoadedFile) -> Result<PrivateKeyDer<'static>, TlsSetupError> {
     let text = String::from_utf8_lossy(&key.bytes);
     if let Some(opened) = key.store.encrypted_key(&key.path, &text)? {
         return Ok(opened);
     }
     let path = key.path.display();
-    let wrong = |why: String| TlsError::file(&key.path, why);
+    let wrong = |why: String| TlsSetupError::file(&key.path, why);
     // Two kinds: a section of its own, and a line within one.
     if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(wrong(format!(

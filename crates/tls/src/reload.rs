@@ -1,14 +1,14 @@
 //! Reloads TLS files when they change: without a restart, at the next handshake.
 
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
 use super::settings::Settings;
 use std::sync::{Arc, Mutex};
 use tracing::{info, warn};
 
 /// Functions that read the files and build a value from them.
-type ReadFilesFn = fn(&Settings) -> Result<LoadedTlsFiles, TlsError>;
-type BuildFn<T> = fn(&Settings, &LoadedTlsFiles) -> Result<T, TlsError>;
+type ReadFilesFn = fn(&Settings) -> Result<LoadedTlsFiles, TlsSetupError>;
+type BuildFn<T> = fn(&Settings, &LoadedTlsFiles) -> Result<T, TlsSetupError>;
 
 /// A value built from files, and rebuilt when they change. Invalid files do not replace the current value.
 pub(crate) struct Reloading<T> {
@@ -27,7 +27,7 @@ struct State<T> {
 
 impl<T> Reloading<T> {
     /// Reads the files for the first time.
-    pub(crate) fn new(settings: Settings, read: ReadFilesFn, make: BuildFn<T>) -> Result<Reloading<T>, TlsError> {
+    pub(crate) fn new(settings: Settings, read: ReadFilesFn, make: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
         let material = read(&settings)?;
         let made = Arc::new(make(&settings, &material)?);
         let state = Mutex::new(State { material, made, complaint: String::new() });

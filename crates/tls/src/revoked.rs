@@ -2,7 +2,7 @@
 
 use super::certificate::{Certificate, revoked_serials};
 use super::der::SEQUENCE;
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::material::LoadedFile;
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 pub(crate) struct RevocationList(BTreeSet<Vec<u8>>);
 
 impl RevocationList {
-    pub(crate) fn of(file: &LoadedFile) -> Result<RevocationList, TlsError> {
+    pub(crate) fn of(file: &LoadedFile) -> Result<RevocationList, TlsSetupError> {
         let lists: Vec<Vec<u8>> = if file.bytes.first() == Some(&SEQUENCE) {
             vec![file.bytes.clone()]
         } else {
@@ -23,7 +23,7 @@ impl RevocationList {
         let numbers: Option<Vec<BTreeSet<Vec<u8>>>> = lists.iter().map(|list| revoked_serials(list)).collect();
         match numbers.filter(|lists| !lists.is_empty()) {
             Some(lists) => Ok(RevocationList(lists.into_iter().flatten().collect())),
-            None => Err(TlsError::file(
+            None => Err(TlsSetupError::file(
                 &file.path,
                 "it holds no list of revoked certificates; expected DER, or PEM with a line -----BEGIN X509 CRL-----",
             )),

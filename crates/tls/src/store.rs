@@ -2,7 +2,7 @@
 
 use super::decrypt::{self, DecryptError};
 use super::der::{DerReader, OCTET_STRING, SEQUENCE};
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::{jks, pkcs12};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -66,12 +66,12 @@ pub(crate) struct KeyStoreContents {
 
 impl PasswordSource {
     /// The password; nothing if there is none.
-    fn read(&self) -> Result<String, TlsError> {
+    fn read(&self) -> Result<String, TlsSetupError> {
         match self {
             PasswordSource::None => Ok(String::new()),
             PasswordSource::Text(text) => Ok(text.clone()),
             PasswordSource::File(path) => {
-                let text = fs::read_to_string(path).map_err(|source| TlsError::Read { path: path.clone(), source })?;
+                let text = fs::read_to_string(path).map_err(|source| TlsSetupError::Read { path: path.clone(), source })?;
                 Ok(text.lines().next().unwrap_or_default().trim_start_matches('\u{feff}').to_owned())
             }
         }
@@ -80,34 +80,34 @@ impl PasswordSource {
 
 impl StoreFormatAndPassword {
     /// Opens one that is not text. `bytes` are those of the file at `path`.
-    pub(crate) fn open(&self, path: &Path, bytes: &[u8]) -> Result<KeyStoreContents, TlsError> {
+    pub(crate) fn open(&self, path: &Path, bytes: &[u8]) -> Result<KeyStoreContents, TlsSetupError> {
         let password = self.password.read()?;
         match self.kind {
             StoreKind::Pem => Ok(KeyStoreContents::default()),
-            StoreKind::Jks => jks::read(bytes, &password).map_err(|why| TlsError::file(path, why)),
-            StoreKind::Pkcs12 => pkcs12::read(bytes, &password).map_err(|why| TlsError::file(path, why)),
+            StoreKind::Jks => jks::read(bytes, &password).map_err(|why| TlsSetupError::file(path, why)),
+            StoreKind::Pkcs12 => pkcs12::read(bytes, &password).map_err(|why| TlsSetupError::file(path, why)),
         }
     }
 
     /// The key in a text where it is encrypted (PKCS #8). `None`: it is not.
-    pub(crate) fn encrypted_key(&self, path: &Path, text: &str) -> Result<Option<PrivateKeyDer<'static>>, TlsError> {
+    pub(crate) fn encrypted_key(&self, path: &Path, text: &str) -> Result<Option<PrivateKeyDer<'static>>, TlsSetupError> {
         let Some((_, rest)) = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----") else { return Ok(None) };
         if self.password == PasswordSource::None {
             return Ok(None);
         }
         let letters: String = rest.split("-----").next().unwrap_or_default().split_whitespace().collect();
-        let damaged = || TlsError::file(path, "its encrypted key is damaged");
+        let damaged = || TlsSetupError::file(path, "its encrypted key is damaged");
         let bytes = STANDARD.decode(letters).map_err(|_| damaged())?;
         let mut key = DerReader(&bytes).within(SEQUENCE).ok_or_else(damaged)?;
         let (how, sealed) = key.within(SEQUENCE).zip(key.take(OCTET_STRING)).ok_or_else(damaged)?;
         let opened = decrypt::open(how, sealed.contents, &self.password.read()?);
         let key = opened.map_err(|why| match why {
             DecryptError::Damaged => damaged(),
-            DecryptError::WrongPassword => TlsError::file(path, "its key does not open with the password that was given"),
+            DecryptError::WrongPassword => TlsSetupError::file(path, "its key does not open with the password that was given"),
             DecryptError::Unknown => {
                 let shown = path.display();
                 let anew = format!("openssl pkey -in {shown} -aes256 -out NEW");
-                TlsError::file(path, format!("its key is encrypted in a way that is not built; write it anew: {anew}"))
+                TlsSetupError::file(path, format!("its key is encrypted in a way that is not built; write it anew: {anew}"))
             }
         })?;
         Ok(Some(PrivatePkcs8KeyDer::from(key).into()))

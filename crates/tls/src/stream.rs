@@ -42,7 +42,7 @@ impl LastAlert {
 #[derive(Debug)]
 enum PlainOrTls {
     Plain(Box<dyn Socket>),
-    Secure(Box<TlsStream<SocketUnderTls>>),
+    Secure(Box<TlsStream<ThreadHandoverSocket>>),
 }
 
 impl Stream {
@@ -51,7 +51,7 @@ impl Stream {
         Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_words: LastAlert::default() }
     }
 
-    pub(crate) fn secure(stream: TlsStream<SocketUnderTls>, last_words: LastAlert) -> Stream {
+    pub(crate) fn secure(stream: TlsStream<ThreadHandoverSocket>, last_words: LastAlert) -> Stream {
         Stream { kind: PlainOrTls::Secure(Box::new(stream)), last_words }
     }
 
@@ -149,9 +149,9 @@ impl Connection for Stream {
 
 /// The transport under a TLS session. The handshake runs on its own thread, then the socket moves to the thread that serves the connection.
 #[derive(Debug)]
-pub(crate) enum SocketUnderTls {
+pub(crate) enum ThreadHandoverSocket {
     /// During the handshake.
-    Greeting(HandshakeTimeoutSocket),
+    Greeting(HandshakeIdleTimeoutSocket),
     /// Between threads.
     Moving,
     /// From then on.
@@ -160,15 +160,15 @@ pub(crate) enum SocketUnderTls {
 
 /// A socket that times out if the peer is silent for too long.
 #[derive(Debug)]
-pub(crate) struct HandshakeTimeoutSocket {
+pub(crate) struct HandshakeIdleTimeoutSocket {
     socket: TcpStream,
     patience: Duration,
     deadline: Pin<Box<Sleep>>,
 }
 
-impl HandshakeTimeoutSocket {
-    pub(crate) fn new(socket: TcpStream, patience: Duration) -> HandshakeTimeoutSocket {
-        HandshakeTimeoutSocket { socket, patience, deadline: Box::pin(sleep(patience)) }
+impl HandshakeIdleTimeoutSocket {
+    pub(crate) fn new(socket: TcpStream, patience: Duration) -> HandshakeIdleTimeoutSocket {
+        HandshakeIdleTimeoutSocket { socket, patience, deadline: Box::pin(sleep(patience)) }
     }
 
     pub(crate) fn into_socket(self) -> TcpStream {
@@ -176,7 +176,7 @@ impl HandshakeTimeoutSocket {
     }
 }
 
-impl AsyncRead for HandshakeTimeoutSocket {
+impl AsyncRead for HandshakeIdleTimeoutSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let read = Pin::new(&mut self.socket).poll_read(cx, buffer);
         if read.is_ready() {
@@ -191,12 +191,12 @@ impl AsyncRead for HandshakeTimeoutSocket {
     }
 }
 
-impl SocketUnderTls {
+impl ThreadHandoverSocket {
     fn socket(&mut self) -> Option<Pin<&mut dyn Socket>> {
         match self {
-            SocketUnderTls::Carrying(socket) => Some(Pin::new(&mut **socket)),
-            SocketUnderTls::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
-            SocketUnderTls::Moving => None,
+            ThreadHandoverSocket::Carrying(socket) => Some(Pin::new(&mut **socket)),
+            ThreadHandoverSocket::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
+            ThreadHandoverSocket::Moving => None,
         }
     }
 }
@@ -205,17 +205,17 @@ fn nowhere<T>() -> Poll<Result<T>> {
     Poll::Ready(Err(ErrorKind::NotConnected.into()))
 }
 
-impl AsyncRead for SocketUnderTls {
+impl AsyncRead for ThreadHandoverSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         match &mut *self {
-            SocketUnderTls::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
-            SocketUnderTls::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
-            SocketUnderTls::Moving => nowhere(),
+            ThreadHandoverSocket::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
+            ThreadHandoverSocket::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
+            ThreadHandoverSocket::Moving => nowhere(),
         }
     }
 }
 
-impl AsyncWrite for SocketUnderTls {
+impl AsyncWrite for ThreadHandoverSocket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         self.socket().map_or_else(nowhere, |socket| socket.poll_write(cx, bytes))
     }

@@ -3,7 +3,7 @@
 use super::allowed;
 use super::authorities::Authorities;
 use super::certificate::{Certificate, CertificateUsage};
-use super::error::TlsError;
+use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
 use super::revoked::RevocationList;
 use super::settings::{AllowedNames, Settings};
@@ -56,7 +56,7 @@ impl fmt::Display for NotAllowed {
 impl std::error::Error for NotAllowed {}
 
 impl ChainVerifier {
-    fn new(settings: &Settings, material: &LoadedTlsFiles, provider: &CryptoProvider) -> Result<ChainVerifier, TlsError> {
+    fn new(settings: &Settings, material: &LoadedTlsFiles, provider: &CryptoProvider) -> Result<ChainVerifier, TlsSetupError> {
         Ok(ChainVerifier {
             authorities: Authorities::of(material.authorities.as_ref())?,
             revoked: material.revoked.as_ref().map(RevocationList::of).transpose()?.unwrap_or_default(),
@@ -123,7 +123,7 @@ impl ClientVerifier {
         settings: &Settings,
         material: &LoadedTlsFiles,
         provider: &CryptoProvider,
-    ) -> Result<ClientVerifier, TlsError> {
+    ) -> Result<ClientVerifier, TlsSetupError> {
         let judge = ChainVerifier::new(settings, material, provider)?;
         let is_optional = settings.is_client_certificate_optional;
         Ok(ClientVerifier { names: judge.authorities.names(), judge, is_optional })
@@ -183,7 +183,7 @@ impl ServerVerifier {
         settings: &Settings,
         material: &LoadedTlsFiles,
         provider: &CryptoProvider,
-    ) -> Result<ServerVerifier, TlsError> {
+    ) -> Result<ServerVerifier, TlsSetupError> {
         Ok(ServerVerifier {
             judge: ChainVerifier::new(settings, material, provider)?,
             any: settings.trust_any_server,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tls::{
     Acceptor, CertificateAndKeyPaths, Connector, EncryptedSocket, HandshakeThread, PasswordSource, Settings,
-    StoreFormatAndPassword, StoreKind, TlsError,
+    StoreFormatAndPassword, StoreKind, TlsSetupError,
 };
 use tokio::net::{TcpListener, TcpStream};
 
@@ -37,7 +37,7 @@ fn settings(own: &Path, trusted: &Path, password: &str) -> Settings {
     }
 }
 
-fn acceptor(settings: Settings) -> Result<Acceptor, TlsError> {
+fn acceptor(settings: Settings) -> Result<Acceptor, TlsSetupError> {
     Acceptor::new(settings, HandshakeThread::start("test").expect("a thread"))
 }
 

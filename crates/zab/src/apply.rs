@@ -7,7 +7,7 @@
 use crate::role::RoleState;
 use crate::{Zab, follow};
 use alloc::vec::Vec;
-use consensus::{Entry, Fetch, Output, Position, Reader, Snapshot};
+use consensus::{Entry, Fetch, FetchRecipient, Output, Position, Snapshot};
 
 /// An answer that brings nothing new with so much room has nothing to bring.
 pub(crate) const READ_BYTES_LIMIT: usize = 1 << 30;
@@ -63,7 +63,7 @@ impl Zab {
     fn read_for_machine(&mut self, last: Position, budget: usize) {
         self.reading = Some(PendingReadForApply { last, budget, void: false });
         let (first, last) = (self.applied.zxid(), last.zxid());
-        self.out.push(Output::Fetch(Fetch { reader: Reader::Machine, first, last, budget }));
+        self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Machine, first, last, budget }));
     }
 
     /// The disk's answer for the machine.

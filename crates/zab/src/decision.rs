@@ -1,7 +1,9 @@
 //! The decisions of a server, with their reasons. They are structured data; `Display` formats them as sentences.
 
 use crate::Vote;
-use crate::reason::{DropLearnerReason, ElectionEndReason, LeaveReason, ShownDuration, StepDownReason, SyncMode, ZxidDisplay};
+use crate::reason::{
+    DropLearnerReason, FinalizeWaitEndReason, LeaveReason, ShownDuration, StepDownReason, SyncMode, ZxidDisplay,
+};
 use consensus::{NodeId, Position};
 use core::fmt;
 use core::time::Duration;
@@ -63,7 +65,7 @@ pub enum Decision {
         /// The number of voters.
         of: usize,
         /// Why this server no longer waits for a better vote.
-        because: ElectionEndReason,
+        because: FinalizeWaitEndReason,
     },
     /// This server found a leader that a quorum follows already, and follows it, too.
     Joins {

@@ -7,7 +7,7 @@
 
 use crate::mutant::Mutant;
 use crate::role::RoleState;
-use crate::{Decision, ElectionEndReason, Message, Notification, State, Vote, Zab};
+use crate::{Decision, FinalizeWaitEndReason, Message, Notification, State, Vote, Zab};
 use consensus::{Instant, NodeId, Output, SmallMap};
 use core::time::Duration;
 
@@ -19,12 +19,12 @@ const ROUND_MAX: i64 = i64::MAX - (1 << 32);
 pub(crate) struct Looking {
     /// The first notification leaves then.
     begin_at: Instant,
-    begun: Option<OpenElection>,
+    begun: Option<ElectionVotes>,
 }
 
 /// An election in which this server has voted.
 #[derive(Clone, Debug)]
-struct OpenElection {
+struct ElectionVotes {
     /// Its vote at the beginning of each round.
     initial: Vote,
     /// Its vote now.
@@ -49,7 +49,7 @@ impl Looking {
     }
 }
 
-impl OpenElection {
+impl ElectionVotes {
     /// Who has voted like this (`getVoteTracker`).
     fn agree(votes: &SmallMap<NodeId, Notification>, like: &Notification) -> impl Fn(NodeId) -> bool {
         move |id| votes.get(&id).is_some_and(|vote| is_same(vote, like))
@@ -98,7 +98,7 @@ impl Zab {
             return;
         };
         if begun.agreed.is_some_and(|since| since + self.config.finalize_wait <= self.now) {
-            return self.believe(ElectionEndReason::Silence { lasted: self.config.finalize_wait });
+            return self.believe(FinalizeWaitEndReason::Silence { lasted: self.config.finalize_wait });
         }
         if begun.ask_at <= self.now {
             self.asks_again_at(Instant::NEVER);
@@ -122,7 +122,7 @@ impl Zab {
         // Whether a voter's process runs is found out anew: every notification to it that finds nobody says so.
         self.refused.clear();
         let interval = self.config.notification_interval_min;
-        let begun = OpenElection {
+        let begun = ElectionVotes {
             initial,
             proposal: initial,
             votes: SmallMap::new(),
@@ -212,7 +212,7 @@ impl Zab {
     fn agreeing(&self) -> usize {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return 0 };
         let like = begun.own(self.round);
-        let agree = OpenElection::agree(&begun.votes, &like);
+        let agree = ElectionVotes::agree(&begun.votes, &like);
         self.config.configuration.voters.iter().filter(|&&id| agree(id)).count()
     }
 
@@ -388,7 +388,7 @@ impl Zab {
     pub(crate) fn count_votes(&mut self) {
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &mut self.is else { return };
         let like = begun.own(self.round);
-        if !self.lists.is_quorum(OpenElection::agree(&begun.votes, &like)) {
+        if !self.lists.is_quorum(ElectionVotes::agree(&begun.votes, &like)) {
             begun.agreed = None;
             return;
         }
@@ -405,12 +405,12 @@ impl Zab {
             let voted = self.lists.voters().filter(|id| begun.votes.contains_key(id)).count();
             let absent = self.lists.voters().filter(|id| !begun.votes.contains_key(id) && self.refused.contains(id)).count();
             if voted + absent == self.lists.voters().count() {
-                self.believe(ElectionEndReason::NobodyLeft { voted, absent });
+                self.believe(FinalizeWaitEndReason::NobodyLeft { voted, absent });
             }
         }
     }
 
-    fn believe(&mut self, because: ElectionEndReason) {
+    fn believe(&mut self, because: FinalizeWaitEndReason) {
         let (agree, of) = (self.agreeing(), self.voters());
         let RoleState::Looking(Looking { begun: Some(begun), .. }) = &self.is else { return };
         let (vote, round) = (begun.proposal, self.round);
@@ -436,11 +436,11 @@ impl Zab {
         let mut joins = false;
         if notification.round == round {
             begun.votes.insert(from, notification);
-            joins = self.lists.may_join(leader, OpenElection::agree(&begun.votes, &notification)) && leads(&begun.votes);
+            joins = self.lists.may_join(leader, ElectionVotes::agree(&begun.votes, &notification)) && leads(&begun.votes);
         }
         if !joins {
             begun.decided.insert(from, notification);
-            joins = self.lists.may_join(leader, OpenElection::agree(&begun.decided, &notification)) && leads(&begun.decided);
+            joins = self.lists.may_join(leader, ElectionVotes::agree(&begun.decided, &notification)) && leads(&begun.decided);
         }
         if joins && self.keeps_away_from(leader).is_none() {
             self.explain(Decision::Joins { leader, round: notification.round });

@@ -2,10 +2,12 @@
 
 #[deprecated = "renamed to `DropLearnerReason`"]
 pub use crate::DropLearnerReason as Dismissal;
-#[deprecated = "renamed to `ElectionEndReason`"]
-pub use crate::ElectionEndReason as Believed;
 #[deprecated = "renamed to `EpochPhase`"]
 pub use crate::EpochPhase as Step;
+#[deprecated = "renamed to `FinalizeWaitEndReason`"]
+pub use crate::FinalizeWaitEndReason as Believed;
+#[deprecated = "renamed to `FinalizeWaitEndReason`"]
+pub use crate::FinalizeWaitEndReason as ElectionEndReason;
 #[deprecated = "renamed to `LeaveReason`"]
 pub use crate::LeaveReason as Leaving;
 #[deprecated = "renamed to `ReconfigInfo`"]

@@ -143,13 +143,13 @@ mod watch;
 
 pub use config::{Config, Recovered};
 pub use decision::Decision;
-pub use former_names::{Believed, Beside, Dismissal, Downfall, Leaving, Reconfiguration, Step, Sync};
+pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
 pub use memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use message::{Message, Notification, Packet, State};
 #[cfg(feature = "mutants")]
 pub use mutant::Mutant;
 pub use observe::ObserverConfig;
-pub use reason::{DropLearnerReason, ElectionEndReason, EpochPhase, LeaveReason, StepDownReason, SyncMode};
+pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode};
 pub use status::LearnerStatus;
 pub use vote::Vote;
 
@@ -158,8 +158,8 @@ use alloc::vec::Vec;
 use apply::PendingReadForApply;
 use broadcast::packet_to;
 use consensus::{
-    Chance, Consensus, DropReason, Dropped, Input, Instant, LinkKind, NodeId, Output, Position, Promise, Reader, SideMessage,
-    SmallMap, SmallSet, Ticket,
+    Chance, Consensus, DropReason, Dropped, FetchRecipient, Input, Instant, LinkKind, NodeId, Output, Position, Promise,
+    SideMessage, SmallMap, SmallSet, Ticket,
 };
 use core::mem;
 use disk::PersistTracker;
@@ -348,8 +348,8 @@ impl Consensus for Zab {
             Input::Read { id } => self.on_read(id),
             Input::Persisted { ticket } => self.on_persisted(ticket),
             Input::Applied { position } => self.on_applied(position),
-            Input::Fetched { reader: Reader::Machine, entries } => self.on_fetched_for_machine(entries),
-            Input::Fetched { reader: Reader::Peer(peer), entries } => self.on_fetched_for(peer, entries),
+            Input::Fetched { reader: FetchRecipient::Machine, entries } => self.on_fetched_for_machine(entries),
+            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.on_fetched_for(peer, entries),
             Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
             Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
             Input::SnapshotArrived { from, message } => self.on_snapshot_arrived(from, message),

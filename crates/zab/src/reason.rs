@@ -6,7 +6,7 @@ use core::time::Duration;
 
 /// Why a server whose vote has a quorum no longer waits for a better one (`finalizeWait`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ElectionEndReason {
+pub enum FinalizeWaitEndReason {
     /// No better vote came in time.
     Silence {
         /// How long the server waited.
@@ -223,12 +223,12 @@ pub enum DropLearnerReason {
     },
 }
 
-impl fmt::Display for ElectionEndReason {
+impl fmt::Display for FinalizeWaitEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ElectionEndReason::Silence { lasted } => write!(f, "no better vote came for {}", ShownDuration(*lasted)),
-            ElectionEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
-            ElectionEndReason::NobodyLeft { voted, absent } => {
+            FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote came for {}", ShownDuration(*lasted)),
+            FinalizeWaitEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
+            FinalizeWaitEndReason::NobodyLeft { voted, absent } => {
                 write!(f, "nobody is left who could vote better: {voted} have voted, {absent} not running")
             }
         }

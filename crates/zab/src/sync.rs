@@ -22,7 +22,7 @@ use crate::mutant::Mutant;
 use crate::role::RoleState;
 use crate::{Decision, DropLearnerReason, Message, Packet, SyncMode, Zab};
 use alloc::vec::Vec;
-use consensus::{Entry, Fetch, NodeId, Output, Position, Reader};
+use consensus::{Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 
 /// A pending read of the log on disk for a learner.
 #[derive(Clone, Copy, Debug)]
@@ -141,7 +141,7 @@ impl Zab {
         }
         self.asked.insert(to, PendingLogRead { connection, last, budget });
         let (first, last) = (first.zxid(), last.zxid());
-        self.out.push(Output::Fetch(Fetch { reader: Reader::Peer(to), first, last, budget }));
+        self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Peer(to), first, last, budget }));
     }
 
     /// All that is left is in memory.

@@ -9,6 +9,7 @@ fn former_names_are_the_same_types() {
     assert_eq!(TypeId::of::<zab::Dismissal>(), TypeId::of::<zab::DropLearnerReason>());
     assert_eq!(TypeId::of::<zab::Believed>(), TypeId::of::<zab::ElectionEndReason>());
     assert_eq!(TypeId::of::<zab::Reconfiguration>(), TypeId::of::<zab::ReconfigSetup>());
+    assert_eq!(TypeId::of::<zab::ElectionEndReason>(), TypeId::of::<zab::FinalizeWaitEndReason>());
     assert_eq!(TypeId::of::<zab::Step>(), TypeId::of::<zab::EpochPhase>());
     assert_eq!(TypeId::of::<zab::Leaving>(), TypeId::of::<zab::LeaveReason>());
     assert_eq!(TypeId::of::<zab::Beside>(), TypeId::of::<zab::ReconfigInfo>());

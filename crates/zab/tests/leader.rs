@@ -4,7 +4,8 @@ use crate::support::single::Single;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Fetch, Input, LinkKind, NodeId, Output, Position, ReadId, Reader, SessionNote, SideMessage,
+    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, ReadId, SessionNote,
+    SideMessage,
 };
 use zab::{Config, Decision, Packet, State, StepDownReason, Vote};
 
@@ -528,8 +529,8 @@ fn the_machine_is_fed_from_the_disk_where_memory_does_not_reach_back() {
     single.hear(2, Packet::Ack { position: at(5, 0) });
     let fetches = single.fetches();
     assert_eq!(fetches.len(), 1);
-    assert_eq!((fetches[0].reader, fetches[0].last), (Reader::Machine, at(4, 1).zxid()));
-    single.step(Input::Fetched { reader: Reader::Machine, entries: disk().log[..3].to_vec() });
+    assert_eq!((fetches[0].reader, fetches[0].last), (FetchRecipient::Machine, at(4, 1).zxid()));
+    single.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..3].to_vec() });
     assert_eq!(single.apply(), [at(2, 1), at(2, 2), at(4, 1), at(4, 2)]);
     assert!(single.zab.serving());
 }
@@ -540,14 +541,14 @@ fn a_budget_that_is_used_up_by_what_is_known_already_grows() {
     let mut single = Single::new(3, 3, 0, &disk(), 0);
     single.lead_with(2, 4, Some(at(4, 2)));
     single.hear(2, Packet::Ack { position: at(5, 0) });
-    single.step(Input::Fetched { reader: Reader::Machine, entries: disk().log[..1].to_vec() });
+    single.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..1].to_vec() });
     single.apply();
     let budget = single.fetches().last().expect("it goes on").budget;
-    single.step(Input::Fetched { reader: Reader::Machine, entries: disk().log[..1].to_vec() });
+    single.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..1].to_vec() });
     assert_eq!(single.apply(), []);
     let fetches = single.fetches();
     assert_eq!((fetches[0].first, fetches[0].budget), (at(2, 1).zxid(), budget * 16));
-    single.step(Input::Fetched { reader: Reader::Machine, entries: disk().log });
+    single.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log });
     assert_eq!(single.apply(), [at(2, 2), at(4, 1), at(4, 2)]);
 }
 

@@ -26,7 +26,7 @@ use consensus::Position;
 
 /// The tree's state for a snapshot in progress.
 #[derive(Debug)]
-pub(crate) struct StateAtSnapshotStart {
+pub(crate) struct AclsAtSnapshotStart {
     id: u64,
     zxid: i64,
     /// The last access list that there was.
@@ -35,7 +35,7 @@ pub(crate) struct StateAtSnapshotStart {
     acls_before: BTreeMap<NodeSlot, AclKey>,
 }
 
-impl StateAtSnapshotStart {
+impl AclsAtSnapshotStart {
     /// The access list of the node in `slot` is no longer `before`.
     pub(crate) fn acl_changed(&mut self, slot: NodeSlot, before: AclKey) {
         self.acls_before.entry(slot).or_insert(before);
@@ -67,7 +67,7 @@ impl Tree {
         self.nodes.begin_walk();
         self.acls.hold();
         let (zxid, last_acl) = (self.applied.zxid() as i64, self.acls.last());
-        self.walks.push(StateAtSnapshotStart { id: walk, zxid, last_acl, acls_before: BTreeMap::new() });
+        self.walks.push(AclsAtSnapshotStart { id: walk, zxid, last_acl, acls_before: BTreeMap::new() });
         // The only part that is copied: 16 bytes a session.
         let sessions = self.sessions.iter().map(|(&id, &timeout)| (id, timeout)).collect();
         SnapshotCursor { walk, stage: Stage::Head { sessions } }
@@ -90,7 +90,7 @@ impl Tree {
         (!out.is_empty()).then(|| out.freeze())
     }
 
-    fn write_some(&self, walk: &StateAtSnapshotStart, stage: &mut Stage, budget: usize, out: &mut BytesMut) {
+    fn write_some(&self, walk: &AclsAtSnapshotStart, stage: &mut Stage, budget: usize, out: &mut BytesMut) {
         match stage {
             Stage::Head { sessions } => {
                 out.put_i64(walk.zxid);
@@ -142,7 +142,7 @@ impl Tree {
     }
 
     /// False if the node was made since the snapshot was begun: then so was everything below it.
-    fn write_node(&self, walk: &StateAtSnapshotStart, slot: NodeSlot, out: &mut BytesMut) -> bool {
+    fn write_node(&self, walk: &AclsAtSnapshotStart, slot: NodeSlot, out: &mut BytesMut) -> bool {
         if self.nodes.is_buried(slot) {
             return false;
         }

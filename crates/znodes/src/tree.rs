@@ -9,7 +9,7 @@ use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
 use crate::paths::PathSet;
 use crate::pending::PendingChanges;
 use crate::quota::PathsWithQuota;
-use crate::snapshot::StateAtSnapshotStart;
+use crate::snapshot::AclsAtSnapshotStart;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::verify::DigestCheck;
@@ -53,7 +53,7 @@ pub struct Tree {
     /// The latest transaction that created any of the nodes that were restored: later than `applied` in a fuzzy snapshot.
     pub(crate) horizon: i64,
     /// Snapshots under way.
-    pub(crate) walks: Vec<StateAtSnapshotStart>,
+    pub(crate) walks: Vec<AclsAtSnapshotStart>,
     pub(crate) walks_begun: u64,
 }
 

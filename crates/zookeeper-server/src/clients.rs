@@ -24,7 +24,7 @@ mod threads;
 pub use kerberos_login::ClientKerberosSettings;
 pub(crate) use listen::{ReservedClientHttpPorts, open_files};
 
-use super::member::{Mode, SharedServerState};
+use super::member::{Mode, ReplicaThreadState};
 use super::metrics::{MemberCounters, MetricsInput};
 use super::words::{self, RemainingOutput};
 use consensus::{Instant, Role};
@@ -52,7 +52,7 @@ const SCRATCH_BYTES: usize = 64 << 10;
 
 /// The clients of this server.
 pub(crate) struct Clients {
-    core: Rc<SharedServerState>,
+    core: Rc<ReplicaThreadState>,
     connections: RefCell<Connections>,
     lines: RefCell<ClientSockets>,
     /// `None`: the sockets are on this thread.
@@ -79,7 +79,7 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Nobody is connected yet.
-    pub(crate) fn new(core: Rc<SharedServerState>) -> Rc<Clients> {
+    pub(crate) fn new(core: Rc<ReplicaThreadState>) -> Rc<Clients> {
         let config = core.config();
         let settings = Settings {
             frame_bytes_max: config.jute_max,
@@ -115,7 +115,7 @@ impl Clients {
     }
 
     /// The member.
-    pub(crate) fn core(&self) -> &Rc<SharedServerState> {
+    pub(crate) fn core(&self) -> &Rc<ReplicaThreadState> {
         &self.core
     }
 

@@ -23,7 +23,7 @@ pub(crate) use upload::{UploadedSnapshotImporter, UploadedTree};
 
 use super::engine::Tree;
 use super::error::FatalError;
-use consensus::{Entry, Position, Reader, Ticket};
+use consensus::{Entry, FetchRecipient, Position, Ticket};
 use std::time::Duration;
 use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::mpsc::UnboundedSender;
@@ -40,7 +40,7 @@ pub(crate) enum DiskEvent {
         count: usize,
     },
     /// Old entries.
-    Fetched { reader: Reader, entries: Vec<Entry> },
+    Fetched { reader: FetchRecipient, entries: Vec<Entry> },
     /// A piece of the snapshot was written.
     ChunkWritten,
     /// The snapshot being taken is durable.

@@ -22,7 +22,7 @@ use super::encryption::PeerTls;
 use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use super::lists::ServerLists;
 use super::peer_login::PeerLogins;
-use super::socket::Socket;
+use super::socket::ClientOrPeerSocket;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use server::panic_watch::PanicWatch;
@@ -228,7 +228,7 @@ impl ElectionTransport {
     }
 
     /// A connection stands: it takes the place of any other.
-    fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: Socket, unread: BytesMut) {
+    fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: ClientOrPeerSocket, unread: BytesMut) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;

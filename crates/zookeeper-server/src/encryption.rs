@@ -3,11 +3,11 @@
 //! A port may take both kinds of connections for a while, so that TLS can be switched on without an outage (Java: port unification): a TLS handshake
 //! begins with a byte with which nothing else begins.
 
-use super::socket::Socket;
+use super::socket::ClientOrPeerSocket;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, Settings, TlsError, VerifiedPeerCertificate};
+use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, Settings, TlsSetupError, VerifiedPeerCertificate};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zookeeper::config::HostPort;
@@ -52,7 +52,7 @@ pub struct ClientTls {
 
 impl PeerTls {
     /// Reads the certificates.
-    pub fn new(settings: Settings, how: PeerTlsOptions) -> std::result::Result<PeerTls, TlsError> {
+    pub fn new(settings: Settings, how: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
         let thread = start("tls-servers")?;
         // Which host a certificate is for is looked at afterwards: servers may be known by several.
         let settings = Settings { is_any_host_good: true, ..settings };
@@ -61,9 +61,9 @@ impl PeerTls {
     }
 
     /// Goes on with a connection to another server, which is found at `places`.
-    pub(crate) async fn call(&self, socket: TcpStream, places: &[HostPort]) -> Result<Socket> {
+    pub(crate) async fn call(&self, socket: TcpStream, places: &[HostPort]) -> Result<ClientOrPeerSocket> {
         if !self.how.calls {
-            return Ok(Socket::Plain(socket));
+            return Ok(ClientOrPeerSocket::Plain(socket));
         }
         // Where it is said that something else is behind a socket there is no address.
         let address = socket.peer_addr().map(|address| address.ip().to_canonical().to_string()).unwrap_or_default();
@@ -73,23 +73,23 @@ impl PeerTls {
             let host = places.first().map_or(address, |place| place.host.clone());
             return Err(Error::new(ErrorKind::PermissionDenied, format!("its certificate is not for {host}")));
         }
-        Ok(Socket::secure(secured))
+        Ok(ClientOrPeerSocket::secure(secured))
     }
 
     /// Goes on with a connection that another server has opened.
-    pub(crate) async fn admit(&self, socket: TcpStream, from: SocketAddr) -> Result<Socket> {
+    pub(crate) async fn admit(&self, socket: TcpStream, from: SocketAddr) -> Result<ClientOrPeerSocket> {
         if self.how.is_optional && !speaks_tls(&socket).await? {
-            return Ok(Socket::Plain(socket));
+            return Ok(ClientOrPeerSocket::Plain(socket));
         }
         let secured = self.acceptor.secure(socket, from.ip()).await;
         let (secured, _) = secured.map_err(|error| Error::new(ErrorKind::PermissionDenied, error))?;
-        Ok(Socket::secure(secured))
+        Ok(ClientOrPeerSocket::secure(secured))
     }
 }
 
 impl ClientTls {
     /// Reads the certificates.
-    pub fn new(settings: Settings, is_everywhere: bool) -> std::result::Result<ClientTls, TlsError> {
+    pub fn new(settings: Settings, is_everywhere: bool) -> std::result::Result<ClientTls, TlsSetupError> {
         Ok(ClientTls { acceptor: Acceptor::new(settings, start("tls-clients")?)?, is_everywhere })
     }
 
@@ -111,8 +111,9 @@ impl ClientTls {
     }
 }
 
-fn start(name: &str) -> std::result::Result<HandshakeThread, TlsError> {
-    HandshakeThread::start(name).map_err(|error| TlsError::Settings(format!("cannot start a thread for handshakes: {error}")))
+fn start(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {
+    HandshakeThread::start(name)
+        .map_err(|error| TlsSetupError::Settings(format!("cannot start a thread for handshakes: {error}")))
 }
 
 /// Waits for the first byte, and leaves it there.

@@ -1,7 +1,7 @@
 //! The single queue through which messages from other servers reach the member.
 
 use consensus::{LinkKind, LinkLoss, NodeId};
-use server::leader_probe::ProbeResult;
+use server::leader_probe::SilentLeaderDiagnosis;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -45,7 +45,7 @@ pub(crate) enum PeerEvent {
     /// A snapshot has left, or has not.
     SnapshotSent { to: NodeId, connection: PeerConnectionId, delivered: bool },
     /// This was found where a leader should be that says nothing.
-    Seen { peer: NodeId, sight: ProbeResult },
+    Seen { peer: NodeId, sight: SilentLeaderDiagnosis },
     /// A server that is in no configuration has voted, and wants to know this server's vote.
     Stranger { sid: i64, room: InboxSpace },
     /// A server says by which lists of servers it goes, the present one first, and calls from there.

@@ -4,7 +4,7 @@ use super::config::Config;
 use super::disk::SnapshotAndFetchCommand;
 use super::status::{LoggedDecision, SharedStatus, lock};
 use server::clock::wall;
-use server::journal_queue::{JournalLimiter, JournalNote};
+use server::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const DECISIONS_KEPT: usize = 64;
 #[derive(Clone)]
 pub(crate) struct DecisionLog {
     server: u64,
-    notes: Arc<JournalLimiter>,
+    notes: Arc<BacklogAndRepeatLimiter>,
     status: Arc<SharedStatus>,
     data: Sender<SnapshotAndFetchCommand>,
 }
@@ -24,7 +24,7 @@ pub(crate) struct DecisionLog {
 impl DecisionLog {
     /// Writes what each file of the journal begins with: of whom it tells.
     pub(crate) fn begin(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
-        let log = DecisionLog { server: config.me().0, notes: Arc::new(JournalLimiter::new()), status, data };
+        let log = DecisionLog { server: config.me().0, notes: Arc::new(BacklogAndRepeatLimiter::new()), status, data };
         let servers: Vec<String> = config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
         let among = if servers.is_empty() { "alone".to_owned() } else { format!("among the servers {}", servers.join(", ")) };
         let silence = (config.tick * config.sync_limit).as_millis();

@@ -1,6 +1,6 @@
 //! The state shared by the replica's loop and the clients' side.
 //!
-//! One thread of a server has the replica and the clients' connections, if not their sockets. So the two share a [`SharedServerState`] in an
+//! One thread of a server has the replica and the clients' connections, if not their sockets. So the two share a [`ReplicaThreadState`] in an
 //! `Rc`, without a lock. Between two *turns* the clients' side may look at everything; whatever it wants done it leaves here, and the next
 //! turn takes it:
 //!
@@ -34,7 +34,7 @@ use zookeeper::config::Ensemble;
 use zookeeper_member::{Outcome, QueuedReplicaRequests};
 
 /// The state shared by the replica's loop and the clients' side.
-pub(crate) struct SharedServerState {
+pub(crate) struct ReplicaThreadState {
     config: Rc<Config>,
     clock: Clock,
     pub(super) replica: RefCell<Replica>,
@@ -98,15 +98,15 @@ pub(crate) struct Learner {
     pub(crate) synced: bool,
 }
 
-impl SharedServerState {
+impl ReplicaThreadState {
     pub(crate) fn new(
         config: Rc<Config>,
         clock: Clock,
         replica: Replica,
         shared: Arc<SharedStatus>,
         uploads: UploadedSnapshotImporter,
-    ) -> Rc<SharedServerState> {
-        Rc::new(SharedServerState {
+    ) -> Rc<ReplicaThreadState> {
+        Rc::new(ReplicaThreadState {
             config,
             clock,
             replica: RefCell::new(replica),

@@ -10,17 +10,17 @@ use zookeeper::config::Ensemble;
 
 /// The latest information that each peer sent about itself. It is kept when the peer disconnects.
 #[derive(Default)]
-pub(crate) struct PeerInfos(Mutex<SmallMap<NodeId, PeerInfo>>);
+pub(crate) struct PeerImplementationTable(Mutex<SmallMap<NodeId, PeerImplementationAndLists>>);
 
-struct PeerInfo {
+struct PeerImplementationAndLists {
     is_quorate: bool,
     lists: Vec<Ensemble>,
 }
 
-impl PeerInfos {
+impl PeerImplementationTable {
     /// Records what a peer's notification said.
     pub(crate) fn hear(&self, peer: NodeId, is_quorate: bool, lists: Vec<Ensemble>) {
-        lock(&self.0).insert(peer, PeerInfo { is_quorate, lists });
+        lock(&self.0).insert(peer, PeerImplementationAndLists { is_quorate, lists });
     }
 
     /// By which lists of servers it goes.

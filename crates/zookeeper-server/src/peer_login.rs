@@ -18,7 +18,7 @@ mod kerberos_login;
 pub use kerberos_login::{PeerAcceptor, PeerInitiator};
 
 use super::lists::ServerLists;
-use super::socket::Socket;
+use super::socket::ClientOrPeerSocket;
 use bytes::{Buf, BufMut, BytesMut};
 use kerberos::TOKEN_BYTES_MAX;
 use server::clock::unforeseen;
@@ -108,7 +108,7 @@ impl PeerLogins {
     }
 
     /// Logs in to the server that was called at one of `places`. The first of them names its host.
-    pub(crate) async fn log_in(&self, socket: &Socket, places: &[HostPort]) -> Result<()> {
+    pub(crate) async fn log_in(&self, socket: &ClientOrPeerSocket, places: &[HostPort]) -> Result<()> {
         let (user, password) = match &self.own {
             None => return Ok(()),
             Some(OwnLoginCredentials::Kerberos(own)) => {
@@ -133,7 +133,7 @@ impl PeerLogins {
     }
 
     /// Lets a caller in who logs in, or who need not. `unread` holds what was read already and has not been looked at.
-    pub(crate) async fn admit(&self, socket: &Socket, unread: &mut BytesMut) -> Result<()> {
+    pub(crate) async fn admit(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
         let judged = self.judge(socket, unread).await;
         match judged {
             Err(error) if self.required => {
@@ -154,7 +154,7 @@ impl PeerLogins {
         }
     }
 
-    async fn judge(&self, mut socket: &Socket, unread: &mut BytesMut) -> Result<()> {
+    async fn judge(&self, mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
         while unread.len() < 8 {
             let read = socket.read_buf(unread);
             // Who need not log in may have nothing to say before it hears something.
@@ -184,7 +184,7 @@ fn nonce() -> String {
     format!("{:016x}{:016x}", unforeseen(), unforeseen())
 }
 
-async fn say(mut socket: &Socket, status: i32, token: &[u8]) -> Result<()> {
+async fn say(mut socket: &ClientOrPeerSocket, status: i32, token: &[u8]) -> Result<()> {
     let mut bytes = BytesMut::new();
     bytes.put_i64(MAGIC);
     bytes.put_i32(status);
@@ -193,7 +193,7 @@ async fn say(mut socket: &Socket, status: i32, token: &[u8]) -> Result<()> {
     socket.write_all(&bytes).await
 }
 
-async fn hear(mut socket: &Socket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
+async fn hear(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
     loop {
         if let Some(mut head) = unread.get(..16) {
             let (magic, status, length) = (head.get_i64(), head.get_i32(), head.get_i32());
@@ -209,7 +209,7 @@ async fn hear(mut socket: &Socket, unread: &mut BytesMut) -> Result<QuorumAuthPa
     }
 }
 
-async fn hear_exactly(mut socket: &Socket) -> Result<QuorumAuthPacket> {
+async fn hear_exactly(mut socket: &ClientOrPeerSocket) -> Result<QuorumAuthPacket> {
     let (magic, status, length) = (socket.read_i64().await?, socket.read_i32().await?, socket.read_i32().await?);
     let mut token = vec![0; token_length(magic, length)?];
     socket.read_exact(&mut token).await?;
@@ -237,7 +237,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("its address");
         let call = async {
-            let socket = Socket::Plain(TcpStream::connect(address).await.expect("somebody listens"));
+            let socket = ClientOrPeerSocket::Plain(TcpStream::connect(address).await.expect("somebody listens"));
             let in_time = caller.log_in(&socket, &[]).await.is_ok();
             if in_time {
                 (&socket).write_all(b"what follows").await.expect("it listens");
@@ -245,7 +245,7 @@ mod tests {
             in_time
         };
         let listen = async {
-            let socket = Socket::Plain(listener.accept().await.expect("a caller").0);
+            let socket = ClientOrPeerSocket::Plain(listener.accept().await.expect("a caller").0);
             let mut unread = BytesMut::new();
             let admitted = called.admit(&socket, &mut unread).await.is_ok();
             while admitted && unread.len() < 12 && (&socket).read_buf(&mut unread).await.is_ok_and(|read| read > 0) {}

@@ -24,7 +24,7 @@ use super::reconfig::DynamicConfigFiles;
 use super::replica_loop::MessageFromProtocol;
 use super::status::{SharedStatus, lock};
 use bytes::Bytes;
-use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Reader, Role, SmallMap, SmallSet};
+use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
 use replica::ProtocolCommand;
 use server::clock::{Clock, ClockJumpDetector, wall};
 use server::panic_watch::PanicWatch;
@@ -398,7 +398,7 @@ impl ProtocolLoop {
     /// What a learner catches up on is read as fast as the learner takes it.
     fn fetch(&mut self, fetch: consensus::Fetch) {
         match fetch.reader {
-            Reader::Peer(peer) if !self.quorum.is_drained(peer) => {
+            FetchRecipient::Peer(peer) if !self.quorum.is_drained(peer) => {
                 self.fetches.insert(peer, fetch);
             }
             _ => self.tell_data(SnapshotAndFetchCommand::Fetch(fetch)),

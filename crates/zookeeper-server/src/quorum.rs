@@ -34,7 +34,7 @@ use consensus::{LinkKind, LinkLoss, NodeId, Position, SmallMap};
 use link::QuorumConnection;
 use listen::PortKind;
 use observers::ObserverPort;
-use server::leader_probe::ProbeResult;
+use server::leader_probe::SilentLeaderDiagnosis;
 use server::panic_watch::PanicWatch;
 use server::task::spawn_local;
 use std::cell::RefCell;
@@ -85,7 +85,7 @@ pub(crate) struct QuorumTransport {
 
 /// The figures of one link.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LinkTraffic {
+pub(crate) struct LinkReceivedAndUnsent {
     pub(crate) peer: NodeId,
     /// Where the peer is found.
     pub(crate) address: Option<SocketAddr>,
@@ -163,9 +163,9 @@ impl QuorumTransport {
         let quorum = self.clone();
         spawn_local(self.panic_watch.task(async move {
             let sight = match connect(&places, LOOK).await {
-                Ok(_) => ProbeResult::Accepts,
-                Err(LinkLoss::Refused) => ProbeResult::Gone,
-                Err(_) => ProbeResult::Unreachable,
+                Ok(_) => SilentLeaderDiagnosis::Accepts,
+                Err(LinkLoss::Refused) => SilentLeaderDiagnosis::Gone,
+                Err(_) => SilentLeaderDiagnosis::Unreachable,
             };
             quorum.inbox.put(PeerEvent::Seen { peer, sight });
         }));
@@ -260,9 +260,9 @@ impl QuorumTransport {
     }
 
     /// Replaces `all` with the figures of each link.
-    pub(crate) fn traffic(&self, all: &mut Vec<LinkTraffic>) {
+    pub(crate) fn traffic(&self, all: &mut Vec<LinkReceivedAndUnsent>) {
         all.clear();
-        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkTraffic {
+        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkReceivedAndUnsent {
             peer,
             address: link.address(),
             heard: link.heard(),

@@ -12,7 +12,7 @@ use super::engine::{Effect, Event, Replica, Tree};
 use super::error::FatalError;
 use super::extended::UnsupportedTtlNodeDetector;
 use super::journal::DecisionLog;
-use super::member::{CommandsFromClients, SharedServerState};
+use super::member::{CommandsFromClients, ReplicaThreadState};
 use super::metrics::MetricsTransitionTracker;
 use super::protocol_loop::MessageFromReplica;
 use super::status::lock;
@@ -59,7 +59,7 @@ pub(crate) enum MessageFromProtocol {
 
 /// The replica's event loop.
 pub(crate) struct ReplicaLoop {
-    core: Rc<SharedServerState>,
+    core: Rc<ReplicaThreadState>,
     clients: Rc<Clients>,
     protocol: mpsc::UnboundedSender<MessageFromReplica>,
     journal: DecisionLog,
@@ -86,7 +86,7 @@ struct ReplicaTurnInputs {
 
 impl ReplicaLoop {
     pub(crate) fn new(
-        core: Rc<SharedServerState>,
+        core: Rc<ReplicaThreadState>,
         clients: Rc<Clients>,
         protocol: mpsc::UnboundedSender<MessageFromReplica>,
         journal: DecisionLog,

@@ -14,7 +14,7 @@ use super::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter
 use super::error::{FatalError, StartError, StartOrFatalError};
 use super::journal::DecisionLog;
 use super::lists::ServerLists;
-use super::member::SharedServerState;
+use super::member::ReplicaThreadState;
 use super::protocol_loop::{self, ProtocolLoopParts};
 use super::reconfig::DynamicConfigFiles;
 use super::replica_loop::ReplicaLoop;
@@ -167,7 +167,7 @@ impl Ports {
 
 /// The running parts of a server.
 struct RunningServerParts<T> {
-    core: Rc<SharedServerState>,
+    core: Rc<ReplicaThreadState>,
     turns: T,
     protocol: SpawnedLoopHandle,
     clients: Rc<Clients>,
@@ -189,7 +189,7 @@ fn assemble(
     let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
     let (protocol, replica) = assemble::member(config, &lists, recovered, tree, clock);
     let status = Arc::new(SharedStatus::new(config.ensemble.clone(), protocol.consensus()));
-    let core = SharedServerState::new(
+    let core = ReplicaThreadState::new(
         config.clone(),
         clock,
         replica,
@@ -256,7 +256,7 @@ async fn answer(clients: Rc<Clients>, mut questions: ActivityReportRequests) {
 }
 
 /// Leaves nobody waiting: another server leads before this one is gone, and answers that are on their way arrive.
-async fn farewell(core: &SharedServerState, clients: &Clients) {
+async fn farewell(core: &ReplicaThreadState, clients: &Clients) {
     if core.status().role == Role::Leader && !core.config().is_standalone() {
         match timeout(HANDOVER, core.hand_over()).await {
             Ok(Ok(outcome)) => info!(?outcome, "handed leadership over"),

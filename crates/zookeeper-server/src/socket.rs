@@ -11,34 +11,34 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 /// A plain or TLS socket.
-pub(crate) enum Socket {
+pub(crate) enum ClientOrPeerSocket {
     Plain(TcpStream),
-    Secure(SecureSocket),
+    Secure(SelfClosingTlsSocket),
 }
 
 /// A TLS socket that ends its TLS session when it is dropped.
-pub(crate) struct SecureSocket(Rc<EncryptedSocket>);
+pub(crate) struct SelfClosingTlsSocket(Rc<EncryptedSocket>);
 
-impl Drop for SecureSocket {
+impl Drop for SelfClosingTlsSocket {
     fn drop(&mut self) {
         self.0.leave();
     }
 }
 
-impl Socket {
+impl ClientOrPeerSocket {
     /// To be called on a [`tokio::task::LocalSet`].
-    pub(crate) fn secure(secured: EncryptedSocket) -> Socket {
+    pub(crate) fn secure(secured: EncryptedSocket) -> ClientOrPeerSocket {
         let secured = Rc::new(secured);
         let sender = secured.clone();
         spawn_local(async move { sender.send_rest().await });
-        Socket::Secure(SecureSocket(secured))
+        ClientOrPeerSocket::Secure(SelfClosingTlsSocket(secured))
     }
 
     /// What it travels on.
     pub(crate) fn tcp(&self) -> &TcpStream {
         match self {
-            Socket::Plain(socket) => socket,
-            Socket::Secure(secure) => secure.0.socket(),
+            ClientOrPeerSocket::Plain(socket) => socket,
+            ClientOrPeerSocket::Secure(secure) => secure.0.socket(),
         }
     }
 
@@ -48,36 +48,36 @@ impl Socket {
 
     pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
-            Socket::Plain(socket) => socket.try_read(buffer),
-            Socket::Secure(secure) => secure.0.try_read(buffer),
+            ClientOrPeerSocket::Plain(socket) => socket.try_read(buffer),
+            ClientOrPeerSocket::Secure(secure) => secure.0.try_read(buffer),
         }
     }
 
     pub(crate) fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            Socket::Plain(socket) => socket.try_write_vectored(slices),
-            Socket::Secure(secure) => secure.0.try_write_vectored(slices),
+            ClientOrPeerSocket::Plain(socket) => socket.try_write_vectored(slices),
+            ClientOrPeerSocket::Secure(secure) => secure.0.try_write_vectored(slices),
         }
     }
 
     pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Socket::Plain(socket) => socket.try_write(bytes),
-            Socket::Secure(secure) => secure.0.try_write_vectored(&[IoSlice::new(bytes)]),
+            ClientOrPeerSocket::Plain(socket) => socket.try_write(bytes),
+            ClientOrPeerSocket::Secure(secure) => secure.0.try_write_vectored(&[IoSlice::new(bytes)]),
         }
     }
 
     pub(crate) fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
-            Socket::Plain(socket) => socket.poll_read_ready(context),
-            Socket::Secure(secure) => secure.0.poll_read_ready(context),
+            ClientOrPeerSocket::Plain(socket) => socket.poll_read_ready(context),
+            ClientOrPeerSocket::Secure(secure) => secure.0.poll_read_ready(context),
         }
     }
 
     pub(crate) fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
-            Socket::Plain(socket) => socket.poll_write_ready(context),
-            Socket::Secure(secure) => secure.0.poll_write_ready(context),
+            ClientOrPeerSocket::Plain(socket) => socket.poll_write_ready(context),
+            ClientOrPeerSocket::Secure(secure) => secure.0.poll_write_ready(context),
         }
     }
 
@@ -85,13 +85,13 @@ impl Socket {
     pub(crate) fn hang_up(&self) {
         match self {
             // Ignore the error: the other side may have closed already.
-            Socket::Plain(socket) => drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write)),
-            Socket::Secure(secure) => secure.0.hang_up(),
+            ClientOrPeerSocket::Plain(socket) => drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write)),
+            ClientOrPeerSocket::Secure(secure) => secure.0.hang_up(),
         }
     }
 }
 
-impl AsyncRead for &Socket {
+impl AsyncRead for &ClientOrPeerSocket {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         loop {
             ready!(self.poll_read_ready(context))?;
@@ -107,7 +107,7 @@ impl AsyncRead for &Socket {
     }
 }
 
-impl AsyncWrite for &Socket {
+impl AsyncWrite for &ClientOrPeerSocket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.poll_write_ready(context))?;

@@ -6,8 +6,8 @@
 use super::engine::Protocol;
 use super::links::LinkStates;
 use super::metrics::MemberCounters;
-use super::peer_infos::PeerInfos;
-use super::quorum::LinkTraffic;
+use super::peer_infos::PeerImplementationTable;
+use super::quorum::LinkReceivedAndUnsent;
 use consensus::{Instant, NodeId, Position};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::AtomicBool;
@@ -30,7 +30,7 @@ pub(crate) struct SharedStatus {
     /// What stands between this server and the others.
     pub(crate) links: LinkStates,
     /// What the other servers are.
-    pub(crate) peer_infos: PeerInfos,
+    pub(crate) peer_infos: PeerImplementationTable,
     /// An operator's snapshot is on its way into force.
     pub(crate) is_restoring: AtomicBool,
 }
@@ -85,7 +85,7 @@ pub(crate) struct ProtocolStatus {
     pub(crate) voters: BTreeSet<NodeId>,
     /// A leader's learners, or the observers that a follower serves.
     pub(crate) learners: Vec<(NodeId, LearnerStatus)>,
-    pub(crate) traffic: Vec<LinkTraffic>,
+    pub(crate) traffic: Vec<LinkReceivedAndUnsent>,
 }
 
 impl ProtocolStatus {
@@ -117,7 +117,7 @@ impl ProtocolStatus {
     }
 
     /// The link of the quorum port to a peer, if there is one.
-    pub(crate) fn link(&self, peer: NodeId) -> Option<&LinkTraffic> {
+    pub(crate) fn link(&self, peer: NodeId) -> Option<&LinkReceivedAndUnsent> {
         self.traffic.iter().find(|link| link.peer == peer)
     }
 }

@@ -14,7 +14,7 @@ use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Seek, Write};
 use std::thread;
-use storage::{DataError, DataFile, DataFileExportReader, DataFolder, Fault, UnnamedFile};
+use storage::{AnonymousTempFile, DataError, DataFile, DataFileExportReader, DataFolder, Fault};
 use tokio::sync::{mpsc, oneshot};
 
 /// How much is read at a time, to be sent in pieces.
@@ -37,7 +37,7 @@ pub enum ExportError {
 }
 
 /// A complete snapshot, ready to be sent to a client or a Go member.
-pub(crate) struct BoltSnapshotStream {
+pub(crate) struct FinishedBoltSnapshotReader {
     /// Who is in the cluster as of its last entry.
     cluster: Membership,
     /// How much is left to be taken.
@@ -50,7 +50,7 @@ pub(crate) struct BoltSnapshotStream {
 
 impl SnapshotTransfers {
     /// Writes a snapshot of what the data file holds now. One at a time, for each takes as much room as all data.
-    pub(crate) async fn export(&self) -> Result<BoltSnapshotStream, ExportError> {
+    pub(crate) async fn export(&self) -> Result<FinishedBoltSnapshotReader, ExportError> {
         let turn = self.exporting.clone().acquire_owned().await;
         let (folder, file) = (self.folder.clone(), self.file());
         let (tell, written) = oneshot::channel();
@@ -61,7 +61,7 @@ impl SnapshotTransfers {
             match written.and_then(|(file, cluster)| Ok((file.length()?, file, cluster))) {
                 Ok((bytes, file, cluster)) => {
                     let (feed, reads) = mpsc::channel(READS);
-                    let snapshot = BoltSnapshotStream { cluster, remaining: bytes, waiting: Bytes::new(), reads };
+                    let snapshot = FinishedBoltSnapshotReader { cluster, remaining: bytes, waiting: Bytes::new(), reads };
                     if tell.send(Ok(snapshot)).is_ok() {
                         read_all(&file, bytes, &feed);
                     }
@@ -81,7 +81,7 @@ fn stopped() -> io::Error {
 }
 
 /// Reads the file and sends its chunks to `feed`.
-fn read_all(file: &UnnamedFile, bytes: u64, feed: &mpsc::Sender<io::Result<Bytes>>) {
+fn read_all(file: &AnonymousTempFile, bytes: u64, feed: &mpsc::Sender<io::Result<Bytes>>) {
     let mut checksum = Context::new(&SHA256);
     let mut at = 0;
     while at < bytes {
@@ -96,7 +96,7 @@ fn read_all(file: &UnnamedFile, bytes: u64, feed: &mpsc::Sender<io::Result<Bytes
     let _ = feed.blocking_send(Ok(Bytes::copy_from_slice(checksum.finish().as_ref())));
 }
 
-fn write(folder: &DataFolder, file: &DataFile) -> Result<(UnnamedFile, Membership), ExportError> {
+fn write(folder: &DataFolder, file: &DataFile) -> Result<(AnonymousTempFile, Membership), ExportError> {
     let moment = file.moment()?;
     let cluster = cluster(moment.head());
     let writer = Writer::new(folder.unnamed("snapshot")?)?;
@@ -137,7 +137,7 @@ fn write_bucket<W: Write + Seek>(writer: &mut Writer<W>, bucket: &EncodedBucket)
     bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
 }
 
-fn read(file: &UnnamedFile, at: u64, length: usize) -> io::Result<Bytes> {
+fn read(file: &AnonymousTempFile, at: u64, length: usize) -> io::Result<Bytes> {
     let mut buffer = vec![0; length];
     let mut read = 0;
     while read < length {
@@ -149,7 +149,7 @@ fn read(file: &UnnamedFile, at: u64, length: usize) -> io::Result<Bytes> {
     Ok(buffer.into())
 }
 
-impl BoltSnapshotStream {
+impl FinishedBoltSnapshotReader {
     /// Who is in the cluster, and the last entry whose effect this holds.
     pub(crate) fn cluster(&self) -> &Membership {
         &self.cluster

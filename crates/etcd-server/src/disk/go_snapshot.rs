@@ -17,11 +17,11 @@ use etcd::v2_store::Membership;
 use server::task::spawn;
 use std::io::{self, Write};
 use std::path::Path;
-use storage::{DataFolder, SealedData, UnnamedFile};
+use storage::{AnonymousTempFile, DataFolder, SealedData};
 use tokio::sync::mpsc;
 
 /// A database file received from a Go member. It exists only while it is being read.
-struct ReceivedFile(UnnamedFile);
+struct ReceivedFile(AnonymousTempFile);
 
 impl ReadAt for ReceivedFile {
     fn read_exact_at(&self, mut offset: u64, mut buffer: &mut [u8]) -> io::Result<()> {

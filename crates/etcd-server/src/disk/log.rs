@@ -109,7 +109,7 @@ mod tests {
     use keyspace::{Command, PutRequest};
     use server::disk_thread::step;
     use std::sync::mpsc::channel;
-    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, Identity, LogOptions, LogSchedule, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, LogSchedule, open_keyspace};
     use tokio::sync::mpsc::unbounded_channel;
 
     const ENTRIES: u64 = 40;
@@ -126,10 +126,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         // One entry a segment.
         let small = LogOptions { segment_bytes: 1 << 10, step_bytes: 1 << 10, ..LogOptions::default() };
-        let opened = open_keyspace(Disk::real(folder.path()), small, DataMemoryLimits::default());
+        let opened = open_keyspace(Disk::real(folder.path()), small, DataFileCacheSizes::default());
         let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
+        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
         let segments = || std::fs::read_dir(folder.path().join("log")).unwrap().count();
 
         let (events, mut told) = unbounded_channel();

@@ -208,14 +208,14 @@ mod tests {
     use consensus::{Position, Promise};
     use keyspace::{Keyspace, MemoryValues};
     use std::path::Path;
-    use storage::{BlankOrKeyspaceFolder, DataMemoryLimits, Disk, Identity, LogOptions, open_keyspace};
+    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, open_keyspace};
 
     /// Of a new member.
     fn snapshotting(folder: &Path) -> SnapshotTransfers {
-        let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataMemoryLimits::default());
+        let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataMemoryLimits::default()).unwrap();
+        let store = blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
         SnapshotTransfers::new(store.folder, store.machine.values().file().clone())
     }
 

@@ -88,7 +88,7 @@ fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
     let new = Disk::private(&root.path().join(NEW));
-    let opened = open_keyspace(new, LogOptions::default(), DataMemoryLimits::default());
+    let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
     assert_eq!(store.log.base(), Position::ZERO);
     let machine = store.machine;
@@ -110,7 +110,7 @@ fn who_joins_a_restored_member_gets_what_was_restored() {
     write(root.path(), true);
     make(root.path()).expect("a member");
     let new = Disk::private(&root.path().join(NEW));
-    let opened = open_keyspace(new, LogOptions::default(), DataMemoryLimits::default());
+    let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));

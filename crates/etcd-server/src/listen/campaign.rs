@@ -38,14 +38,14 @@ const TTL: i64 = 60;
 
 /// The campaign for one lock or election name.
 #[derive(Clone)]
-pub(super) struct Campaign {
+pub(super) struct LockOrElectionHandle {
     pub(super) port: ContextWithCredentials,
     prefix: Bytes,
 }
 
-impl Campaign {
-    pub(super) fn new(port: ContextWithCredentials, name: &[u8]) -> Campaign {
-        Campaign { port, prefix: [name, b"/"].concat().into() }
+impl LockOrElectionHandle {
+    pub(super) fn new(port: ContextWithCredentials, name: &[u8]) -> LockOrElectionHandle {
+        LockOrElectionHandle { port, prefix: [name, b"/"].concat().into() }
     }
 
     /// The key of the candidate that has this lease.

@@ -1,7 +1,7 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
 use super::caller::ContextWithCredentials;
-use super::campaign::{Campaign, CampaignKeyGuard, LocalWatch, found, if_created, lease, one, range, unknown};
+use super::campaign::{CampaignKeyGuard, LocalWatch, LockOrElectionHandle, found, if_created, lease, one, range, unknown};
 use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
 use bytes::Bytes;
@@ -49,7 +49,7 @@ impl Election for ElectionService {
         let port = &ContextWithCredentials::of(&self.port, &request);
         port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::CampaignRequest { name, lease: given, value } = request.into_inner();
-        let campaign = Campaign::new(port.clone(), &name);
+        let campaign = LockOrElectionHandle::new(port.clone(), &name);
         let lease = lease(port, &self.ids, given).await?;
         let key = campaign.key(lease);
 
@@ -82,7 +82,7 @@ impl Election for ElectionService {
     async fn leader(&self, request: Request<pb::LeaderRequest>) -> Result<Response<pb::LeaderResponse>, Status> {
         let port = &ContextWithCredentials::of(&self.port, &request);
         port.admit(request.metadata(), VoterRequirement::Voter)?;
-        let campaign = Campaign::new(port.clone(), &request.into_inner().name);
+        let campaign = LockOrElectionHandle::new(port.clone(), &request.into_inner().name);
         let answer = range(port, campaign.oldest()).await?;
         match answer.kvs.into_iter().next() {
             Some(kv) => Ok(Response::new(pb::LeaderResponse {
@@ -96,7 +96,7 @@ impl Election for ElectionService {
     async fn observe(&self, request: Request<pb::LeaderRequest>) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
         let port = ContextWithCredentials::of(&self.port, &request);
-        let campaign = Campaign::new(port, &request.into_inner().name);
+        let campaign = LockOrElectionHandle::new(port, &request.into_inner().name);
         let observing = ObserveStream { campaign, leader: None };
         let service = self.clone();
         let observed = stream::try_unfold(observing, move |mut observing| {
@@ -125,7 +125,7 @@ fn no_leader_key() -> Status {
 
 /// The stream of an election's leaders and their values. It may skip some, but always delivers the latest.
 struct ObserveStream {
-    campaign: Campaign,
+    campaign: LockOrElectionHandle,
     /// What happens to the key of who leads now.
     leader: Option<LocalWatch>,
 }

@@ -2,7 +2,7 @@
 
 use super::super::handle::Operation;
 use super::super::metrics::Metrics;
-use super::super::peer::seen::PeerStatus;
+use super::super::peer::seen::PeerLinkReport;
 use super::context::ClientServiceContext;
 use super::health::{HealthCheck, LIVE, READY, is_well};
 use super::page;
@@ -237,7 +237,7 @@ fn status(port: &ClientServiceContext) -> String {
     json::to_string(&status)
 }
 
-fn link(peer: &PeerStatus) -> LinkJson {
+fn link(peer: &PeerLinkReport) -> LinkJson {
     LinkJson { id: peer.id.to_string(), state: page::link_state(peer.link), heard: peer.heard }
 }
 

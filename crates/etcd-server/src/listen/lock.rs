@@ -1,7 +1,7 @@
 //! v3lockpb.Lock: see [`super::campaign`].
 
 use super::caller::ContextWithCredentials;
-use super::campaign::{Campaign, CampaignKeyGuard, delete, found, if_created, lease, one, range, unknown};
+use super::campaign::{CampaignKeyGuard, LockOrElectionHandle, delete, found, if_created, lease, one, range, unknown};
 use super::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
 use etcd::pb::v3lockpb as pb;
@@ -29,7 +29,7 @@ impl Lock for LockService {
         let port = &ContextWithCredentials::of(&self.port, &request);
         port.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::LockRequest { name, lease: given } = request.into_inner();
-        let campaign = Campaign::new(port.clone(), &name);
+        let campaign = LockOrElectionHandle::new(port.clone(), &name);
         let lease = lease(port, &self.ids, given).await?;
         let key = campaign.key(lease);
 

@@ -1,7 +1,7 @@
 //! The status page at `/quorate/`, served wherever `/metrics` is. It shows the cluster as this member sees it, and what the
 //! protocol does. It shows no keys, values or users.
 
-use super::super::peer::seen::PeerStatus;
+use super::super::peer::seen::PeerLinkReport;
 use super::context::ClientServiceContext;
 use bytes::Bytes;
 use consensus::{NodeId, Role, SmallMap};
@@ -98,7 +98,7 @@ pub(super) fn view(port: &ClientServiceContext) -> ClusterView {
 }
 
 /// Nothing keeps members from having the same name. Those have their ids beside it.
-fn tell_apart(seen: &mut [PeerStatus], me: &str) {
+fn tell_apart(seen: &mut [PeerLinkReport], me: &str) {
     let names: Vec<String> = seen.iter().map(|peer| peer.name.clone()).collect();
     for peer in seen {
         if peer.name == me || names.iter().filter(|&name| *name == peer.name).count() > 1 {
@@ -108,7 +108,7 @@ fn tell_apart(seen: &mut [PeerStatus], me: &str) {
 }
 
 /// What another member is, as far as it is known here.
-fn role_of(peer: &PeerStatus, leader: Option<NodeId>, leads: bool) -> &'static str {
+fn role_of(peer: &PeerLinkReport, leader: Option<NodeId>, leads: bool) -> &'static str {
     match (peer.stands_for, link_state(peer.link)) {
         _ if leader == Some(peer.id) => "leader",
         (Some(_), _) if leads => "follower",
@@ -118,7 +118,7 @@ fn role_of(peer: &PeerStatus, leader: Option<NodeId>, leads: bool) -> &'static s
     }
 }
 
-fn in_words(peer: &PeerStatus) -> String {
+fn in_words(peer: &PeerLinkReport) -> String {
     let kind = if peer.is_go { ", one of Go's" } else { "" };
     match (peer.stands_for, link_state(peer.link)) {
         (Some(span), _) => format!("connected for {}{kind}", span_in_words(span)),

@@ -40,7 +40,7 @@ pub(super) struct FastPathCall<'a> {
 }
 
 /// The reply to a unary call.
-enum Reply {
+enum WholeOrLongReply {
     /// A message, and what counts it if it is large.
     Whole(Vec<u8>, Option<Arc<BudgetShare>>),
     Long(Box<LongGrpcResponse>),
@@ -66,8 +66,8 @@ impl FastPathCall<'_> {
     pub(super) async fn answer(self, head: Head, body: &mut RequestBody, mut responder: Responder) {
         let call = self.services.begin(self.rpc);
         let (message, share) = match self.perform(head, body).await {
-            Ok(Reply::Whole(message, share)) => (message, share),
-            Ok(Reply::Long(range)) => {
+            Ok(WholeOrLongReply::Whole(message, share)) => (message, share),
+            Ok(WholeOrLongReply::Long(range)) => {
                 let bytes = range.bytes;
                 responder.begin(&HEAD);
                 let Err(status) = Box::pin(range.send(&self.services.port, &mut responder)).await else {
@@ -94,7 +94,7 @@ impl FastPathCall<'_> {
         call.answered(bytes);
     }
 
-    async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<Reply, Status> {
+    async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<WholeOrLongReply, Status> {
         let message = self.read(body).await?;
         let request = self.request(head, message);
         let port = &self.services.port;
@@ -107,18 +107,18 @@ impl FastPathCall<'_> {
             KvReply::Whole(answer) => answer,
             KvReply::Long(long) => {
                 let (first, rest) = *long;
-                return Ok(Reply::Long(Box::new(Box::pin(LongGrpcResponse::measure(port, first, rest)).await?)));
+                return Ok(WholeOrLongReply::Long(Box::new(Box::pin(LongGrpcResponse::measure(port, first, rest)).await?)));
             }
         };
         let (_, answer, mut extensions) = answer.into_parts();
-        let Some(AnswerShare(share)) = extensions.remove() else { return Ok(Reply::Whole(answer.framed(), None)) };
+        let Some(AnswerShare(share)) = extensions.remove() else { return Ok(WholeOrLongReply::Whole(answer.framed(), None)) };
         if u32::try_from(share.bytes()).is_err() {
             return Err(too_long());
         }
         // It is encoded while it is its turn, and to its end also if the client has gone.
         let turn = extensions.remove::<AnswerPermit>();
         let (message, share, _) = make(share.bytes() >= MUCH_BYTES, move || (answer.framed(), share, turn)).await;
-        Ok(Reply::Whole(message, Some(share)))
+        Ok(WholeOrLongReply::Whole(message, Some(share)))
     }
 
     /// The request's message. One that arrives in pieces counts meanwhile.

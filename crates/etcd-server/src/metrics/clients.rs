@@ -11,15 +11,15 @@ use std::sync::OnceLock;
 const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
 /// Counters of client requests.
-pub(super) struct ClientMetrics {
+pub(super) struct ClientRequestCounters {
     requests: Family<ClientRequestLabels, Counter>,
     /// Of those, the unary ones of usual clients, found without a search.
     usual: [OnceLock<Counter>; USUAL_VERSIONS.len()],
 }
 
-impl ClientMetrics {
-    pub(super) fn new(r: &mut Registry) -> ClientMetrics {
-        ClientMetrics {
+impl ClientRequestCounters {
+    pub(super) fn new(r: &mut Registry) -> ClientRequestCounters {
+        ClientRequestCounters {
             requests: metric(r, "etcd_server_client_requests", "Client requests by kind and client version"),
             usual: std::array::from_fn(|_| OnceLock::new()),
         }

@@ -1,10 +1,10 @@
-//! Checks which process answers at a member's own address ([`consensus::AddressProbe`]).
+//! Checks which process answers at a member's own address ([`consensus::AddressProbeResult`]).
 
 use super::super::address::{Endpoint, authority, resolve};
 use super::http::HttpClient;
 use super::identity::incarnation;
 use bytes::Bytes;
-use consensus::{AddressProbe, NodeId};
+use consensus::{AddressProbeResult, NodeId};
 use etcd::url::{Address, Url};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -33,7 +33,7 @@ const PERSISTENT: Duration = Duration::from_secs(2);
 /// Probes one member's address, one probe at a time.
 #[derive(Debug, Default)]
 pub(crate) struct AddressCheck {
-    last: tokio::sync::Mutex<Option<(Instant, AddressProbe)>>,
+    last: tokio::sync::Mutex<Option<(Instant, AddressProbeResult)>>,
     /// The process that was refused last though nobody answered for the member, and since when.
     unproven: Mutex<Option<(u64, Instant)>>,
 }
@@ -47,12 +47,12 @@ impl AddressCheck {
         urls: &[Url],
         elsewhere: impl FnOnce() -> Option<IpAddr>,
         me: NodeId,
-    ) -> AddressProbe {
+    ) -> AddressProbeResult {
         let mut last = self.last.lock().await;
         if let Some((_, home)) = last.filter(|(when, _)| when.elapsed() < FRESH) {
             return home;
         }
-        let home = timeout(PATIENCE, look(client, urls, elsewhere(), me)).await.unwrap_or(AddressProbe::Unknown);
+        let home = timeout(PATIENCE, look(client, urls, elsewhere(), me)).await.unwrap_or(AddressProbeResult::Unknown);
         *last = Some((Instant::now(), home));
         home
     }
@@ -70,7 +70,7 @@ impl AddressCheck {
 }
 
 /// Asks at all URLs at once: a network that is down does not hide who answers on another.
-async fn look(client: &HttpClient, urls: &[Url], elsewhere: Option<IpAddr>, me: NodeId) -> AddressProbe {
+async fn look(client: &HttpClient, urls: &[Url], elsewhere: Option<IpAddr>, me: NodeId) -> AddressProbeResult {
     let looks = FuturesUnordered::new();
     for url in urls {
         looks.push(look_at(client, url, elsewhere, me));
@@ -78,13 +78,13 @@ async fn look(client: &HttpClient, urls: &[Url], elsewhere: Option<IpAddr>, me: 
     first_process(looks).await
 }
 
-async fn look_at(client: &HttpClient, url: &Url, elsewhere: Option<IpAddr>, me: NodeId) -> AddressProbe {
+async fn look_at(client: &HttpClient, url: &Url, elsewhere: Option<IpAddr>, me: NodeId) -> AddressProbeResult {
     // Kubernetes may give a pod its name only once it is ready, which a member is not before it is let in. Then it is to be found at its port
     // where it calls from.
     let endpoints = match (resolve(url).await, url.address(), elsewhere) {
         (Ok(endpoints), ..) => endpoints,
         (Err(_), Address::Tcp { port, .. }, Some(ip)) => vec![Endpoint::Tcp(SocketAddr::new(ip, *port))],
-        (Err(_), ..) => return AddressProbe::Unknown,
+        (Err(_), ..) => return AddressProbeResult::Unknown,
     };
     let answers = FuturesUnordered::new();
     for endpoint in endpoints {
@@ -94,28 +94,28 @@ async fn look_at(client: &HttpClient, url: &Url, elsewhere: Option<IpAddr>, me: 
 }
 
 /// The first process that is named. Nobody is there only if all say so.
-async fn first_process(mut answers: FuturesUnordered<impl Future<Output = AddressProbe>>) -> AddressProbe {
-    let mut found = AddressProbe::Nobody;
+async fn first_process(mut answers: FuturesUnordered<impl Future<Output = AddressProbeResult>>) -> AddressProbeResult {
+    let mut found = AddressProbeResult::Nobody;
     while let Some(home) = answers.next().await {
         match home {
-            AddressProbe::Process(_) => return home,
-            AddressProbe::Nobody => {}
-            AddressProbe::Unknown => found = AddressProbe::Unknown,
+            AddressProbeResult::Process(_) => return home,
+            AddressProbeResult::Nobody => {}
+            AddressProbeResult::Unknown => found = AddressProbeResult::Unknown,
         }
     }
     found
 }
 
-async fn ask(client: &HttpClient, url: &Url, endpoint: Endpoint, me: NodeId) -> AddressProbe {
+async fn ask(client: &HttpClient, url: &Url, endpoint: Endpoint, me: NodeId) -> AddressProbeResult {
     let socket = match endpoint.connect().await {
         Ok(socket) => socket,
-        Err(error) if error.kind() == ErrorKind::ConnectionRefused => return AddressProbe::Nobody,
-        Err(_) => return AddressProbe::Unknown,
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => return AddressProbeResult::Nobody,
+        Err(_) => return AddressProbeResult::Unknown,
     };
-    let Ok(stream) = client.speak(url, socket).await else { return AddressProbe::Unknown };
-    let Ok((mut sender, connection)) = http1::handshake(TokioIo::new(stream)).await else { return AddressProbe::Unknown };
+    let Ok(stream) = client.speak(url, socket).await else { return AddressProbeResult::Unknown };
+    let Ok((mut sender, connection)) = http1::handshake(TokioIo::new(stream)).await else { return AddressProbeResult::Unknown };
     let request = Request::get(format!("{WHO}/{me}")).header(HOST, authority(url)).body(Empty::<Bytes>::new());
-    let Ok(request) = request else { return AddressProbe::Unknown };
+    let Ok(request) = request else { return AddressProbeResult::Unknown };
     let mut answer = pin!(sender.send_request(request));
     // When the connection ends, what it has read is still to be taken.
     let answer = tokio::select! {
@@ -123,8 +123,8 @@ async fn ask(client: &HttpClient, url: &Url, endpoint: Endpoint, me: NodeId) -> 
         _ = connection => answer.await,
     };
     match answer.map(|answer| incarnation(answer.headers())) {
-        Ok(0) | Err(_) => AddressProbe::Unknown,
-        Ok(incarnation) => AddressProbe::Process(incarnation),
+        Ok(0) | Err(_) => AddressProbeResult::Unknown,
+        Ok(incarnation) => AddressProbeResult::Process(incarnation),
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    async fn at(host: &str, port: u16) -> AddressProbe {
+    async fn at(host: &str, port: u16) -> AddressProbeResult {
         let url = Url::parse(&format!("http://{host}:{port}")).unwrap();
         AddressCheck::default().look(&client(), &[url], || Some(HERE), NodeId(1)).await
     }
@@ -161,12 +161,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_process_says_which_it_is() {
-        assert_eq!(at("127.0.0.1", answering("x-quorate-incarnation: 2a\r\n").await).await, AddressProbe::Process(42));
-        assert_eq!(at("127.0.0.1", answering("").await).await, AddressProbe::Unknown, "a Go member, or something else");
+        assert_eq!(at("127.0.0.1", answering("x-quorate-incarnation: 2a\r\n").await).await, AddressProbeResult::Process(42));
+        assert_eq!(at("127.0.0.1", answering("").await).await, AddressProbeResult::Unknown, "a Go member, or something else");
         let listener = TcpListener::bind((HERE, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         drop(listener);
-        assert_eq!(at("127.0.0.1", port).await, AddressProbe::Nobody);
+        assert_eq!(at("127.0.0.1", port).await, AddressProbeResult::Nobody);
     }
 
     #[tokio::test]
@@ -176,8 +176,8 @@ mod tests {
         let port = answering("x-quorate-incarnation: 2a\r\n").await;
         let url = Url::parse(&format!("http://{nowhere}:{port}")).unwrap();
         let while_a_link_stands = AddressCheck::default().look(&client(), &[url], || None, NodeId(1)).await;
-        assert_eq!(while_a_link_stands, AddressProbe::Unknown);
-        assert_eq!(at(&nowhere, port).await, AddressProbe::Process(42));
+        assert_eq!(while_a_link_stands, AddressProbeResult::Unknown);
+        assert_eq!(at(&nowhere, port).await, AddressProbeResult::Process(42));
     }
 
     #[tokio::test]
@@ -185,6 +185,6 @@ mod tests {
         let silent = TcpListener::bind((HERE, 0)).await.unwrap();
         let ports = [silent.local_addr().unwrap().port(), answering("x-quorate-incarnation: 2a\r\n").await];
         let urls = ports.map(|port| Url::parse(&format!("http://127.0.0.1:{port}")).unwrap());
-        assert_eq!(AddressCheck::default().look(&client(), &urls, || None, NodeId(1)).await, AddressProbe::Process(42));
+        assert_eq!(AddressCheck::default().look(&client(), &urls, || None, NodeId(1)).await, AddressProbeResult::Process(42));
     }
 }

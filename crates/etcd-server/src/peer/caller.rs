@@ -11,7 +11,7 @@ use super::super::rejected_peers::RejectionKind;
 use super::identity::{LISTENS, incarnation};
 use super::known_members::BirthCheckFailure;
 use super::{Peer, Transport};
-use consensus::AddressProbe;
+use consensus::AddressProbeResult;
 use etcd::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
 use hyper::header::HeaderMap;
 use std::net::SocketAddr;
@@ -42,16 +42,16 @@ pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
 fn refuse(
     transport: &Transport,
     peer: &Peer,
-    home: AddressProbe,
+    home: AddressProbeResult,
     caller: u64,
     listens: Option<&str>,
     from: SocketAddr,
 ) -> BirthCheckFailure {
     let name = transport.shared.known_members.name(peer.id);
     let found = match home {
-        AddressProbe::Process(process) => format!("process {process:x} answers there"),
-        AddressProbe::Nobody => "nobody listens there".to_owned(),
-        AddressProbe::Unknown => "nobody answers there".to_owned(),
+        AddressProbeResult::Process(process) => format!("process {process:x} answers there"),
+        AddressProbeResult::Nobody => "nobody listens there".to_owned(),
+        AddressProbeResult::Unknown => "nobody answers there".to_owned(),
     };
     let listens = listens.map_or(String::new(), |urls| format!(", listening on {urls}"));
     let why = format!(
@@ -61,7 +61,7 @@ fn refuse(
         from.ip()
     );
     // It may as well have died since it called, or the network may carry one way only for a moment.
-    let certain = matches!(home, AddressProbe::Process(_)) || peer.address_check.persists(caller);
+    let certain = matches!(home, AddressProbeResult::Process(_)) || peer.address_check.persists(caller);
     if !certain {
         debug!(peer = %peer.id, "{why}");
     } else if transport.shared.strangers.note(peer.id, RejectionKind::Copy, &why) {

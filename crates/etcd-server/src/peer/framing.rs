@@ -40,14 +40,14 @@ impl Encoder {
 #[derive(Debug)]
 pub(crate) enum Decoder {
     MsgApp(msgapp::Decoder),
-    Message(frame::Decoder),
+    Message(frame::MessageStreamDecoder),
 }
 
 impl Decoder {
     pub(crate) fn new(kind: StreamType, me: NodeId, peer: NodeId) -> Decoder {
         match kind {
             StreamType::MsgApp => Decoder::MsgApp(msgapp::Decoder::new(me, peer)),
-            StreamType::Message => Decoder::Message(frame::Decoder::new(peer)),
+            StreamType::Message => Decoder::Message(frame::MessageStreamDecoder::new(peer)),
         }
     }
 

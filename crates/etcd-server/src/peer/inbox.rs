@@ -3,7 +3,7 @@
 use super::snapshot::IncomingSnapshotPermit;
 use consensus::{LinkLoss, NodeId};
 use raft::Message;
-use server::leader_probe::ProbeResult;
+use server::leader_probe::SilentLeaderDiagnosis;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -45,7 +45,7 @@ pub(crate) enum PeerEvent {
     /// This was found where a leader should be that says nothing.
     Seen {
         peer: NodeId,
-        sight: ProbeResult,
+        sight: SilentLeaderDiagnosis,
     },
 }
 
@@ -57,15 +57,15 @@ pub(crate) struct InboxSpace {
 
 /// The queue for one peer's events. Clones share the limit.
 #[derive(Clone, Debug)]
-pub(crate) struct Inbox {
+pub(crate) struct PerPeerInboxSender {
     events: mpsc::UnboundedSender<PeerEvent>,
     room: Arc<Semaphore>,
 }
 
-impl Inbox {
+impl PerPeerInboxSender {
     /// An inbox of its own bound that ends in `events`.
-    pub(crate) fn new(events: mpsc::UnboundedSender<PeerEvent>) -> Inbox {
-        Inbox { events, room: Arc::new(Semaphore::new(UNREAD_BYTES_MAX)) }
+    pub(crate) fn new(events: mpsc::UnboundedSender<PeerEvent>) -> PerPeerInboxSender {
+        PerPeerInboxSender { events, room: Arc::new(Semaphore::new(UNREAD_BYTES_MAX)) }
     }
 
     /// Waits until `bytes` more may be unread.

@@ -8,7 +8,7 @@ use super::inbox::PeerEvent;
 use consensus::NodeId;
 use etcd::peer::http::PROBING;
 use etcd::url::Url;
-use server::leader_probe::ProbeResult;
+use server::leader_probe::SilentLeaderDiagnosis;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,7 +25,9 @@ pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: Unboun
     for url in &urls {
         let found = look_at(&transport, url).await;
         // Any address at which it answers says more than one at which it does not.
-        let is_more = |known: ProbeResult| matches!(found, ProbeResult::Answers(_)) || known == ProbeResult::Gone;
+        let is_more = |known: SilentLeaderDiagnosis| {
+            matches!(found, SilentLeaderDiagnosis::Answers(_)) || known == SilentLeaderDiagnosis::Gone
+        };
         if sight.is_none_or(is_more) {
             sight = Some(found);
         }
@@ -36,18 +38,22 @@ pub(crate) async fn look(transport: Arc<Transport>, peer: NodeId, events: Unboun
     }
 }
 
-async fn look_at(transport: &Transport, url: &Url) -> ProbeResult {
+async fn look_at(transport: &Transport, url: &Url) -> SilentLeaderDiagnosis {
     let begun = Instant::now();
-    let Ok(Ok(endpoints)) = timeout(PATIENCE, resolve(url)).await else { return ProbeResult::Unreachable };
-    let mut sight = ProbeResult::Gone;
+    let Ok(Ok(endpoints)) = timeout(PATIENCE, resolve(url)).await else { return SilentLeaderDiagnosis::Unreachable };
+    let mut sight = SilentLeaderDiagnosis::Gone;
     for endpoint in endpoints {
         match timeout(PATIENCE, endpoint.connect()).await {
             Ok(Ok(_)) => {
                 let answer = transport.shared.client.get(url, PROBING, PATIENCE).await;
-                return if answer.is_ok() { ProbeResult::Answers(begun.elapsed()) } else { ProbeResult::StandsStill };
+                return if answer.is_ok() {
+                    SilentLeaderDiagnosis::Answers(begun.elapsed())
+                } else {
+                    SilentLeaderDiagnosis::StandsStill
+                };
             }
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {}
-            _ => sight = ProbeResult::Unreachable,
+            _ => sight = SilentLeaderDiagnosis::Unreachable,
         }
     }
     sight

@@ -15,14 +15,14 @@
 //! ```
 
 use super::super::address::resolve;
-use super::inbox::{Inbox, PeerEvent};
+use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::weight;
 use super::snapshot::IncomingSnapshotPermit;
 use super::urls::UrlPicker;
 use consensus::{LinkLoss, NodeId};
 use etcd::peer::Envelope;
 use etcd::url::Url;
-use etcd_member::{LinkState, PeerLinkTracker};
+use etcd_member::{LinkState, SinglePeerLinkTracker};
 use server::panic_watch::PanicWatch;
 use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -39,7 +39,7 @@ pub(crate) struct Link {
     peer: NodeId,
     urls: Arc<UrlPicker>,
     dial_timeout: Duration,
-    inbox: Inbox,
+    inbox: PerPeerInboxSender,
     panic_watch: PanicWatch,
     state: Mutex<State>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Link {
 #[derive(Debug, Default)]
 struct State {
     /// As it was reported.
-    link: PeerLinkTracker,
+    link: SinglePeerLinkTracker,
     /// Streams of this generation.
     standing: usize,
     /// A stream was ended by the other side since the link last stood whole, and nobody knows yet whether it was its death.
@@ -79,7 +79,7 @@ impl Link {
         peer: NodeId,
         urls: Arc<UrlPicker>,
         dial_timeout: Duration,
-        inbox: Inbox,
+        inbox: PerPeerInboxSender,
         panic_watch: PanicWatch,
     ) -> Arc<Link> {
         Arc::new(Link { peer, urls, dial_timeout, inbox, panic_watch, state: Mutex::default() })
@@ -296,7 +296,7 @@ mod tests {
         let (events, received) = unbounded_channel();
         let urls = vec![Url::parse(&format!("http://127.0.0.1:{port}")).unwrap()];
         let urls = Arc::new(UrlPicker::new(PeerUrlsAtIndex { urls, as_of: 0 }));
-        (Link::new(PEER, urls, Duration::from_secs(1), Inbox::new(events), PanicWatch::default()), received)
+        (Link::new(PEER, urls, Duration::from_secs(1), PerPeerInboxSender::new(events), PanicWatch::default()), received)
     }
 
     async fn listener() -> (TcpListener, u16) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// The state of one peer, as this member sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct PeerStatus {
+pub(crate) struct PeerLinkReport {
     pub(crate) id: NodeId,
     pub(crate) name: String,
     pub(crate) link: LinkState,
@@ -21,8 +21,8 @@ pub(crate) struct PeerStatus {
 
 impl Transport {
     /// All others, in the order of their ids.
-    pub(crate) fn seen(&self) -> Vec<PeerStatus> {
-        let seen = self.peers().into_iter().map(|peer| PeerStatus {
+    pub(crate) fn seen(&self) -> Vec<PeerLinkReport> {
+        let seen = self.peers().into_iter().map(|peer| PeerLinkReport {
             id: peer.id,
             name: self.shared.known_members.short_name(peer.id),
             link: peer.link.seen(),

@@ -5,7 +5,7 @@
 //!     └── rows ──▶ frames of our own snapshots ──▶ whatever takes those, and looks at each
 //! ```
 
-use bolt::{BoltError, BoltFile, Bucket, ReadAt, Value};
+use bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
 use bytes::Bytes;
 use etcd::backend::{BackendStateWithoutKeys, KEYS, UnknownRow, key_row};
 use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead, row};
@@ -38,7 +38,7 @@ pub enum GoFileError {
         /// Which file.
         path: PathBuf,
         /// What is wrong with it.
-        source: BoltError,
+        source: BoltReadError,
     },
     /// Something in it has no meaning.
     #[error("{}: {source}", .path.display())]
@@ -164,7 +164,7 @@ impl<S: ReadAt> GoFile<S> {
         Ok(())
     }
 
-    fn damaged(&self, source: BoltError) -> GoFileError {
+    fn damaged(&self, source: BoltReadError) -> GoFileError {
         GoFileError::Bolt { path: self.path.clone(), source }
     }
 

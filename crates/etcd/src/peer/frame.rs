@@ -38,15 +38,15 @@ pub fn encode_link_heartbeat(out: &mut BytesMut) {
 
 /// Decodes messages from bytes as they arrive.
 #[derive(Debug)]
-pub struct Decoder {
+pub struct MessageStreamDecoder {
     remote: NodeId,
     buffer: BytesMut,
 }
 
-impl Decoder {
+impl MessageStreamDecoder {
     /// A decoder for a connection to `remote`.
-    pub fn new(remote: NodeId) -> Decoder {
-        Decoder { remote, buffer: BytesMut::new() }
+    pub fn new(remote: NodeId) -> MessageStreamDecoder {
+        MessageStreamDecoder { remote, buffer: BytesMut::new() }
     }
 
     /// Where arriving bytes go. Only append.

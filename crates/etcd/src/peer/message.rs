@@ -13,7 +13,7 @@
 //! | 14 | TimeoutNow | `TimeoutNow` | – |
 //! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index |
 
-use super::raftpb::{BorrowedMessage, Entries, kind};
+use super::raftpb::{BorrowedMessage, EntriesFieldContents, kind};
 use crate::Malformed;
 use crate::pb::raftpb as pb;
 use bytes::{BufMut, Bytes};
@@ -89,7 +89,7 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
             kind: kind::APP,
             log_term: previous.epoch,
             index: previous.index,
-            entries: Entries::Log(entries),
+            entries: EntriesFieldContents::Log(entries),
             commit: *commit,
             ..plain
         },
@@ -107,14 +107,17 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
         Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..plain },
         // A forwarded client request carries term 0: Go receivers skip the term check for such messages.
         Body::Propose { proposals } => {
-            BorrowedMessage { kind: kind::PROP, term: 0, entries: Entries::Proposals(proposals), ..plain }
+            BorrowedMessage { kind: kind::PROP, term: 0, entries: EntriesFieldContents::Proposals(proposals), ..plain }
         }
         Body::ReadIndex { context } => {
-            BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: Entries::Context(context), ..plain }
+            BorrowedMessage { kind: kind::READ_INDEX, term: 0, entries: EntriesFieldContents::Context(context), ..plain }
         }
-        Body::ReadIndexReady { context, index } => {
-            BorrowedMessage { kind: kind::READ_INDEX_RESP, index: *index, entries: Entries::Context(context), ..plain }
-        }
+        Body::ReadIndexReady { context, index } => BorrowedMessage {
+            kind: kind::READ_INDEX_RESP,
+            index: *index,
+            entries: EntriesFieldContents::Context(context),
+            ..plain
+        },
         // The field that names the sender in every other message names the transferee in this one.
         Body::TransferLeadership { to: transferee } => {
             BorrowedMessage { kind: kind::TRANSFER_LEADER, from: transferee.0, ..plain }

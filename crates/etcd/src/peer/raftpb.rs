@@ -35,7 +35,7 @@ pub(super) struct BorrowedMessage<'a> {
     pub(super) term: u64,
     pub(super) log_term: u64,
     pub(super) index: u64,
-    pub(super) entries: Entries<'a>,
+    pub(super) entries: EntriesFieldContents<'a>,
     pub(super) commit: u64,
     pub(super) snapshot: Option<&'a Snapshot>,
     pub(super) reject: bool,
@@ -45,7 +45,7 @@ pub(super) struct BorrowedMessage<'a> {
 
 /// The contents of the `entries` field.
 #[derive(Default)]
-pub(super) enum Entries<'a> {
+pub(super) enum EntriesFieldContents<'a> {
     #[default]
     None,
     /// Entries of the log.
@@ -56,15 +56,15 @@ pub(super) enum Entries<'a> {
     Context(&'a [u8]),
 }
 
-impl Entries<'_> {
+impl EntriesFieldContents<'_> {
     fn each(&self, mut visit: impl FnMut(EntryKind, Position, &[u8])) {
         match self {
-            Entries::None => {}
-            Entries::Log(entries) => entries.iter().for_each(|entry| visit(entry.kind, entry.position, &entry.data)),
-            Entries::Proposals(proposals) => {
+            EntriesFieldContents::None => {}
+            EntriesFieldContents::Log(entries) => entries.iter().for_each(|entry| visit(entry.kind, entry.position, &entry.data)),
+            EntriesFieldContents::Proposals(proposals) => {
                 proposals.iter().for_each(|(kind, data)| visit(*kind, Position::ZERO, data));
             }
-            Entries::Context(context) => visit(EntryKind::Command, Position::ZERO, context),
+            EntriesFieldContents::Context(context) => visit(EntryKind::Command, Position::ZERO, context),
         }
     }
 }

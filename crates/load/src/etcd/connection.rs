@@ -3,7 +3,7 @@
 //! tonic's own channel passes each request through a queue to a task of its own; the generator shall cost as little as it can, since
 //! it shares the processors with the servers that it measures. So requests go straight to hyper's HTTP/2.
 
-use crate::LoadFuture;
+use crate::BoxedResultFuture;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::task::{Context, Poll};
@@ -28,7 +28,7 @@ pub struct Connection {
 
 impl Connection {
     /// To a member.
-    pub fn open<'a>(url: &'a str, tls: Option<&'a Connector>) -> LoadFuture<'a, Connection> {
+    pub fn open<'a>(url: &'a str, tls: Option<&'a Connector>) -> BoxedResultFuture<'a, Connection> {
         Box::pin(Connection::connect(url, tls, None))
     }
 

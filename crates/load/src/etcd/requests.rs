@@ -2,7 +2,7 @@
 
 use super::keys::{self, key};
 use super::{Connection, LoadClient, drive};
-use crate::{LoadFuture, ProgressCallback, RequestStats};
+use crate::{BoxedResultFuture, ProgressCallback, RequestStats};
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -40,7 +40,7 @@ pub struct RequestWorkload {
 
 impl RequestWorkload {
     /// Runs it, with the clients spread over these connections.
-    pub fn run(&self, connections: &[Connection], progress: ProgressCallback) -> LoadFuture<'static, RequestStats> {
+    pub fn run(&self, connections: &[Connection], progress: ProgressCallback) -> BoxedResultFuture<'static, RequestStats> {
         let clients = (0..self.clients as usize).map(|index| RequestClient {
             kind: self.kind,
             client: keys::client(&connections[index % connections.len()]),

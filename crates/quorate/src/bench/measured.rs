@@ -23,7 +23,7 @@ impl<'a> UsageMeter<'a> {
     pub(super) fn stop(self, counts: RequestStats) -> LoadResult {
         let (elapsed, own_after, after) = (self.started.elapsed(), own(), usage(self.servers));
         let costs = self.servers.iter().zip(self.before.into_iter().zip(after));
-        let cost = |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| ServerCost {
+        let cost = |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| OneServerUsage {
             address: address.clone(),
             cpu: after.cpu.saturating_sub(before.cpu),
             memory: after.memory,
@@ -41,7 +41,7 @@ fn own() -> Usage {
 }
 
 /// The CPU and memory usage of a local server.
-pub(super) struct ServerCost {
+pub(super) struct OneServerUsage {
     pub(super) address: String,
     pub(super) cpu: Duration,
     /// What it held afterwards, in bytes.
@@ -53,7 +53,7 @@ pub(super) struct LoadResult {
     /// From the first request to the last answer.
     pub(super) elapsed: Duration,
     pub(super) counts: RequestStats,
-    pub(super) servers: Vec<ServerCost>,
+    pub(super) servers: Vec<OneServerUsage>,
     /// What this process cost meanwhile.
     client_cpu: Duration,
 }
@@ -63,7 +63,7 @@ impl LoadResult {
     pub(super) fn and(mut self, later: LoadResult) -> LoadResult {
         self.counts.add(&later.counts);
         for (cost, other) in self.servers.iter_mut().zip(later.servers) {
-            *cost = ServerCost { address: other.address, cpu: cost.cpu + other.cpu, memory: other.memory };
+            *cost = OneServerUsage { address: other.address, cpu: cost.cpu + other.cpu, memory: other.memory };
         }
         LoadResult { elapsed: self.elapsed + later.elapsed, client_cpu: self.client_cpu + later.client_cpu, ..self }
     }
@@ -153,7 +153,7 @@ mod tests {
         (1..=1000).for_each(|n| counts.took(Duration::from_micros(n * 10)));
         counts.failed("no leader");
         counts.failed("too many requests");
-        let cost = |address: &str, memory| ServerCost { address: address.to_owned(), cpu: Duration::from_millis(50), memory };
+        let cost = |address: &str, memory| OneServerUsage { address: address.to_owned(), cpu: Duration::from_millis(50), memory };
         let measured = LoadResult {
             elapsed: Duration::from_secs(2),
             counts,

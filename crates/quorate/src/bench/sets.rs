@@ -18,7 +18,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(40);
 const LET_IN_WITHIN: Duration = Duration::from_secs(1);
 
 /// A client of one server.
-pub(super) struct Writer {
+pub(super) struct ZooKeeperFailoverWriter {
     server: String,
     session: Session,
     connection: Option<Connection>,
@@ -26,8 +26,8 @@ pub(super) struct Writer {
     under_way: VecDeque<Instant>,
 }
 
-impl Writer {
-    pub(super) async fn connect(server: &str) -> Result<Writer, String> {
+impl ZooKeeperFailoverWriter {
+    pub(super) async fn connect(server: &str) -> Result<ZooKeeperFailoverWriter, String> {
         let told = |trouble| match trouble {
             ClientError::Connection(why) => why,
             ClientError::Refused(code) => format!("{server}: error {code}"),
@@ -35,7 +35,12 @@ impl Writer {
         let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(told)?;
         let session = connection.session();
         connection.write(create(path(&session))).await.map_err(told)?;
-        Ok(Writer { server: server.to_owned(), session, connection: Some(connection), under_way: VecDeque::new() })
+        Ok(ZooKeeperFailoverWriter {
+            server: server.to_owned(),
+            session,
+            connection: Some(connection),
+            under_way: VecDeque::new(),
+        })
     }
 
     /// Writes until it is aborted.

@@ -86,7 +86,7 @@ impl FailoverTestCluster {
             FailoverTestCluster::ZooKeeper(ensemble) => {
                 let servers = ensemble.servers().into_iter().enumerate().filter(|(index, _)| *index != leader);
                 for (_, server) in servers {
-                    let writer = sets::Writer::connect(&server).await?;
+                    let writer = sets::ZooKeeperFailoverWriter::connect(&server).await?;
                     writing.push(tokio::spawn(writer.send(fates.clone())));
                 }
             }

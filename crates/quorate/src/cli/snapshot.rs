@@ -1,6 +1,6 @@
 //! The arguments of `quorate snapshot`: those of `etcdctl snapshot` and `etcdutl snapshot`.
 
-use super::{ClientArgs, OutputForm, RestoreArgs};
+use super::{ClientArgs, OutputForm, RestoreFromCopiesArgs};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub(crate) enum SnapshotCommand {
     /// What a snapshot file holds; finds damage, too
     Status(SnapshotStatusArgs),
     /// Make a member of a new cluster of a snapshot, ours or Go etcd's: the same as `quorate restore`
-    Restore(RestoreArgs),
+    Restore(RestoreFromCopiesArgs),
 }
 
 #[derive(Args, Clone, Debug)]

@@ -30,7 +30,7 @@ pub(crate) enum EtcdClientCommand {
 }
 
 /// The output and exit code of a command.
-pub(super) struct CommandOutput {
+pub(super) struct OutputAndExitCode {
     /// For standard output.
     pub(super) text: String,
     /// A sentence for standard error.
@@ -39,13 +39,13 @@ pub(super) struct CommandOutput {
     pub(super) code: ExitCode,
 }
 
-impl CommandOutput {
-    pub(super) fn new(text: String) -> CommandOutput {
-        CommandOutput { text, note: None, code: ExitCode::SUCCESS }
+impl OutputAndExitCode {
+    pub(super) fn new(text: String) -> OutputAndExitCode {
+        OutputAndExitCode { text, note: None, code: ExitCode::SUCCESS }
     }
 }
 
-pub(super) async fn perform(action: EtcdClientCommand) -> Result<CommandOutput, ClientError> {
+pub(super) async fn perform(action: EtcdClientCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
         EtcdClientCommand::Get(options) => get(options).await,
         EtcdClientCommand::Put(options) => put(options).await,
@@ -63,7 +63,7 @@ pub(super) async fn perform(action: EtcdClientCommand) -> Result<CommandOutput, 
     }
 }
 
-async fn get(options: cli::GetArgs) -> Result<CommandOutput, ClientError> {
+async fn get(options: cli::GetArgs) -> Result<OutputAndExitCode, ClientError> {
     let request = range_request(&options);
     let answer = ask(urls(&options.client)?, RetrySafety::Read, options.client.timeout, async |channel| {
         let mut client = KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
@@ -80,10 +80,10 @@ async fn get(options: cli::GetArgs) -> Result<CommandOutput, ClientError> {
         OutputForm::Table => show::range_table(&answer),
         OutputForm::Json => show::range_json(&answer),
     };
-    Ok(CommandOutput { note, ..CommandOutput::new(text) })
+    Ok(OutputAndExitCode { note, ..OutputAndExitCode::new(text) })
 }
 
-async fn put(mut options: cli::PutArgs) -> Result<CommandOutput, ClientError> {
+async fn put(mut options: cli::PutArgs) -> Result<OutputAndExitCode, ClientError> {
     let value = match options.value.take() {
         Some(value) => value.into_bytes(),
         None if options.ignore_value => Vec::new(),
@@ -100,40 +100,40 @@ async fn put(mut options: cli::PutArgs) -> Result<CommandOutput, ClientError> {
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).put(request.clone()).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(&client, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(&client, OutputForm::Simple) {
         OutputForm::Simple => show::put_simple(&answer),
         OutputForm::Table => show::put_table(&answer),
         OutputForm::Json => show::put_json(&answer),
     }))
 }
 
-async fn del(options: cli::DelArgs) -> Result<CommandOutput, ClientError> {
+async fn del(options: cli::DelArgs) -> Result<OutputAndExitCode, ClientError> {
     let request = delete_request(&options);
     let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).delete_range(request.clone()).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(&options.client, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(&options.client, OutputForm::Simple) {
         OutputForm::Simple => show::del_simple(&answer),
         OutputForm::Table => show::del_table(&answer),
         OutputForm::Json => show::del_json(&answer),
     }))
 }
 
-async fn compact(options: &cli::CompactArgs) -> Result<CommandOutput, ClientError> {
+async fn compact(options: &cli::CompactArgs) -> Result<OutputAndExitCode, ClientError> {
     let request = CompactionRequest { revision: options.revision, physical: options.physical };
     let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).compact(request).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(&options.client, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(&options.client, OutputForm::Simple) {
         OutputForm::Simple | OutputForm::Table => format!("compacted revision {}\n", options.revision),
         OutputForm::Json => show::compact_json(&answer),
     }))
 }
 
 /// Every member is asked, each by itself: one that is down does not hide how the others are.
-async fn status(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn status(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let patience = options.timeout.min(Duration::from_secs(2));
     let mut statuses: Vec<(String, Result<StatusResponse, String>)> = Vec::new();
     let members = urls(options)?;
@@ -159,7 +159,7 @@ async fn status(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError>
         let lines = statuses.iter().filter_map(|(url, answer)| Some(format!("\n  {url}: {}", answer.as_ref().err()?)));
         format!("{down} of {} members did not answer{}", statuses.len(), lines.collect::<String>())
     });
-    Ok(CommandOutput { text, note, code: if down > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS } })
+    Ok(OutputAndExitCode { text, note, code: if down > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS } })
 }
 
 pub(super) fn urls(options: &cli::ClientArgs) -> Result<EndpointsWithCredentials, ClientError> {

@@ -1,6 +1,6 @@
 //! `quorate user`, `quorate role` and `quorate auth`, which print what etcdctl prints.
 
-use super::actions::{CommandOutput, form, urls};
+use super::actions::{OutputAndExitCode, form, urls};
 use super::keys::{range_end, start};
 use super::login::{Channel, ask_new_password};
 use super::reach::{ClientError, RetrySafety, ask};
@@ -22,16 +22,16 @@ async fn tell<T: Into<AuthJson>>(
     kind: RetrySafety,
     question: impl AsyncFn(AuthClient<Channel>) -> Result<Response<T>, Status>,
     sentence: impl FnOnce(&T) -> String,
-) -> Result<CommandOutput, ClientError> {
+) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(client)?, kind, client.timeout, async |channel| question(AuthClient::new(channel)).await);
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(client, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(client, OutputForm::Simple) {
         OutputForm::Simple | OutputForm::Table => sentence(&answer),
         OutputForm::Json => auth_json(answer.into()),
     }))
 }
 
-pub(super) async fn auth(action: AuthCommand) -> Result<CommandOutput, ClientError> {
+pub(super) async fn auth(action: AuthCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
         AuthCommand::Enable(client) => enable(&client).await,
         AuthCommand::Disable(client) => {
@@ -49,7 +49,7 @@ pub(super) async fn auth(action: AuthCommand) -> Result<CommandOutput, ClientErr
 }
 
 /// Gives the user `root` his role first, if that is all that is missing.
-async fn enable(client: &ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn enable(client: &ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let question = async |mut auth: AuthClient<Channel>| {
         match auth.auth_enable(pb::AuthEnableRequest {}).await {
             Err(status) if status.message() == NO_ROOT_ROLE => {}
@@ -65,7 +65,7 @@ async fn enable(client: &ClientArgs) -> Result<CommandOutput, ClientError> {
     tell(client, RetrySafety::Write, question, |_| "Authentication Enabled\n".to_owned()).await
 }
 
-pub(super) async fn user(action: UserCommand) -> Result<CommandOutput, ClientError> {
+pub(super) async fn user(action: UserCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
         UserCommand::Add { name: Secret(user), new_user_password, no_password, asking, client } => {
             let (name, password) = match (new_user_password, user.split_once(':')) {
@@ -124,7 +124,7 @@ pub(super) async fn user(action: UserCommand) -> Result<CommandOutput, ClientErr
 }
 
 /// A user with all that he may do.
-async fn details(name: &str, client: &ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn details(name: &str, client: &ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(client)?, RetrySafety::Read, client.timeout, async |channel| {
         let mut auth = AuthClient::new(channel);
         let user = auth.user_get(pb::AuthUserGetRequest { name: name.to_owned() }).await?.into_inner();
@@ -135,10 +135,10 @@ async fn details(name: &str, client: &ClientArgs) -> Result<CommandOutput, Clien
         }
         Ok(text)
     });
-    Ok(CommandOutput::new(answer.await?))
+    Ok(OutputAndExitCode::new(answer.await?))
 }
 
-pub(super) async fn role(action: RoleCommand) -> Result<CommandOutput, ClientError> {
+pub(super) async fn role(action: RoleCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
         RoleCommand::Add { name, client } => {
             let request = pb::AuthRoleAddRequest { name: name.clone() };

@@ -1,6 +1,6 @@
 //! `quorate lease`.
 
-use super::actions::{CommandOutput, form, urls};
+use super::actions::{OutputAndExitCode, form, urls};
 use super::login::Channel;
 use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, RetrySafety, ask};
 use super::show;
@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 /// etcd's answer to a lease that is not there, where it answers a number and no error.
 const NOT_FOUND: &str = "etcdserver: requested lease not found";
 
-pub(super) async fn perform(action: LeaseCommand) -> Result<CommandOutput, ClientError> {
+pub(super) async fn perform(action: LeaseCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
         LeaseCommand::Grant { ttl, client } => grant(ttl, &client).await,
         LeaseCommand::Revoke { lease: LeaseIdArg { id }, client } => revoke(id, &client).await,
@@ -26,7 +26,7 @@ pub(super) async fn perform(action: LeaseCommand) -> Result<CommandOutput, Clien
             if answer.ttl <= 0 {
                 return Err(ClientError::Refused { status: Status::not_found(NOT_FOUND) });
             }
-            Ok(CommandOutput::new(renewed(&answer, &client, true)))
+            Ok(OutputAndExitCode::new(renewed(&answer, &client, true)))
         }
         LeaseCommand::KeepAlive { lease: LeaseIdArg { id }, once: false, client } => keep_alive(id, &client).await,
         LeaseCommand::Ttl { lease: LeaseIdArg { id }, keys, client } => time_to_live(id, keys, &client).await,
@@ -34,49 +34,49 @@ pub(super) async fn perform(action: LeaseCommand) -> Result<CommandOutput, Clien
     }
 }
 
-async fn grant(ttl: i64, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn grant(ttl: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
         LeaseClient::new(channel).lease_grant(LeaseGrantRequest { ttl, id: 0 }).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple => format!("lease {:016x} granted with TTL({}s)\n", answer.id, answer.ttl),
         OutputForm::Table => show::lease_table(&[("lease", format!("{:016x}", answer.id)), ("ttl", answer.ttl.to_string())]),
         OutputForm::Json => show::grant_json(&answer),
     }))
 }
 
-async fn revoke(id: i64, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn revoke(id: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
         LeaseClient::new(channel).lease_revoke(LeaseRevokeRequest { id }).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple | OutputForm::Table => format!("lease {id:016x} revoked\n"),
         OutputForm::Json => show::revoke_json(&answer),
     }))
 }
 
-async fn time_to_live(id: i64, keys: bool, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn time_to_live(id: i64, keys: bool, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys }).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple => show::ttl_simple(&answer, keys),
         OutputForm::Table => show::ttl_table(&answer),
         OutputForm::Json => show::ttl_json(&answer),
     }))
 }
 
-async fn list(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn list(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.lease_leases(LeaseLeasesRequest {}).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
         OutputForm::Simple => show::leases_simple(&answer),
         OutputForm::Table => show::leases_table(&answer),
         OutputForm::Json => show::leases_json(&answer),
@@ -84,7 +84,7 @@ async fn list(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
 }
 
 /// Renews every third of the lease's time, as etcd's own client does, at whichever member answers.
-async fn keep_alive(id: i64, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn keep_alive(id: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     // The lease is over for certain when it was not renewed for its whole time.
     let mut lives_until = Instant::now() + options.timeout;
     let mut first = true;
@@ -104,7 +104,7 @@ async fn keep_alive(id: i64, options: &cli::ClientArgs) -> Result<CommandOutput,
                 OutputForm::Simple | OutputForm::Table => format!("lease {id:016x} expired or revoked.\n"),
                 OutputForm::Json => String::new(),
             };
-            return Ok(CommandOutput::new(text));
+            return Ok(OutputAndExitCode::new(text));
         };
         show::print(&renewed(&answer, options, first))?;
         lives_until = heard + ttl;

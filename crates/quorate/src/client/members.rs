@@ -1,6 +1,6 @@
 //! `quorate member`.
 
-use super::actions::{CommandOutput, form, urls};
+use super::actions::{OutputAndExitCode, form, urls};
 use super::login::Channel;
 use super::reach::{ClientError, RetrySafety, ask};
 use super::show;
@@ -17,7 +17,7 @@ use tonic::Status;
 /// What a cluster answers that waits for a member already.
 const TOO_MANY: &str = "etcdserver: too many learner members in cluster";
 
-pub(super) async fn perform(action: cli::MemberCommand) -> Result<CommandOutput, ClientError> {
+pub(super) async fn perform(action: cli::MemberCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
         cli::MemberCommand::List(options) => list(&options).await,
         cli::MemberCommand::Add { name, peer_urls, learner, client } => add(&name, peer_urls, learner, &client).await,
@@ -95,16 +95,21 @@ pub(super) fn quietly(endpoints: Vec<String>, tls: cli::TlsArgs) -> cli::ClientA
     cli::ClientArgs { endpoints, output: None, timeout: PATIENCE, tls, login: cli::LoginArgs::default() }
 }
 
-async fn list(options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn list(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = listed(options).await?;
-    Ok(CommandOutput::new(match form(options, OutputForm::Table) {
+    Ok(OutputAndExitCode::new(match form(options, OutputForm::Table) {
         OutputForm::Simple => show::members_simple(&answer),
         OutputForm::Table => show::members_table(&answer),
         OutputForm::Json => show::members_json(&answer),
     }))
 }
 
-async fn add(name: &str, peer_urls: Vec<String>, learner: bool, options: &cli::ClientArgs) -> Result<CommandOutput, ClientError> {
+async fn add(
+    name: &str,
+    peer_urls: Vec<String>,
+    learner: bool,
+    options: &cli::ClientArgs,
+) -> Result<OutputAndExitCode, ClientError> {
     if let Some(url) = peer_urls.iter().find(|url| !url.starts_with("http://") && !url.starts_with("https://")) {
         return Err(ClientError::Usage(format!("{url:?} is no peer URL; expected http://host:port or https://host:port")));
     }
@@ -137,7 +142,7 @@ async fn add(name: &str, peer_urls: Vec<String>, learner: bool, options: &cli::C
     };
     let text =
         format!("Member {:x} added to cluster {cluster:x}. {becomes}. To start it, on its machine:\n\n{command}\n", added.id);
-    Ok(CommandOutput::new(text))
+    Ok(OutputAndExitCode::new(text))
 }
 
 /// How a member is started for the first time. Clients are to find it next to the peer port, as is usual.
@@ -215,9 +220,9 @@ fn told(
     what: String,
     header: Option<ResponseHeader>,
     members: Vec<Member>,
-) -> Result<CommandOutput, ClientError> {
+) -> Result<OutputAndExitCode, ClientError> {
     let cluster = header.as_ref().map_or(0, |header| header.cluster_id);
-    Ok(CommandOutput::new(match form(options, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
         OutputForm::Json => show::members_json(&MemberListResponse { header, members }),
         OutputForm::Simple | OutputForm::Table => format!("{what} {cluster:x}\n"),
     }))

@@ -1,6 +1,6 @@
 //! `quorate snapshot save`: saves all of a member's data to a file.
 
-use super::actions::{CommandOutput, urls};
+use super::actions::{OutputAndExitCode, urls};
 use super::login::Channel;
 use super::reach::{ClientError, lasting_channel, said, status_at};
 use crate::cli;
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 const CHECKSUM_BYTES: usize = 32;
 
 /// Asks the first member that answers. Saving may take as long as it needs.
-pub(super) async fn save(options: &cli::SnapshotSaveArgs) -> Result<CommandOutput, ClientError> {
+pub(super) async fn save(options: &cli::SnapshotSaveArgs) -> Result<OutputAndExitCode, ClientError> {
     let patience = options.client.timeout;
     let mut attempts = Vec::new();
     let members = urls(&options.client)?;
@@ -29,7 +29,7 @@ pub(super) async fn save(options: &cli::SnapshotSaveArgs) -> Result<CommandOutpu
         match reached.await {
             Ok(channel) => {
                 save_from(channel, &options.file).await?;
-                return Ok(CommandOutput::new(format!("Snapshot saved at {}\n", options.file.display())));
+                return Ok(OutputAndExitCode::new(format!("Snapshot saved at {}\n", options.file.display())));
             }
             Err(why) => attempts.push((member.url.clone(), member.why(why))),
         }

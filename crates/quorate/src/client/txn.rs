@@ -9,7 +9,7 @@
 //!   get k                    what is done otherwise
 //! ```
 
-use super::actions::{CommandOutput, delete_request, form, put_request, range_request, urls};
+use super::actions::{OutputAndExitCode, delete_request, form, put_request, range_request, urls};
 use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask};
 use super::show;
 use crate::cli::{self, Cli, Command, OutputForm};
@@ -20,7 +20,7 @@ use etcd::pb::etcdserverpb::request_op::Request;
 use etcd::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use std::io::Read;
 
-pub(super) async fn txn(options: &cli::TxnArgs) -> Result<CommandOutput, ClientError> {
+pub(super) async fn txn(options: &cli::TxnArgs) -> Result<OutputAndExitCode, ClientError> {
     let mut typed = String::new();
     let read = std::io::stdin().read_to_string(&mut typed);
     read.map_err(|error| ClientError::Usage(format!("cannot read the transaction from standard input: {error}")))?;
@@ -29,7 +29,7 @@ pub(super) async fn txn(options: &cli::TxnArgs) -> Result<CommandOutput, ClientE
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).txn(request.clone()).await
     });
     let answer = answer.await?.into_inner();
-    Ok(CommandOutput::new(match form(&options.client, OutputForm::Simple) {
+    Ok(OutputAndExitCode::new(match form(&options.client, OutputForm::Simple) {
         OutputForm::Simple => show::txn_simple(&answer),
         OutputForm::Table => show::txn_table(&answer),
         OutputForm::Json => show::txn_json(&answer),

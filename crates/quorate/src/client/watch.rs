@@ -8,7 +8,7 @@
 //! A revision's events come in one message (fragments are not asked for), so a position between two revisions is all that has to be
 //! remembered: nothing is lost and nothing comes twice.
 
-use super::actions::{CommandOutput, form, urls};
+use super::actions::{OutputAndExitCode, form, urls};
 use super::keys::{range_end, start};
 use super::login::EndpointsWithCredentials;
 use super::member::MemberUrlAndTls;
@@ -27,7 +27,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Request, Status};
 
 /// Watches until the user stops it, the requested events are printed, or a member reports that the watch cannot continue.
-pub(super) async fn watch(options: &cli::WatchArgs) -> Result<CommandOutput, ClientError> {
+pub(super) async fn watch(options: &cli::WatchArgs) -> Result<OutputAndExitCode, ClientError> {
     let members = urls(&options.client)?;
     let deadline = Instant::now() + options.client.timeout;
     let mut watch = Watch { options, next: options.rev, begun: false, printed: 0 };
@@ -39,7 +39,7 @@ pub(super) async fn watch(options: &cli::WatchArgs) -> Result<CommandOutput, Cli
         let url = &member.url;
         turn += 1;
         let why = match watch.run_at(&members, member).await {
-            Ok(WatchEnd::Enough) => return Ok(CommandOutput::new(String::new())),
+            Ok(WatchEnd::Enough) => return Ok(OutputAndExitCode::new(String::new())),
             Ok(WatchEnd::Interrupted(why)) => {
                 eprintln!("quorate: {url}: {why}; going on from revision {}", watch.next);
                 attempts.clear();

@@ -78,7 +78,7 @@ pub(super) struct TimestampedEventText {
 
 /// A change to show to the user.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum BoardUpdate {
+pub(super) enum MemberEventToShow {
     /// A member's role, term or leader is another than before.
     Role {
         /// Which member.
@@ -147,7 +147,7 @@ impl ClusterView {
     }
 
     /// A member said something, or nothing in time.
-    pub(super) fn heard(&mut self, index: usize, report: Option<MemberReport>) -> Vec<BoardUpdate> {
+    pub(super) fn heard(&mut self, index: usize, report: Option<MemberReport>) -> Vec<MemberEventToShow> {
         let mut news = Vec::new();
         if self.members[index].removed && self.members[index].pid().is_none() {
             // Its last answer came late, or another process has its port now.
@@ -160,7 +160,7 @@ impl ClusterView {
                 ProcessState::Running { answers: answers @ true, ours: true, .. } => {
                     *answers = false;
                     // One that was removed is about to stop.
-                    news.extend((!member.removed).then_some(BoardUpdate::Silent { member: index }));
+                    news.extend((!member.removed).then_some(MemberEventToShow::Silent { member: index }));
                 }
                 // Of a process that was started by hand, nothing but its answers is known.
                 ProcessState::Running { ours: false, .. } => {
@@ -201,10 +201,10 @@ impl ClusterView {
         for decision in decisions {
             let sentence = TimestampedEventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text) };
             self.tell(sentence.clone());
-            news.push(BoardUpdate::Decided(sentence));
+            news.push(MemberEventToShow::Decided(sentence));
         }
         if changed || was_silent {
-            news.push(BoardUpdate::Role { member: index });
+            news.push(MemberEventToShow::Role { member: index });
         }
         news
     }
@@ -409,7 +409,10 @@ mod tests {
         let text = "m2 stood for election in term 3: its link to m1 was refused".to_owned();
         assert_eq!(
             news,
-            [BoardUpdate::Decided(TimestampedEventText { wall_ms: 1, text: text.clone() }), BoardUpdate::Role { member: 1 }]
+            [
+                MemberEventToShow::Decided(TimestampedEventText { wall_ms: 1, text: text.clone() }),
+                MemberEventToShow::Role { member: 1 }
+            ]
         );
         let news = board.heard(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         assert_eq!(news, []);
@@ -438,12 +441,12 @@ mod tests {
     #[test]
     fn a_member_that_stops_answering_is_told_once() {
         let mut board = board();
-        assert_eq!(board.heard(2, None), [BoardUpdate::Silent { member: 2 }]);
+        assert_eq!(board.heard(2, None), [MemberEventToShow::Silent { member: 2 }]);
         assert_eq!(board.heard(2, None), []);
         assert_eq!((board.members[2].role(), board.is_settled()), ("silent", false));
         // Programs that saw the member go silent get an update when it answers again, though nothing else changed.
         let same = || Some(report(IDS[2], "follower", 2, IDS[0], &[]));
-        assert_eq!(board.heard(2, same()), [BoardUpdate::Role { member: 2 }]);
+        assert_eq!(board.heard(2, same()), [MemberEventToShow::Role { member: 2 }]);
         assert_eq!(board.heard(2, same()), []);
         assert!(board.is_settled());
     }
@@ -502,7 +505,7 @@ mod tests {
         board.started(3, 104);
         let says =
             |applied, decisions: &[&str]| Some(MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) });
-        assert_eq!(board.heard(3, says(3, &["voters are now 1"])), [BoardUpdate::Role { member: 3 }]);
+        assert_eq!(board.heard(3, says(3, &["voters are now 1"])), [MemberEventToShow::Role { member: 3 }]);
         assert_eq!(board.heard(3, says(9, &["voters are now 1", "voters are now 2"])), []);
         assert_eq!(board.heard(3, says(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(), 1);
         let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();

@@ -1,6 +1,6 @@
 //! Line-by-line output of the cluster's state, for people who read a pipe or for programs.
 
-use super::board::{BoardUpdate, ClusterView, ProcessState, TimestampedEventText, wall_ms};
+use super::board::{ClusterView, MemberEventToShow, ProcessState, TimestampedEventText, wall_ms};
 use super::supervisor::{Supervisor, SupervisorEvent};
 use super::{lines_of, suggestions};
 use crate::certificates::CertificateFolder;
@@ -117,13 +117,13 @@ fn now(text: String) -> TimestampedEventText {
     TimestampedEventText { wall_ms: wall_ms(), text }
 }
 
-fn sentence(board: &ClusterView, news: &BoardUpdate) -> Option<TimestampedEventText> {
+fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<TimestampedEventText> {
     match news {
-        BoardUpdate::Decided(sentence) => Some(sentence.clone()),
-        BoardUpdate::Silent { member } => {
+        MemberEventToShow::Decided(sentence) => Some(sentence.clone()),
+        MemberEventToShow::Silent { member } => {
             Some(now(format!("{} does not answer, though its process is there", board.members[*member].name)))
         }
-        BoardUpdate::Role { member } => {
+        MemberEventToShow::Role { member } => {
             let member = &board.members[*member];
             let report = member.report.as_ref()?;
             match report.role.as_str() {
@@ -209,8 +209,8 @@ impl LineFormat for JsonLines {
             SupervisorEvent::News(news) => news
                 .iter()
                 .filter_map(|news| match news {
-                    BoardUpdate::Role { member } | BoardUpdate::Silent { member } => Some(changed(*member)),
-                    BoardUpdate::Decided(_) => None,
+                    MemberEventToShow::Role { member } | MemberEventToShow::Silent { member } => Some(changed(*member)),
+                    MemberEventToShow::Decided(_) => None,
                 })
                 .collect(),
             SupervisorEvent::Down(member) | SupervisorEvent::Restarted(member) => vec![changed(*member)],

@@ -1,6 +1,6 @@
 //! Starts the members, watches them, and starts again those that died.
 
-use super::board::{BoardUpdate, ClusterView, ProcessState};
+use super::board::{ClusterView, MemberEventToShow, ProcessState};
 use super::commands::PageCommand;
 use super::flavor::ClusterKind;
 use super::links::LinkCutCommander;
@@ -50,7 +50,7 @@ pub(super) enum SupervisorInput {
 #[derive(Debug)]
 pub(super) enum SupervisorEvent {
     /// Changes found in the members' reports.
-    News(Vec<BoardUpdate>),
+    News(Vec<MemberEventToShow>),
     /// A member's process ended.
     Down(usize),
     /// A member's process was started again.

@@ -104,7 +104,7 @@ pub(super) fn snapshot(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     }
     let path = |name: &str| given.has(name).then(|| PathBuf::from(given.text(name)));
     let text = |name: &str| given.text(name).to_owned();
-    Ok(crate::restore::run(&cli::RestoreArgs {
+    Ok(crate::restore::run(&cli::RestoreFromCopiesArgs {
         copies: vec![file],
         without_logs: false,
         skip_hash_check: given.is("skip-hash-check"),

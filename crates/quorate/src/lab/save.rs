@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SavedRecording {
     pub(crate) film: Recording,
-    pub(crate) title: Title,
+    pub(crate) title: BilingualRecordingTitle,
     pub(crate) take: usize,
     /// `None`: where the film ended early.
     pub(crate) step: Option<usize>,
@@ -18,7 +18,7 @@ pub(crate) struct SavedRecording {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Title {
+pub(crate) struct BilingualRecordingTitle {
     pub(crate) en: String,
     pub(crate) zh: String,
 }

@@ -1,7 +1,7 @@
 //! Shows a simulator seed in the same player, opened where a rule was broken.
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
-use super::save::{self, DisplayLanguage, SavedRecording, Title};
+use super::save::{self, BilingualRecordingTitle, DisplayLanguage, SavedRecording};
 use script::{RecordedStep, ShownRole};
 use sim::{Outcome, SimOptions, Violation};
 use std::collections::BTreeSet;
@@ -30,11 +30,14 @@ fn kept(options: &SimOptions, outcome: &Outcome, scenes: Vec<RecordedStep>) -> S
     });
     let seed = outcome.seed;
     let title = match &outcome.violation {
-        Some(violation) => Title {
+        Some(violation) => BilingualRecordingTitle {
             en: format!("Seed {seed} breaks {:?}", violation.invariant),
             zh: format!("种子 {seed} 违反了 {:?}", violation.invariant),
         },
-        None => Title { en: format!("Seed {seed}: the end of the run"), zh: format!("种子 {seed}：运行的最后时刻") },
+        None => BilingualRecordingTitle {
+            en: format!("Seed {seed}: the end of the run"),
+            zh: format!("种子 {seed}：运行的最后时刻"),
+        },
     };
     let step = fault.is_none().then_some(last);
     let film =

@@ -72,14 +72,14 @@ const STORIES: &[Story] = &[
 #[derive(Debug, Serialize)]
 pub(super) struct StoryListItem {
     id: &'static str,
-    title: Title,
+    title: BilingualStoryTitle,
     protocol: Protocol,
     /// The golden script's name, which is its claim.
     script: &'static str,
 }
 
 #[derive(Debug, Serialize)]
-struct Title {
+struct BilingualStoryTitle {
     en: &'static str,
     zh: &'static str,
 }
@@ -88,7 +88,7 @@ pub(super) fn list() -> Vec<StoryListItem> {
     let listed = |story: &Story| {
         let (en, zh) = story.words.lines().next().and_then(|titles| titles.split_once(" | ")).unwrap_or((story.id, story.id));
         let script = story.path.rsplit('/').next().unwrap_or(story.path);
-        StoryListItem { id: story.id, title: Title { en, zh }, protocol: story.protocol, script }
+        StoryListItem { id: story.id, title: BilingualStoryTitle { en, zh }, protocol: story.protocol, script }
     };
     STORIES.iter().map(listed).collect()
 }

@@ -14,12 +14,12 @@ pub(super) struct LeaderPeriod {
     pub(super) leader: String,
     pub(super) at: Timestamp,
     /// Who says so.
-    pub(super) by: EvidenceStrength,
+    pub(super) by: LeadershipWitnessRole,
 }
 
 /// The evidence for a leader period, from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum EvidenceStrength {
+pub(super) enum LeadershipWitnessRole {
     /// A member voted for the leader, which may still have lost the election.
     Voter,
     /// A member followed the leader.
@@ -33,7 +33,7 @@ pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
     let mut reigns = BTreeMap::<u64, LeaderPeriod>::new();
     for reign in journals.all().filter_map(told) {
         // A candidate that lost does not record that. So other members' entries count only if the leader's own journal is missing.
-        if reign.by == EvidenceStrength::Leader || !journals.has(&reign.leader) {
+        if reign.by == LeadershipWitnessRole::Leader || !journals.has(&reign.leader) {
             let known = reigns.entry(reign.number).or_insert_with(|| reign.clone());
             if reign.by > known.by {
                 *known = reign;
@@ -41,8 +41,8 @@ pub(super) fn all(journals: &Journals) -> Vec<LeaderPeriod> {
         }
     }
     // Earlier versions did not record which leader a member followed. If the journals do record it, a vote alone means a failed election.
-    let tell_whom_they_follow = reigns.values().any(|reign| reign.era == "term" && reign.by == EvidenceStrength::Follower);
-    reigns.into_values().filter(|reign| reign.by != EvidenceStrength::Voter || !tell_whom_they_follow).collect()
+    let tell_whom_they_follow = reigns.values().any(|reign| reign.era == "term" && reign.by == LeadershipWitnessRole::Follower);
+    reigns.into_values().filter(|reign| reign.by != LeadershipWitnessRole::Voter || !tell_whom_they_follow).collect()
 }
 
 /// How many members vote, as the last election tells.
@@ -64,18 +64,18 @@ fn told(entry: &Entry) -> Option<LeaderPeriod> {
     };
     let text = entry.text.as_str();
     if let Some(number) = text.strip_prefix("won the election of term ") {
-        return reign("term", number, &entry.member, EvidenceStrength::Leader);
+        return reign("term", number, &entry.member, LeadershipWitnessRole::Leader);
     }
     if let Some(number) = text.strip_prefix("leads epoch ") {
-        return reign("epoch", number, &entry.member, EvidenceStrength::Leader);
+        return reign("epoch", number, &entry.member, LeadershipWitnessRole::Leader);
     }
     if let Some((leader, number)) = text.strip_prefix("voted for ").and_then(|rest| rest.split_once(" in term ")) {
-        return reign("term", number, leader, EvidenceStrength::Voter);
+        return reign("term", number, leader, LeadershipWitnessRole::Voter);
     }
     let follows = text.strip_prefix("follows ")?;
     if let Some((leader, number)) = follows.split_once(" in term ") {
-        return reign("term", number, leader, EvidenceStrength::Follower);
+        return reign("term", number, leader, LeadershipWitnessRole::Follower);
     }
     let (leader, number) = follows.split_once(" in epoch ")?;
-    reign("epoch", number, &format!("server {leader}"), EvidenceStrength::Follower)
+    reign("epoch", number, &format!("server {leader}"), LeadershipWitnessRole::Follower)
 }

@@ -42,7 +42,7 @@ const CHANGES_MAX: usize = 1_000_000;
 
 /// The purpose of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum CopyMode {
+enum CheckRehearseOrCopy {
     /// To find what the target has already and the source has not.
     Check,
     /// To tell what would be written.
@@ -63,7 +63,7 @@ enum CounterPolicy {
 struct Copier {
     source: TreeClient,
     target: TreeClient,
-    purpose: CopyMode,
+    purpose: CheckRehearseOrCopy,
     /// Whether nodes that only the target has are deleted.
     deletes: bool,
     counting: CounterPolicy,
@@ -96,7 +96,7 @@ pub(super) async fn run(options: &CopyArgs, reach: &ConnectionArgs) -> Result<()
     let mut copier = Copier {
         source,
         target,
-        purpose: CopyMode::Check,
+        purpose: CheckRehearseOrCopy::Check,
         deletes: options.delete,
         counting: CounterPolicy::Leave,
         lacks_ttl: false,
@@ -174,11 +174,11 @@ impl Copier {
             self.tally.conflict()?;
         }
         if options.dry_run {
-            self.purpose = CopyMode::Rehearse;
+            self.purpose = CheckRehearseOrCopy::Rehearse;
             self.tally.begin_pass();
             return self.walk().await;
         }
-        self.purpose = CopyMode::Copy;
+        self.purpose = CheckRehearseOrCopy::Copy;
         self.make_way().await?;
         if options.follow {
             self.settle(false).await?;

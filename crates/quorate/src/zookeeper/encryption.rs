@@ -163,7 +163,7 @@ fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<Str
         (false, false) => return Err(given.wrong(key, "should name TLSv1.2, TLSv1.3 or both")),
     };
     let ciphers = side.key("ciphersuites");
-    let wrong = |error: tls::TlsError| {
+    let wrong = |error: tls::TlsSetupError| {
         given.wrong(ciphers, &format!("cannot be used: {}", error.to_string().replace("--cipher-suites", ciphers)))
     };
     let mut left_out = Vec::new();

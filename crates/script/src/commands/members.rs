@@ -3,7 +3,7 @@
 use super::cluster::{MEMBERS_MAX, connect, start};
 use crate::args::{self, Args, BadArgument};
 use crate::member::Member;
-use crate::members::JointConfiguration;
+use crate::members::ClusterMembership;
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use bytes::Bytes;
@@ -14,7 +14,7 @@ pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
     let id = args.node()?;
     let change = args.needed("a change such as \"add 4\"")?;
     // What cannot be applied is not asked for.
-    let mut wanted = JointConfiguration::default();
+    let mut wanted = ClusterMembership::default();
     wanted.change(change)?;
     if wanted.new.voters.iter().chain(&wanted.new.learners).any(|id| !(1..=MEMBERS_MAX).contains(&id.0)) {
         return Err(BadArgument::boxed(change, "members from 1 to 9"));

@@ -5,7 +5,7 @@ mod table;
 mod words;
 
 use crate::args::Args;
-use crate::members::JointConfiguration;
+use crate::members::ClusterMembership;
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use words::ContextNames;
 pub struct Raft;
 
 /// Both configurations, while there are two. The leader ends that by itself.
-fn joint(members: &JointConfiguration) -> Option<Joint> {
+fn joint(members: &ClusterMembership) -> Option<Joint> {
     (!members.old.is_empty()).then(|| Joint::new(members.old.clone(), members.new.clone()).ended_by(Bytes::from("end")))
 }
 
@@ -67,7 +67,7 @@ impl Protocol for Raft {
     fn reconfigure(
         core: &mut raft::Raft,
         now: Instant,
-        members: &JointConfiguration,
+        members: &ClusterMembership,
         out: &mut Vec<Output<Message, raft::Decision>>,
     ) {
         match joint(members) {
@@ -76,7 +76,7 @@ impl Protocol for Raft {
         }
     }
 
-    fn resume(core: &mut raft::Raft, members: &JointConfiguration) {
+    fn resume(core: &mut raft::Raft, members: &ClusterMembership) {
         if let Some(joint) = joint(members) {
             core.resume_joint(joint);
         }

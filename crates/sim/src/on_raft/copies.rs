@@ -2,28 +2,28 @@
 
 use crate::on_raft::{Raft, Stack};
 use crate::world::World;
-use consensus::AddressProbe;
+use consensus::AddressProbeResult;
 
 impl<S: Stack> World<Raft<S>> {
     /// The server's rule: the process that answers at a member's address is the member.
     pub(super) fn accepts_caller(&self, at: usize, of: usize, caller: u64) -> bool {
         let home = self.home(at, of);
         #[cfg(feature = "mutants")]
-        if self.plan.mutant == Some(crate::options::Mutant::AcceptsCopyOfDownMember) && home == AddressProbe::Nobody {
+        if self.plan.mutant == Some(crate::options::Mutant::AcceptsCopyOfDownMember) && home == AddressProbeResult::Nobody {
             return true;
         }
         home.is(caller)
     }
 
     /// What a new connection to a member's own address finds.
-    fn home(&self, at: usize, of: usize) -> AddressProbe {
+    fn home(&self, at: usize, of: usize) -> AddressProbeResult {
         let it = &self.members[of];
         if !self.network.connects(at, of) || it.paused {
-            AddressProbe::Unknown
+            AddressProbeResult::Unknown
         } else if it.process.is_some() {
-            AddressProbe::Process(it.incarnation)
+            AddressProbeResult::Process(it.incarnation)
         } else {
-            AddressProbe::Nobody
+            AddressProbeResult::Nobody
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::on_raft::{Raft, Stack};
 use crate::system_under_test;
 use crate::world::{SimEvent, World, id};
 use consensus::{Birth, Births, Input, Instant, LinkKind, LinkLoss};
-use etcd_member::{LinkState, PeerLinkTracker};
+use etcd_member::{LinkState, SinglePeerLinkTracker};
 use raft::Message;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(super) struct ReceivingLinkEnd {
     /// When the last message of each stream arrives. The next one must not overtake it.
     pub(super) last_arrivals: [Instant; 2],
     /// What the receiver knows about the link.
-    pub(super) link: PeerLinkTracker,
+    pub(super) link: SinglePeerLinkTracker,
 }
 
 /// A link as long as it stands: the receiver's incarnation, and the generation.
@@ -94,7 +94,7 @@ impl system_under_test::LinkEvent for RaftWorldEvent {
 
 impl Links {
     pub(super) fn new(members: usize, operator: Operator) -> Links {
-        let end = ReceivingLinkEnd { last_arrivals: [Instant::ZERO; 2], link: PeerLinkTracker::default() };
+        let end = ReceivingLinkEnd { last_arrivals: [Instant::ZERO; 2], link: SinglePeerLinkTracker::default() };
         let births = (0..members).map(|member| known_births(member, 1)).collect();
         Links {
             members,
@@ -130,7 +130,7 @@ impl<S: Stack> World<Raft<S>> {
     /// A process has started: it knows no links yet, and connects to all members.
     pub(crate) fn begin_links(&mut self, at: usize) {
         for peer in (0..self.members.len()).filter(|&peer| peer != at) {
-            self.links.end_mut(peer, at).link = PeerLinkTracker::default();
+            self.links.end_mut(peer, at).link = SinglePeerLinkTracker::default();
             self.schedule_dial(at, peer, 1, 10);
         }
     }

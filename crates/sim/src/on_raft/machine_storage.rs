@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Position, RestoreError, Snapshot};
 use std::fmt;
-use storage::{Fault, Log, LogOptions, OpenError, Recovered};
+use storage::{Fault, Log, LogOptions, OpenError, RecoveredLogMetadata};
 
 /// The storage of a state machine.
 pub(crate) trait MachineStorage: Sized + 'static {
@@ -51,7 +51,7 @@ pub(crate) trait MachineStorage: Sized + 'static {
 
 /// An opened folder.
 pub(crate) struct OpenedFolder<K> {
-    pub(crate) recovered: Recovered,
+    pub(crate) recovered: RecoveredLogMetadata,
     pub(crate) log: Log,
     pub(crate) machine_storage: K,
     pub(crate) lock: storage::Lock,

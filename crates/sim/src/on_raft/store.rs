@@ -10,7 +10,7 @@ use crate::system_under_test::Store;
 use crate::world::{World, id};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Persist, Position, SmallMap, Snapshot, StateMachine};
-use storage::{Fault, Log, LogReader, OpenError, Recovered, RecoveryError};
+use storage::{Fault, Log, LogReader, OpenError, RecoveredLogMetadata, RecoveryError};
 
 /// The id of the simulated cluster.
 pub(super) const CLUSTER: u64 = 0xc1;
@@ -122,12 +122,12 @@ fn adopt<S: Stack>(world: &mut World<Raft<S>>, member: usize, machine: S::Machin
 }
 
 /// (first position, length) of each run of entries of one term, in order.
-fn runs(recovered: &Recovered) -> Vec<(Position, u64)> {
+fn runs(recovered: &RecoveredLogMetadata) -> Vec<(Position, u64)> {
     let ends = recovered.terms.iter().skip(1).map(|&(first, _)| first).chain([recovered.last + 1]);
     recovered.terms.iter().zip(ends).map(|(&(first, term), end)| (Position::new(term, first), end - first)).collect()
 }
 
-fn last(recovered: &Recovered) -> Position {
+fn last(recovered: &RecoveredLogMetadata) -> Position {
     recovered.terms.last().map_or(recovered.base, |&(_, term)| Position::new(term, recovered.last))
 }
 

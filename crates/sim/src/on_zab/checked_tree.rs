@@ -4,7 +4,7 @@
 //! which the register clients write. All other sessions belong to [`super::session_clients`], which connect to
 //! [`super::client_ports`].
 
-use super::client_ports::PortEvent;
+use super::client_ports::EventAtClientPort;
 use super::server_changes::ensemble;
 use super::session_clients::SessionClientsAndPorts;
 use super::snapshot_format::{RegistersAsZnodesFormat, node};
@@ -101,7 +101,7 @@ impl Stack for ZooKeeperStack {
         world.clients.check_counts.clone()
     }
 
-    fn on_port(world: &mut World<Zab<ZooKeeperStack>>, at: usize, incarnation: u64, what: PortEvent) {
+    fn on_port(world: &mut World<Zab<ZooKeeperStack>>, at: usize, incarnation: u64, what: EventAtClientPort) {
         world.on_port(at, incarnation, what);
     }
 }

@@ -49,7 +49,7 @@ pub(super) struct ClientPort {
 
 /// An event at a client port.
 #[derive(Debug)]
-pub(crate) enum PortEvent {
+pub(crate) enum EventAtClientPort {
     /// Bytes from a client.
     Bytes(ConnectionId, Bytes),
     /// The server's thread takes what a relay has for it.
@@ -164,40 +164,40 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Schedules an event at a port.
-    pub(super) fn send_to_port(&mut self, pause: Duration, at: usize, incarnation: u64, what: PortEvent) {
+    pub(super) fn send_to_port(&mut self, pause: Duration, at: usize, incarnation: u64, what: EventAtClientPort) {
         self.after(pause, SimEvent::Link(LinkOrClientEvent::ClientPort { at, incarnation, what }));
     }
 
-    pub(super) fn on_port(&mut self, at: usize, incarnation: u64, what: PortEvent) {
+    pub(super) fn on_port(&mut self, at: usize, incarnation: u64, what: EventAtClientPort) {
         if !self.is_running(at, incarnation) {
             return;
         }
         match what {
-            PortEvent::Turn => return self.turn(at),
-            PortEvent::Steps => return self.take_steps(at),
-            PortEvent::Bytes(id, bytes) if self.has_client_threads() => return self.relay_bytes(at, id, &bytes),
+            EventAtClientPort::Turn => return self.turn(at),
+            EventAtClientPort::Steps => return self.take_steps(at),
+            EventAtClientPort::Bytes(id, bytes) if self.has_client_threads() => return self.relay_bytes(at, id, &bytes),
             _ => {}
         }
         if !self.port(at).connections.is_settled() {
             self.with_view(at, Connections::settle);
         }
         match what {
-            PortEvent::Bytes(id, bytes) => self.on_bytes(at, id, &bytes),
-            PortEvent::Input(id) => self.take_input(at, id),
-            PortEvent::Close(id) => {
+            EventAtClientPort::Bytes(id, bytes) => self.on_bytes(at, id, &bytes),
+            EventAtClientPort::Input(id) => self.take_input(at, id),
+            EventAtClientPort::Close(id) => {
                 self.take_input(at, id);
                 self.port(at).connections.lost(id);
                 self.send_output(at);
             }
             // A server that has already dropped the client has not closed its session either.
-            PortEvent::AfterClose(id, requests) => {
+            EventAtClientPort::AfterClose(id, requests) => {
                 self.take_input(at, id);
                 let port = self.port(at);
                 if port.connections.session_of(id).is_some() && !port.requests.is_empty() {
                     port.after_close.extend(requests);
                 }
             }
-            PortEvent::Turn | PortEvent::Steps => unreachable!("handled above"),
+            EventAtClientPort::Turn | EventAtClientPort::Steps => unreachable!("handled above"),
         }
     }
 
@@ -305,7 +305,7 @@ impl World<Zab<ZooKeeperStack>> {
         let incarnation = port.incarnation;
         if !std::mem::replace(&mut port.turn_scheduled, true) {
             let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(2));
-            self.send_to_port(pause, member, incarnation, PortEvent::Turn);
+            self.send_to_port(pause, member, incarnation, EventAtClientPort::Turn);
         }
     }
 

@@ -8,7 +8,7 @@
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
-use super::client_ports::PortEvent;
+use super::client_ports::EventAtClientPort;
 use crate::world::World;
 use bytes::BytesMut;
 use consensus::SmallMap;
@@ -79,7 +79,7 @@ impl World<Zab<ZooKeeperStack>> {
         let (answered, has_input) = (relay.receive(&threads.published, now, bytes), relay.has_input());
         if has_input {
             let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(2));
-            self.send_to_port(pause, member, incarnation, PortEvent::Input(id));
+            self.send_to_port(pause, member, incarnation, EventAtClientPort::Input(id));
         }
         if answered > 0 {
             *self.clients.check_counts.get_or_default("relayed reads") += answered as u64;
@@ -105,7 +105,7 @@ impl World<Zab<ZooKeeperStack>> {
             if (1..BACKLOG).contains(&self.threads(member).steps.len()) && self.clients.chance.one_in(1, 4) {
                 self.threads(member).is_stalled = true;
                 let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(20));
-                return self.send_to_port(pause, member, self.members[member].incarnation, PortEvent::Steps);
+                return self.send_to_port(pause, member, self.members[member].incarnation, EventAtClientPort::Steps);
             }
         }
     }

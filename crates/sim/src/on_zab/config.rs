@@ -8,7 +8,7 @@ use storage::zookeeper::Options;
 
 /// The settings of all servers.
 #[derive(Clone, Debug)]
-pub(crate) struct Config {
+pub(crate) struct EnsembleSettings {
     pub(super) zab: zab::Config,
     pub(super) observing: zab::ObserverConfig,
     pub(super) storage: Options,
@@ -29,7 +29,7 @@ const IMPOSSIBLE_FAULTS: [Fault; 4] = [Fault::Drop, Fault::Duplicate, Fault::Reo
 /// That needs reliable clocks.
 const CLOCK_FAULTS: [Fault; 3] = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze];
 
-pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> Config {
+pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> EnsembleSettings {
     let mut zab = zab::Config::new(NodeId(1), Configuration::default());
     zab.tick = Duration::from_millis([50, 100, 200][chance.below(3) as usize]);
     zab.init_limit = [10, 20][chance.below(2) as usize];
@@ -65,10 +65,10 @@ pub(super) fn draw(options: &SimOptions, chance: &mut Chance) -> Config {
         observing.masters = true;
         observing.reconnect_delay = [Duration::ZERO, zab.tick][apart.below(2) as usize];
     }
-    Config { zab, observing, storage, may_wipe_disks, reconfigures }
+    EnsembleSettings { zab, observing, storage, may_wipe_disks, reconfigures }
 }
 
-pub(super) fn supports_fault(config: &Config, fault: Fault) -> bool {
+pub(super) fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
     match fault {
         Fault::Wipe => config.may_wipe_disks,
         // A change of the server list needs all servers at the end.
@@ -79,14 +79,14 @@ pub(super) fn supports_fault(config: &Config, fault: Fault) -> bool {
 }
 
 /// How long a server with an emptied disk must stay away: twice as long as a leader continues without a quorum.
-pub(super) fn wipe_pause(config: &Config) -> Duration {
+pub(super) fn wipe_pause(config: &EnsembleSettings) -> Duration {
     config.zab.tick * (config.zab.sync_limit + 1) * 2
 }
 
 /// How long a cluster may take to notice that its leader is gone, and to tell all servers. A follower gives up after `syncLimit`
 /// ticks, and a server that looks for a leader repeats its vote at least once in the longest notification interval. Ten of these
 /// times leave room for several failed elections, each of which costs `initLimit` ticks.
-pub(super) fn election_timeout(config: &Config) -> Duration {
+pub(super) fn election_timeout(config: &EnsembleSettings) -> Duration {
     let zab::Config { tick, sync_limit, notification_interval_max, .. } = &config.zab;
     *tick * *sync_limit + *notification_interval_max
 }

@@ -9,7 +9,7 @@
 //!            (cut path: waits, as TCP sends again; reset: lost)
 //! ```
 
-use crate::on_zab::client_ports::PortEvent;
+use crate::on_zab::client_ports::EventAtClientPort;
 use crate::on_zab::lists::ServerListRollout;
 use crate::system_under_test;
 use bytes::Bytes;
@@ -93,7 +93,7 @@ pub(crate) enum LinkOrClientEvent {
     /// One of the stack's own clients acts.
     ClientActs { client: usize },
     /// An event at a server's client port.
-    ClientPort { at: usize, incarnation: u64, what: PortEvent },
+    ClientPort { at: usize, incarnation: u64, what: EventAtClientPort },
     /// The next server is restarted with the new server list.
     RestartNextServer,
     /// A client asks for another list of servers.

@@ -33,8 +33,8 @@ use crate::registers::{InMemoryMachine, RegisterMap};
 use crate::system_under_test::{CoreOutput, MachineEventOf, ResponseOf, SystemUnderTest};
 use crate::world::{World, id};
 use bytes::Bytes;
-use client_ports::PortEvent;
-use config::Config;
+use client_ports::EventAtClientPort;
+use config::EnsembleSettings;
 use connections::{LinkOrClientEvent, ServerConnections};
 use consensus::{Chance, Configuration, Entry, Input, Instant, LinkKind, Position, Promise, SessionNote, SmallMap, Snapshot};
 use input_record::InputSummary;
@@ -100,7 +100,7 @@ pub(crate) trait Stack: Sized + 'static {
     /// One of the stack's own clients acts.
     fn on_stack_event(_world: &mut World<Zab<Self>>, _who: usize) {}
     /// Handles an event at a server's client port.
-    fn on_port(_world: &mut World<Zab<Self>>, _at: usize, _life: u64, _what: PortEvent) {}
+    fn on_port(_world: &mut World<Zab<Self>>, _at: usize, _life: u64, _what: EventAtClientPort) {}
 }
 
 /// The register map.
@@ -131,7 +131,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     type Machine = S::Machine;
     type Codec = S::Codec;
     type Clients = S::Clients;
-    type Config = Config;
+    type Config = EnsembleSettings;
     type InputSummary = InputSummary;
     type ProtocolRecord = ZabCheckerState;
     type ProtocolMemberRecord = ZabMemberCheckerState;
@@ -154,25 +154,25 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         world.links.messages_under_way()
     }
 
-    fn draw_config(options: &SimOptions, chance: &mut Chance) -> Config {
+    fn draw_config(options: &SimOptions, chance: &mut Chance) -> EnsembleSettings {
         config::draw(options, chance)
     }
 
-    fn adjust_config(_config: &mut Config, _chance: &mut Chance) {}
+    fn adjust_config(_config: &mut EnsembleSettings, _chance: &mut Chance) {}
 
-    fn supports_fault(config: &Config, fault: Fault) -> bool {
+    fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
         config::supports_fault(config, fault)
     }
 
-    fn wiped_member_returns_after(config: &Config) -> Option<Duration> {
+    fn wiped_member_returns_after(config: &EnsembleSettings) -> Option<Duration> {
         Some(config::wipe_pause(config))
     }
 
-    fn drift(_config: &Config) -> u64 {
+    fn drift(_config: &EnsembleSettings) -> u64 {
         50
     }
 
-    fn describe_config(config: &Config) -> String {
+    fn describe_config(config: &EnsembleSettings) -> String {
         let zab::Config { tick, init_limit, sync_limit, early_finalize, epoch_entries_max, .. } = &config.zab;
         format!(
             "a tick of {} ms, initLimit {init_limit}, syncLimit {sync_limit}; early finalize {early_finalize}; an epoch has room for \
@@ -182,7 +182,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         )
     }
 
-    fn election_timeout(config: &Config) -> Duration {
+    fn election_timeout(config: &EnsembleSettings) -> Duration {
         config::election_timeout(config)
     }
 
@@ -439,7 +439,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         checker.protocol.epochs_full
     }
 
-    fn load_changes_leaders(config: &Config) -> bool {
+    fn load_changes_leaders(config: &EnsembleSettings) -> bool {
         config.zab.epoch_entries_max < 1 << 20
     }
 

@@ -4,7 +4,7 @@
 //! [`super::session_checks`] checks what they receive.
 
 use super::checked_tree::{ZooKeeperStack, path};
-use super::client_ports::{AFTER_CLOSE, ClientPort, PortEvent};
+use super::client_ports::{AFTER_CLOSE, ClientPort, EventAtClientPort};
 use super::server_changes::RequestedReconfig;
 use super::{LinkOrClientEvent, Zab};
 use crate::world::{SimEvent, World};
@@ -227,7 +227,7 @@ impl World<Zab<ZooKeeperStack>> {
             self.clients.session_clients[client].connection.take()
         {
             let pause = arrives.since(self.now) + Duration::from_nanos(1);
-            self.send_to_port(pause, member, incarnation, PortEvent::Close(id));
+            self.send_to_port(pause, member, incarnation, EventAtClientPort::Close(id));
         }
     }
 
@@ -267,7 +267,7 @@ impl World<Zab<ZooKeeperStack>> {
         let Some(connection) = &mut it.connection else { return };
         connection.arrives = (self.now + pause).max(connection.arrives + Duration::from_nanos(1));
         let ((member, incarnation, id), pause) = (connection.to, connection.arrives.since(self.now));
-        self.send_to_port(pause, member, incarnation, PortEvent::Bytes(id, bytes.freeze()));
+        self.send_to_port(pause, member, incarnation, EventAtClientPort::Bytes(id, bytes.freeze()));
     }
 
     fn send_requests(&mut self, client: usize) {
@@ -350,7 +350,7 @@ impl World<Zab<ZooKeeperStack>> {
         else {
             return;
         };
-        self.send_to_port(arrives.since(self.now), member, incarnation, PortEvent::AfterClose(id, behind));
+        self.send_to_port(arrives.since(self.now), member, incarnation, EventAtClientPort::AfterClose(id, behind));
     }
 
     /// Encodes a request, and remembers it.

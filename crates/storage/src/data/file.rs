@@ -14,7 +14,7 @@
 //! Each flush is one transaction, in two phases and with what redb needs to open the file at once after a crash (its "quick
 //! repair"). So the file always holds the machine of one moment, and says of which.
 
-use super::DataMemoryLimits;
+use super::DataFileCacheSizes;
 use super::error::DataError;
 use super::marks;
 use super::pages::{CheckedPages, FORMAT, PagesOpenError};
@@ -109,7 +109,12 @@ impl Drop for OpenDatabase {
 
 impl DataFile {
     /// Makes a file without rows where there is none. It is unfinished until the first flush.
-    pub(super) fn create(disk: &Disk, identity: Identity, path: &str, options: DataMemoryLimits) -> Result<DataFile, DataError> {
+    pub(super) fn create(
+        disk: &Disk,
+        identity: Identity,
+        path: &str,
+        options: DataFileCacheSizes,
+    ) -> Result<DataFile, DataError> {
         let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
         let data = DataFile::over(disk, path, CheckedPages::create(file, identity), options)?;
         data.try_to(|| {
@@ -121,7 +126,7 @@ impl DataFile {
     }
 
     /// Opens a file.
-    pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataMemoryLimits) -> Result<DataFile, DataError> {
+    pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
         let file = disk.open(path).map_err(fault(disk, DiskOperation::Open, path))?;
         let pages = CheckedPages::open(file, identity).map_err(|unreadable| {
             let file = disk.describe(path);
@@ -137,7 +142,7 @@ impl DataFile {
         Ok(data)
     }
 
-    fn over(disk: &Disk, path: &str, pages: CheckedPages, options: DataMemoryLimits) -> Result<DataFile, DataError> {
+    fn over(disk: &Disk, path: &str, pages: CheckedPages, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
         let database = Builder::new().set_cache_size(options.cache_bytes).create_with_backend(pages.clone());
         let database = database.map_err(|error| trouble(&pages, disk.describe(path), &error.into()))?;
         let (disk, path) = (disk.clone(), Mutex::new(path.to_owned()));

@@ -9,7 +9,7 @@
 use super::error::DataError;
 use super::file::{DataFile, DurablePosition};
 use super::values::DataValues;
-use super::{DataMemoryLimits, Machine};
+use super::{DataFileCacheSizes, Machine};
 use crate::disk::{Disk, fault};
 use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
@@ -29,7 +29,7 @@ const UNFINISHED: &str = ".tmp";
 pub struct DataFolder {
     disk: Disk,
     identity: Identity,
-    options: DataMemoryLimits,
+    options: DataFileCacheSizes,
     /// How many files were begun: gives each unfinished one a name of its own.
     begun: Arc<AtomicU64>,
 }
@@ -58,7 +58,7 @@ pub struct SealedData {
 
 impl DataFolder {
     /// Opens the folder, creates it if it is not there, and removes what is left of unfinished files.
-    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataMemoryLimits) -> Result<DataFolder, Fault> {
+    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataFileCacheSizes) -> Result<DataFolder, Fault> {
         disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
         disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))?;
         for name in names(disk)?.iter().filter(|name| name.ends_with(UNFINISHED)) {
@@ -121,7 +121,7 @@ pub(crate) fn names(disk: &Disk) -> Result<Vec<String>, Fault> {
     }
 }
 
-fn load(file: &DataFile, options: DataMemoryLimits) -> Result<Machine, DataError> {
+fn load(file: &DataFile, options: DataFileCacheSizes) -> Result<Machine, DataError> {
     let view = file.view()?;
     let (bytes, _) = view.head()?;
     let senseless = |error| DataError::Senseless { file: file.describe(), error };
@@ -138,7 +138,11 @@ fn load(file: &DataFile, options: DataMemoryLimits) -> Result<Machine, DataError
     builder.finish(DataValues::over(file, newest, options)?).map_err(senseless)
 }
 
-fn fill(file: &DataFile, options: DataMemoryLimits, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<SealedData, ReceiveError> {
+fn fill(
+    file: &DataFile,
+    options: DataFileCacheSizes,
+    chunks: &mut dyn Iterator<Item = Bytes>,
+) -> Result<SealedData, ReceiveError> {
     let values = DataValues::filling(file, options)?;
     let mut machine = Keyspace::restore_into(values, chunks)?.map_values(DataValues::filled);
     if let Some(error) = machine.values_mut().take_fault() {

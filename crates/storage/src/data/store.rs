@@ -1,11 +1,11 @@
 //! The folder of a member that keeps its keyspace in a data file.
 
 use super::folder::DataFolder;
-use super::{DataError, DataMemoryLimits, Machine, ReceiveError};
+use super::{DataError, DataFileCacheSizes, Machine, ReceiveError};
 use crate::disk::Lock;
 use crate::identity::Identity;
 use crate::journal::Journal;
-use crate::log::{Log, LogOptions, Recovered};
+use crate::log::{Log, LogOptions, RecoveredLogMetadata};
 use crate::log_folder::Folders;
 use crate::store::{BlankFolder, BlankOrMemberFolder, LockedMemberFolders, OpenError, claim};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ pub struct OpenedMemberFolder {
     /// Whose data it is.
     pub identity: Identity,
     /// What was found in the log.
-    pub recovered: Recovered,
+    pub recovered: RecoveredLogMetadata,
     /// The log itself, for the thread that writes.
     pub log: Log,
     /// The machine that the data file holds; entries after it are in the log.
@@ -46,7 +46,7 @@ pub struct OpenedMemberFolder {
 pub fn open_keyspace(
     folders: impl Into<Folders>,
     options: LogOptions,
-    data_options: DataMemoryLimits,
+    data_options: DataFileCacheSizes,
 ) -> Result<BlankOrKeyspaceFolder, OpenError> {
     match claim(folders.into(), options)? {
         BlankOrMemberFolder::Blank(blank) => Ok(BlankOrKeyspaceFolder::Blank(blank)),
@@ -59,7 +59,7 @@ pub fn open_keyspace(
 fn reopen(
     member: LockedMemberFolders,
     options: LogOptions,
-    data_options: DataMemoryLimits,
+    data_options: DataFileCacheSizes,
 ) -> Result<OpenedMemberFolder, OpenError> {
     let LockedMemberFolders { disk, lock, identity, home } = member;
     let mut log = home.open(&disk, options, identity)?;
@@ -100,7 +100,7 @@ impl BlankFolder {
         identity: Identity,
         promise: Promise,
         entries: Vec<Entry>,
-        options: DataMemoryLimits,
+        options: DataFileCacheSizes,
     ) -> Result<OpenedMemberFolder, DataError> {
         let (mut folder, mut machine) = (None, None);
         let made = self.bear(identity, promise, entries, |disk| {
@@ -122,7 +122,7 @@ impl BlankFolder {
         identity: Identity,
         promise: Promise,
         chunks: &mut dyn Iterator<Item = Bytes>,
-        options: DataMemoryLimits,
+        options: DataFileCacheSizes,
     ) -> Result<Machine, ReceiveError> {
         let (machine, log) = self.begin_with(identity, promise, chunks, None, options)?;
         log.close()?;
@@ -137,7 +137,7 @@ impl BlankFolder {
         promise: Promise,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Position,
-        options: DataMemoryLimits,
+        options: DataFileCacheSizes,
     ) -> Result<(Machine, Log), ReceiveError> {
         self.begin_with(identity, promise, chunks, Some(base), options)
     }
@@ -148,7 +148,7 @@ impl BlankFolder {
         promise: Promise,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Option<Position>,
-        options: DataMemoryLimits,
+        options: DataFileCacheSizes,
     ) -> Result<(Machine, Log), ReceiveError> {
         let mut machine = None;
         let (_, _lock, mut log) = self.bear(identity, promise, Vec::new(), |disk| {

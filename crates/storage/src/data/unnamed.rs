@@ -6,23 +6,23 @@ use crate::fault::{DiskOperation, Fault};
 use std::io::{self, Seek, SeekFrom, Write};
 
 /// A file without a name, beside the data file. Writes go where it stands; reads go anywhere.
-pub struct UnnamedFile {
+pub struct AnonymousTempFile {
     file: File,
     at: u64,
 }
 
 impl DataFolder {
     /// Creates a file and unlinks it. `name` is visible only to an operator who looks just after a crash.
-    pub fn unnamed(&self, name: &str) -> Result<UnnamedFile, Fault> {
+    pub fn unnamed(&self, name: &str) -> Result<AnonymousTempFile, Fault> {
         let path = self.unfinished(name);
         let disk = self.disk();
         let file = disk.create(&path).map_err(fault(disk, DiskOperation::Create, &path))?;
         disk.remove(&path).map_err(fault(disk, DiskOperation::Remove, &path))?;
-        Ok(UnnamedFile { file, at: 0 })
+        Ok(AnonymousTempFile { file, at: 0 })
     }
 }
 
-impl UnnamedFile {
+impl AnonymousTempFile {
     /// How long it is.
     pub fn length(&self) -> io::Result<u64> {
         self.file.len()
@@ -34,7 +34,7 @@ impl UnnamedFile {
     }
 }
 
-impl Write for UnnamedFile {
+impl Write for AnonymousTempFile {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         self.file.write_at(self.at, data)?;
         self.at += data.len() as u64;
@@ -46,7 +46,7 @@ impl Write for UnnamedFile {
     }
 }
 
-impl Seek for UnnamedFile {
+impl Seek for AnonymousTempFile {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         let at = match to {
             SeekFrom::Start(at) => Some(at),

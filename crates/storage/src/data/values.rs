@@ -1,6 +1,6 @@
 //! The changes of a machine: the newest in memory, the rest in a data file.
 
-use super::DataMemoryLimits;
+use super::DataFileCacheSizes;
 use super::error::DataError;
 use super::file::DataFile;
 use super::frozen::{FrozenValues, after};
@@ -41,7 +41,7 @@ pub struct DataValues {
 
 impl DataValues {
     /// Over a file, all of whose changes come before whatever is put.
-    pub(super) fn over(file: &DataFile, newest: Revision, options: DataMemoryLimits) -> Result<DataValues, DataError> {
+    pub(super) fn over(file: &DataFile, newest: Revision, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
         Ok(DataValues {
             now: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
             filling: false,
@@ -57,7 +57,7 @@ impl DataValues {
     }
 
     /// Over a file that is being made: what is put is written as soon as it is more than there is room for.
-    pub(super) fn filling(file: &DataFile, options: DataMemoryLimits) -> Result<DataValues, DataError> {
+    pub(super) fn filling(file: &DataFile, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
         let values = DataValues::over(file, Revision::default(), options)?;
         Ok(DataValues { filling: true, ..values })
     }

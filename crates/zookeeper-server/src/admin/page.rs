@@ -1,12 +1,12 @@
 //! `/quorate/status`: this server's state and the reasons for its latest decisions. Java has no such page.
 
 use crate::clients::Clients;
-use crate::member::SharedServerState;
+use crate::member::ReplicaThreadState;
 use consensus::{NodeId, Role};
 use serde_json::json;
 
 /// What this server is, in a word.
-pub(super) fn role(core: &SharedServerState) -> &'static str {
+pub(super) fn role(core: &ReplicaThreadState) -> &'static str {
     match (core.serving(), core.status().role) {
         (_, Role::PreCandidate | Role::Candidate) => "looking",
         // Elected, but not yet in step with a quorum.

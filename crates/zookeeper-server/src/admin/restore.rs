@@ -1,7 +1,7 @@
 //! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. Why they are safe: `turn::restore`.
 
 use super::super::disk::UploadedTree;
-use super::super::member::SharedServerState;
+use super::super::member::ReplicaThreadState;
 use super::super::protocol_loop::PreparedRestore;
 use super::super::replica_loop::AdminRequest;
 use super::backup::{Refusal, failed, unavailable, until};
@@ -28,7 +28,7 @@ const TRANSFER_RETRY: Duration = Duration::from_millis(200);
 const TRANSFERS_MAX: usize = 10;
 
 /// Puts the tree that a snapshot's file holds in the place of the ensemble's, and tells the zxid that it has there.
-pub(super) async fn restore(core: &SharedServerState, body: &mut Incoming) -> Result<Position, Refusal> {
+pub(super) async fn restore(core: &ReplicaThreadState, body: &mut Incoming) -> Result<Position, Refusal> {
     core.shared.may_begin_restore(core.config().me()).map_err(unavailable)?;
     let upload = receive(core, body).await?;
     let (led, position) = match choose_zxid(core, upload.latest).await {
@@ -47,7 +47,7 @@ pub(super) async fn restore(core: &SharedServerState, body: &mut Incoming) -> Re
     Ok(position)
 }
 
-async fn receive(core: &SharedServerState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
+async fn receive(core: &ReplicaThreadState, body: &mut Incoming) -> Result<UploadedTree, Refusal> {
     let (most, why) = bytes_max(core);
     let too_large = || (StatusCode::PAYLOAD_TOO_LARGE, format!("the snapshot has more than {most} bytes, {why}"));
     if body.size_hint().lower() > most {
@@ -81,7 +81,7 @@ async fn receive(core: &SharedServerState, body: &mut Incoming) -> Result<Upload
 }
 
 /// How long an upload may be, and why. A disk that it fills would stop the server.
-fn bytes_max(core: &SharedServerState) -> (u64, &'static str) {
+fn bytes_max(core: &ReplicaThreadState) -> (u64, &'static str) {
     let config = core.config();
     let free = rustix::fs::statvfs(&config.data_dir).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let allowed = (config.admin_restore_bytes_max, "which quorate.admin.restore.maxBytes allows");
@@ -89,7 +89,7 @@ fn bytes_max(core: &SharedServerState) -> (u64, &'static str) {
 }
 
 /// Makes this server the leader. Tells of which epoch, and the zxid for a tree whose latest transaction is `latest`.
-async fn choose_zxid(core: &SharedServerState, latest: Position) -> Result<(u64, Position), Refusal> {
+async fn choose_zxid(core: &ReplicaThreadState, latest: Position) -> Result<(u64, Position), Refusal> {
     let accepted = core.protocol().accepted_epoch;
     if latest.epoch > accepted && latest.epoch > (accepted + EPOCHS_AHEAD_MAX).min(i32::MAX as u64 - EPOCHS_AHEAD_MAX) {
         return Err(failed(format!(
@@ -114,7 +114,7 @@ async fn choose_zxid(core: &SharedServerState, latest: Position) -> Result<(u64,
 }
 
 /// Asks for the leadership until this server leads, or `initLimit` has passed.
-async fn lead(core: &SharedServerState) {
+async fn lead(core: &ReplicaThreadState) {
     let leads = || core.serving() && core.protocol().established.is_some();
     let (begun, mut asked) = (Instant::now(), SmallSet::new());
     while !leads() && asked.len() < TRANSFERS_MAX && begun.elapsed() < core.config().init_timeout() {
@@ -128,7 +128,7 @@ async fn lead(core: &SharedServerState) {
 
 /// Waits until the snapshot is committed: nobody serves a history before a quorum has synced it, and only a leader's snapshot can take this one
 /// away. `installs` is how many snapshots it had installed before.
-async fn confirm(core: &SharedServerState, installs: u64) -> Result<(), Refusal> {
+async fn confirm(core: &ReplicaThreadState, installs: u64) -> Result<(), Refusal> {
     // An election, and three steps that each have that limit.
     if !until(core.config().init_timeout() * 4, || core.serving()).await {
         return Err(failed(

@@ -1,7 +1,7 @@
 //! The read and write halves of a client connection on the server's thread. They wrap its socket, or the mailbox that leads to it.
 
 use super::super::encryption::ClientStream;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::mailbox::Mailbox;
 use bytes::{Buf, BytesMut};
 use std::io::{self, ErrorKind};
@@ -16,14 +16,14 @@ use zookeeper_member::{ReadPermit, SendResult};
 /// The read half. Plain sockets are read without a second call to check for more data. Dropping it closes the socket.
 pub(super) enum Reader {
     Plain(OwnedReadHalf),
-    Secure(Rc<Socket>),
+    Secure(Rc<ClientOrPeerSocket>),
     Relayed(Arc<Mailbox>),
 }
 
 /// The write half. When it is dropped, the client sees the end of the stream.
 pub(super) enum Writer {
     Plain(OwnedWriteHalf),
-    Secure(Rc<Socket>),
+    Secure(Rc<ClientOrPeerSocket>),
     Relayed(Arc<Mailbox>),
 }
 
@@ -35,7 +35,7 @@ pub(super) fn of_stream(stream: ClientStream) -> (Reader, Writer) {
             (Reader::Plain(reader), Writer::Plain(writer))
         }
         ClientStream::Secure(secured) => {
-            let socket = Rc::new(Socket::secure(*secured));
+            let socket = Rc::new(ClientOrPeerSocket::secure(*secured));
             (Reader::Secure(socket.clone()), Writer::Secure(socket))
         }
     }

@@ -5,7 +5,7 @@ use super::super::admin;
 use super::super::config::Config;
 use super::super::encryption::{ClientStream, ClientTls};
 use super::super::error::StartError;
-use super::super::member::SharedServerState;
+use super::super::member::ReplicaThreadState;
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -78,7 +78,7 @@ impl ReservedClientHttpPorts {
     }
 
     /// Lets clients and operators in. To be called on a [`tokio::task::LocalSet`].
-    pub(crate) fn open(self, core: &Rc<SharedServerState>) -> Result<Rc<Clients>, StartError> {
+    pub(crate) fn open(self, core: &Rc<ReplicaThreadState>) -> Result<Rc<Clients>, StartError> {
         const WEB_BACKLOG: u32 = 64;
         let (clients, panic_watch) = (Clients::new(core.clone()), &core.panic_watch);
         let tls = &core.config().client_tls;

@@ -141,7 +141,7 @@ pub(super) async fn serve(
     let (mut reader, writer) = halves;
     let line = Rc::new(SocketWriter::new(writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &line, shown) else { return };
-    while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == TaskStep::Turn {
+    while std::future::poll_fn(|context| poll(&clients, id, &line, &mut reader, context)).await == YieldOrEnd::Turn {
         // Waking up at once would starve the tasks that wait for a socket or a timer.
         yield_now().await;
     }
@@ -164,7 +164,7 @@ pub(super) async fn serve(
 
 /// The next step of a client's socket task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum TaskStep {
+enum YieldOrEnd {
     /// More, when others had their turn.
     Turn,
     /// Nothing.
@@ -177,13 +177,13 @@ fn poll(
     line: &SocketWriter,
     reader: &mut Reader,
     context: &mut Context<'_>,
-) -> Poll<TaskStep> {
+) -> Poll<YieldOrEnd> {
     // It is awake: who winks now is heard before it sleeps again.
     line.task.take();
     let next = poll_once(clients, id, line, reader, context);
     if next.is_pending() {
         if line.has_more.get() {
-            return Poll::Ready(TaskStep::Turn);
+            return Poll::Ready(YieldOrEnd::Turn);
         }
         line.sleep(context.waker());
     }
@@ -196,14 +196,14 @@ fn poll_once(
     line: &SocketWriter,
     reader: &mut Reader,
     context: &mut Context<'_>,
-) -> Poll<TaskStep> {
+) -> Poll<YieldOrEnd> {
     let has_room = line.is_full.get() && line.poll_room(context).is_ready();
     if line.has_more.take() || has_room {
         clients.resume(id);
     }
     for _ in 0..READS_PER_TURN {
         if line.is_over() {
-            return Poll::Ready(TaskStep::End);
+            return Poll::Ready(YieldOrEnd::End);
         }
         // Code that changes this calls `may_listen`.
         line.is_deaf.set(!clients.is_listening_to(id));
@@ -221,10 +221,10 @@ fn poll_once(
             // The client is gone, or as good as gone.
             Ok(0) | Err(_) => {
                 clients.lost(id);
-                return Poll::Ready(TaskStep::End);
+                return Poll::Ready(YieldOrEnd::End);
             }
             Ok(_) => {}
         }
     }
-    Poll::Ready(TaskStep::Turn)
+    Poll::Ready(YieldOrEnd::Turn)
 }

@@ -2,7 +2,7 @@
 
 use super::super::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use super::super::lists::ServerLists;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::{ElectionTransport, node};
 use bytes::{Bytes, BytesMut};
 use consensus::LinkKind;
@@ -19,7 +19,7 @@ pub(crate) async fn converse(
     sid: i64,
     stranger: bool,
     connection: PeerConnectionId,
-    socket: Socket,
+    socket: ClientOrPeerSocket,
     unread: BytesMut,
     wake: Rc<Notify>,
 ) {
@@ -30,7 +30,7 @@ pub(crate) async fn converse(
     election.on_end(sid, connection, &why);
 }
 
-async fn write(election: &ElectionTransport, sid: i64, mut stream: &Socket, wake: &Notify) -> io::Error {
+async fn write(election: &ElectionTransport, sid: i64, mut stream: &ClientOrPeerSocket, wake: &Notify) -> io::Error {
     loop {
         while let Some(notification) = election.take_waiting(sid) {
             if let Err(error) = stream.write_all(&notification).await {
@@ -46,7 +46,7 @@ async fn read(
     sid: i64,
     stranger: bool,
     connection: PeerConnectionId,
-    mut stream: &Socket,
+    mut stream: &ClientOrPeerSocket,
     mut buffer: BytesMut,
 ) -> io::Error {
     let from = stream.peer_addr().ok().map(|address| address.ip());

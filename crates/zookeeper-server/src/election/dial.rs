@@ -1,7 +1,7 @@
 //! Opening a connection to another server's election port.
 
 use super::super::address::connect;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::ElectionTransport;
 use bytes::BytesMut;
 use consensus::LinkLoss;
@@ -44,10 +44,10 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<
 }
 
 /// Encrypts a connection, says who calls, and logs in, as far as it is asked for (Java: `QuorumCnxManager.initiateConnection`).
-async fn greet(election: &ElectionTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<Socket> {
+async fn greet(election: &ElectionTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
     let socket = match &election.tls {
         Some(tls) => tls.call(stream, places).await?,
-        None => Socket::Plain(stream),
+        None => ClientOrPeerSocket::Plain(stream),
     };
     let greeting = InitialMessage { sid: election.me, addresses: election.address.iter().cloned().collect() };
     // Send it in one write: Java accepts no other connection until it has read the greeting.

@@ -1,7 +1,7 @@
 //! Connections that other servers open to the election port.
 
 use super::super::address::accept;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::{ElectionTransport, UNGREETED_MAX};
 use bytes::BytesMut;
 use server::task::spawn_local;
@@ -44,7 +44,7 @@ pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListene
 async fn greet(election: &Rc<ElectionTransport>, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
     let socket = match &election.tls {
         Some(tls) => tls.admit(stream, from).await?,
-        None => Socket::Plain(stream),
+        None => ClientOrPeerSocket::Plain(stream),
     };
     let mut unread = BytesMut::new();
     let greeting = loop {

@@ -1,7 +1,7 @@
 //! Servers that log in to each other with Kerberos. Every token but the last goes as "in progress"; "success" comes with none.
 
 use super::super::blocking_pool::BlockingPool;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::{IN_PROGRESS, SUCCESS, hear, hear_exactly, say};
 use bytes::BytesMut;
 use consensus::SmallSet;
@@ -53,7 +53,7 @@ impl PeerInitiator {
         service_at(&self.service, host)
     }
 
-    pub(super) async fn log_in(&self, socket: &Socket, host: &str) -> Result<()> {
+    pub(super) async fn log_in(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
         let cannot = |why: String| denied(format!("this server cannot log in to it: {why}"));
         let (initiator, service) = (self.initiator.clone(), self.service_at(host));
         let refused = format!("it refuses this server's ticket for {service}; its log says why");
@@ -97,7 +97,7 @@ impl PeerAcceptor {
     }
 
     /// Goes on with a login whose first token is here.
-    pub(super) async fn judge(&self, socket: &Socket, unread: &mut BytesMut, mut token: Vec<u8>) -> Result<()> {
+    pub(super) async fn judge(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut, mut token: Vec<u8>) -> Result<()> {
         let mut begun = None;
         loop {
             let acceptor = self.acceptor.clone();

@@ -1,7 +1,7 @@
 //! Opens a learner's connection to its leader.
 
 use super::super::address::connect;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::QuorumTransport;
 use super::wire::SocketWithCutSwitch;
 use consensus::{LinkLoss, NodeId};
@@ -29,10 +29,10 @@ pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, places: Vec<
 }
 
 /// Encrypts a connection and logs in, as far as it is asked for (Java: `Learner.connectToLeader`).
-async fn make_known(quorum: &QuorumTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<Socket> {
+async fn make_known(quorum: &QuorumTransport, stream: TcpStream, places: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
     let socket = match &quorum.tls {
         Some(tls) => tls.call(stream, places).await?,
-        None => Socket::Plain(stream),
+        None => ClientOrPeerSocket::Plain(stream),
     };
     if let Some(logins) = &quorum.logins {
         logins.log_in(&socket, places).await?;

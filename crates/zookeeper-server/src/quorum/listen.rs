@@ -1,7 +1,7 @@
 //! Connections that learners open to the quorum port, and observers to theirs.
 
 use super::super::address::accept;
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use super::link::fill;
 use super::wire::SocketWithCutSwitch;
 use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
@@ -54,7 +54,7 @@ pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, d
 async fn first_packet(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: SocketAddr, door: PortKind) -> io::Result<()> {
     let socket = match &quorum.tls {
         Some(tls) => tls.admit(stream, from).await?,
-        None => Socket::Plain(stream),
+        None => ClientOrPeerSocket::Plain(stream),
     };
     let mut unread = BytesMut::new();
     if let Some(logins) = &quorum.logins {

@@ -1,6 +1,6 @@
 //! The socket of a link. `quorate dev` can cut a connection that this server opened (see [`server::cuts`]). Then no bytes pass over it.
 
-use super::super::socket::Socket;
+use super::super::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use server::cuts::{CutSwitch, way};
 use std::future::poll_fn;
@@ -13,20 +13,20 @@ const PIECE: usize = 16 << 10;
 /// A socket, and its cut switch if it can be cut.
 pub(crate) struct SocketWithCutSwitch {
     /// There until it is dropped.
-    socket: Option<Socket>,
+    socket: Option<ClientOrPeerSocket>,
     way: Option<CutSwitch>,
 }
 
 impl SocketWithCutSwitch {
     /// One that another server has opened.
-    pub(crate) fn accepted(socket: Socket) -> SocketWithCutSwitch {
+    pub(crate) fn accepted(socket: ClientOrPeerSocket) -> SocketWithCutSwitch {
         SocketWithCutSwitch { socket: Some(socket), way: None }
     }
 
     /// One that this server has opened.
-    pub(crate) fn opened(socket: Socket) -> SocketWithCutSwitch {
+    pub(crate) fn opened(socket: ClientOrPeerSocket) -> SocketWithCutSwitch {
         // `quorate dev`, which cuts ways, encrypts nothing.
-        let way = if let Socket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(way) } else { None };
+        let way = if let ClientOrPeerSocket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(way) } else { None };
         SocketWithCutSwitch { socket: Some(socket), way }
     }
 
@@ -51,7 +51,7 @@ impl SocketWithCutSwitch {
     pub(crate) fn try_read_buf(&self, buffer: &mut BytesMut) -> io::Result<usize> {
         self.check()?;
         let socket = match self.socket()? {
-            Socket::Plain(socket) => return socket.try_read_buf(buffer),
+            ClientOrPeerSocket::Plain(socket) => return socket.try_read_buf(buffer),
             socket => socket,
         };
         // What is decrypted is copied in any case.
@@ -77,14 +77,14 @@ impl SocketWithCutSwitch {
         if self.way.as_ref().is_some_and(CutSwitch::is_cut) { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
     }
 
-    fn socket(&self) -> io::Result<&Socket> {
+    fn socket(&self) -> io::Result<&ClientOrPeerSocket> {
         self.socket.as_ref().ok_or_else(|| ErrorKind::NotConnected.into())
     }
 }
 
 impl Drop for SocketWithCutSwitch {
     fn drop(&mut self) {
-        if let (Some(way), Some(Socket::Plain(socket))) = (&self.way, self.socket.take()) {
+        if let (Some(way), Some(ClientOrPeerSocket::Plain(socket))) = (&self.way, self.socket.take()) {
             way.close(socket);
         }
     }

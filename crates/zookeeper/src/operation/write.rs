@@ -162,7 +162,7 @@ const NO_FLAGS: i32 = -1;
 fn create(number: i32, place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let path = reader.string()?;
     let data = reader.buffer()?;
-    let acl = RequestedAcl::read(reader)?;
+    let acl = RequestedAclList::read(reader)?;
     let flags = reader.int()?;
     let ttl = if number == opcode::CREATE_TTL { reader.long()? } else { NO_TTL };
     let refused = |error| Ok(WriteOp::Refused { op: number, error });
@@ -191,7 +191,7 @@ fn set_data(place: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> 
 }
 
 fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
-    let (path, acl, version) = (reader.text_or_null()?, RequestedAcl::read(reader)?, reader.int()?);
+    let (path, acl, version) = (reader.text_or_null()?, RequestedAclList::read(reader)?, reader.int()?);
     if acl.is_unreadable(opcode::SET_ACL, OpContext::Alone) {
         return Ok(WriteOp::Refused { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
     }
@@ -199,22 +199,22 @@ fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
 }
 
 /// An access list that a client asks for. What is null in it is empty; kazoo sends the id of `auth` so.
-struct RequestedAcl {
+struct RequestedAclList {
     entries: Vec<Acl>,
     is_null: bool,
     /// An entry names nobody, in a scheme that asks who it is.
     lacks_id: bool,
 }
 
-impl RequestedAcl {
-    fn read(reader: &mut Reader<'_>) -> DecodeResult<RequestedAcl> {
+impl RequestedAclList {
+    fn read(reader: &mut Reader<'_>) -> DecodeResult<RequestedAclList> {
         let mut lacks_id = false;
         let entries = reader.vector(|reader| {
             let (permissions, scheme, id) = (Permissions(reader.int()?), reader.text_or_null()?, reader.string()?);
             lacks_id |= id.is_none() && matches!(scheme.as_str(), "world" | "digest" | "ip");
             Ok(Acl { permissions, id: Id { scheme, id: id.unwrap_or_default() } })
         })?;
-        Ok(RequestedAcl { is_null: entries.is_none(), entries: entries.unwrap_or_default(), lacks_id })
+        Ok(RequestedAclList { is_null: entries.is_none(), entries: entries.unwrap_or_default(), lacks_id })
     }
 
     /// Whether Java's server stumbles over it in this operation (`PrepRequestProcessor.fixupACL`, `CreateOptions`).

@@ -1,7 +1,7 @@
 //! Measures idle members, alone and with watchers that receive no events.
 
 use super::servers::{Servers, connect_all, whose};
-use super::streams::{Stream, dealt};
+use super::streams::{ClientWatchStream, dealt};
 use crate::bench::measured::line;
 use crate::bench::usage::Usage;
 use crate::cli::etcd::IdleArgs;
@@ -14,7 +14,7 @@ use std::time::Duration;
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// The memory and CPU usage of an idle member.
-struct IdleCost {
+struct IdleMemberUsage {
     server: String,
     /// In bytes.
     memory: u64,
@@ -30,7 +30,7 @@ pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
     Ok(if options.servers.json { told_json(options, &alone, &watched) } else { told(options, &alone, &watched) })
 }
 
-async fn with(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleCost>, Vec<IdleCost>), String> {
+async fn with(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleMemberUsage>, Vec<IdleMemberUsage>), String> {
     if servers.processes.is_empty() {
         return Err("none of the members runs on this machine, so what they cost cannot be seen".to_owned());
     }
@@ -42,19 +42,19 @@ async fn with(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleCost>, V
     let mut streams = Vec::new();
     for (index, watchers) in dealt(options.watchers, options.streams).into_iter().enumerate() {
         let watched = watchers.iter().map(|watcher| (key(u64::from(*watcher), 24), Bytes::new()));
-        streams.push(Stream::open(&connections[index % connections.len()], watched.collect()).await?);
+        streams.push(ClientWatchStream::open(&connections[index % connections.len()], watched.collect()).await?);
     }
     let watched = look(options, servers).await;
     drop(streams);
     Ok((alone, watched))
 }
 
-async fn look(options: &IdleArgs, servers: &Servers) -> Vec<IdleCost> {
+async fn look(options: &IdleArgs, servers: &Servers) -> Vec<IdleMemberUsage> {
     let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
     tokio::time::sleep(SETTLE).await;
     let before = usage();
     tokio::time::sleep(Duration::from_secs(options.seconds)).await;
-    let rest = |((server, _), (before, after)): (&(String, u32), (Usage, Usage))| IdleCost {
+    let rest = |((server, _), (before, after)): (&(String, u32), (Usage, Usage))| IdleMemberUsage {
         server: server.clone(),
         memory: after.memory,
         cpu: after.cpu.saturating_sub(before.cpu) / u32::try_from(options.seconds.max(1)).unwrap_or(u32::MAX),
@@ -63,15 +63,15 @@ async fn look(options: &IdleArgs, servers: &Servers) -> Vec<IdleCost> {
 }
 
 /// What one watcher costs all members together, in bytes.
-fn each(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> Option<f64> {
-    let sum = |rests: &[IdleCost]| rests.iter().map(|rest| rest.memory as f64).sum::<f64>();
+fn each(options: &IdleArgs, alone: &[IdleMemberUsage], watched: &[IdleMemberUsage]) -> Option<f64> {
+    let sum = |rests: &[IdleMemberUsage]| rests.iter().map(|rest| rest.memory as f64).sum::<f64>();
     (!watched.is_empty()).then(|| (sum(watched) - sum(alone)) / f64::from(options.watchers))
 }
 
-fn told(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> String {
+fn told(options: &IdleArgs, alone: &[IdleMemberUsage], watched: &[IdleMemberUsage]) -> String {
     let mut text = format!("{} s of nothing\n\n", options.seconds);
-    let mut lines = |what: &str, rests: &[IdleCost]| {
-        for IdleCost { server, memory, cpu } in rests {
+    let mut lines = |what: &str, rests: &[IdleMemberUsage]| {
+        for IdleMemberUsage { server, memory, cpu } in rests {
             line(&mut text, &format!("memory of {server}{what}, MB"), format!("{:.1}", *memory as f64 / 1e6));
             line(&mut text, &format!("CPU of {server}{what}, ms/s"), format!("{:.1}", cpu.as_secs_f64() * 1e3));
         }
@@ -84,9 +84,9 @@ fn told(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> String 
     text
 }
 
-fn told_json(options: &IdleArgs, alone: &[IdleCost], watched: &[IdleCost]) -> String {
-    let told = |rests: &[IdleCost]| -> Value {
-        let rest = |rest: &IdleCost| json!({"server": rest.server, "bytes": rest.memory, "cpu_ms_per_second": rest.cpu.as_secs_f64() * 1e3});
+fn told_json(options: &IdleArgs, alone: &[IdleMemberUsage], watched: &[IdleMemberUsage]) -> String {
+    let told = |rests: &[IdleMemberUsage]| -> Value {
+        let rest = |rest: &IdleMemberUsage| json!({"server": rest.server, "bytes": rest.memory, "cpu_ms_per_second": rest.cpu.as_secs_f64() * 1e3});
         rests.iter().map(rest).collect::<Vec<Value>>().into()
     };
     let object = json!({

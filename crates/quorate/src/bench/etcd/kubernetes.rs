@@ -9,7 +9,7 @@
 //! | 2 | list all objects of a kind, in pages of 500 |
 
 use super::servers::{Servers, connect_all, whose};
-use super::streams::Stream;
+use super::streams::ClientWatchStream;
 use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
 use crate::cli::etcd::KubernetesArgs;
@@ -86,7 +86,7 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<LoadResult,
             let (key, range_end) = range(kind);
             WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() }
         };
-        let (mut stream, shared) = (Stream::of(connection, KINDS.map(watch).into()).await?, shared.clone());
+        let (mut stream, shared) = (ClientWatchStream::of(connection, KINDS.map(watch).into()).await?, shared.clone());
         tokio::task::spawn_local(async move {
             while let Ok(Some(response)) = stream.next().await {
                 shared.heard.update(|heard| heard + response.events.len() as u64);

@@ -14,21 +14,21 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A watch stream. Its watchers end with it.
-pub(super) struct Stream {
+pub(super) struct ClientWatchStream {
     pub(super) responses: Streaming<WatchResponse>,
     /// The request's side, which has to stay open.
     _requests: mpsc::Sender<WatchRequest>,
 }
 
-impl Stream {
+impl ClientWatchStream {
     /// With a watcher of each of these ranges (a range without an end is one key), all of them made.
-    pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<Stream, String> {
+    pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<ClientWatchStream, String> {
         let watcher = |(key, range_end)| WatchCreateRequest { key, range_end, ..Default::default() };
-        Stream::of(connection, ranges.into_iter().map(watcher).collect()).await
+        ClientWatchStream::of(connection, ranges.into_iter().map(watcher).collect()).await
     }
 
     /// With these watchers, all of them made.
-    pub(super) async fn of(connection: &Connection, watchers: Vec<WatchCreateRequest>) -> Result<Stream, String> {
+    pub(super) async fn of(connection: &Connection, watchers: Vec<WatchCreateRequest>) -> Result<ClientWatchStream, String> {
         let count = watchers.len();
         let (requests, sent) = mpsc::channel(64);
         let create = requests.clone();
@@ -56,7 +56,10 @@ impl Stream {
         };
         let made = tokio::time::timeout(PATIENCE, made).await;
         let responses = made.map_err(|_| format!("{count} watchers were not made within {} s", PATIENCE.as_secs()))?;
-        Ok(Stream { responses: responses.map_err(|why| format!("{}: {why}", connection.address()))?, _requests: requests })
+        Ok(ClientWatchStream {
+            responses: responses.map_err(|why| format!("{}: {why}", connection.address()))?,
+            _requests: requests,
+        })
     }
 
     /// The next response.

@@ -4,7 +4,7 @@
 
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
-use super::streams::Stream;
+use super::streams::ClientWatchStream;
 use crate::bench::measured::{LoadResult, UsageMeter, line};
 use crate::bench::{moving, progress};
 use crate::cli::etcd::WatchArgs;
@@ -62,7 +62,8 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2],
         if round % 2 == 1 {
             for member in &servers.members {
                 let everything = vec![(PREFIX.into(), RANGE_END.into())];
-                streams.push(Stream::open(&Connection::open(&member.url, member.tls.as_ref()).await?, everything).await?);
+                streams
+                    .push(ClientWatchStream::open(&Connection::open(&member.url, member.tls.as_ref()).await?, everything).await?);
             }
         }
         let writer = |index: usize| Writer {

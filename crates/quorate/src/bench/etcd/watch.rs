@@ -2,7 +2,7 @@
 
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, connect_all, whose};
-use super::streams::{Stream, dealt};
+use super::streams::{ClientWatchStream, dealt};
 use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
 use crate::cli::etcd::WatchArgs;
@@ -40,7 +40,7 @@ async fn with(options: &WatchArgs, servers: &Servers) -> Result<String, String> 
     let mut readers = Vec::new();
     for (index, watchers) in dealt(options.watchers, options.streams).into_iter().enumerate() {
         let watched = watchers.iter().map(|watcher| (key(u64::from(*watcher) % options.keys, clients.key_size), Bytes::new()));
-        let stream = Stream::open(&watching[index % watching.len()], watched.collect()).await?;
+        let stream = ClientWatchStream::open(&watching[index % watching.len()], watched.collect()).await?;
         readers.push(tokio::task::spawn_local(read(stream, begin, Rc::clone(&seen))));
     }
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
@@ -101,7 +101,7 @@ impl WatchLatencyStats {
 }
 
 /// Reads until it is aborted; each value says when it was sent.
-async fn read(mut stream: Stream, begin: Instant, seen: Rc<WatchLatencyStats>) {
+async fn read(mut stream: ClientWatchStream, begin: Instant, seen: Rc<WatchLatencyStats>) {
     while let Ok(Some(response)) = stream.responses.message().await {
         let now = begin.elapsed();
         let mut counts = seen.counts.borrow_mut();

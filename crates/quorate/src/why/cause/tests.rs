@@ -1,5 +1,5 @@
 use super::super::journals::{Journals, parse};
-use super::super::leader_period::{self, EvidenceStrength};
+use super::super::leader_period::{self, LeadershipWitnessRole};
 use super::*;
 
 /// A member's name and its journal entries, each with its time in seconds. An empty text marks a restart.
@@ -201,5 +201,5 @@ fn who_leads_is_known_from_others_where_a_journal_is_missing() {
     let voted = [(3, "voted for m1 in term 2"), (9, "voted for m4 in term 3")];
     let reigns = leader_period::all(&journals(&[("m1", &[LED]), ("m2", &voted)]));
     let told: Vec<_> = reigns.iter().map(|reign| (reign.number, reign.leader.as_str(), reign.by)).collect();
-    assert_eq!(told, [(2, "m1", EvidenceStrength::Leader), (3, "m4", EvidenceStrength::Voter)]);
+    assert_eq!(told, [(2, "m1", LeadershipWitnessRole::Leader), (3, "m4", LeadershipWitnessRole::Voter)]);
 }

@@ -1,6 +1,6 @@
 //! Compares source nodes with target nodes, many at a time, and updates the target to match.
 
-use super::{Copier, CopyMode};
+use super::{CheckRehearseOrCopy, Copier};
 use crate::zk::access;
 use crate::zk::calls::STRANGE;
 use crate::zk::tree::{ServerReply, TreeClient, TreeRequestError};
@@ -129,7 +129,7 @@ impl Copier {
             match &found {
                 None => writes.push(self.creation(&path, &source, wanted)),
                 Some((stat, Ok(found))) => {
-                    if self.purpose != CopyMode::Check {
+                    if self.purpose != CheckRehearseOrCopy::Check {
                         self.tally.kind(&path, source.ephemeral_owner == stat.ephemeral_owner);
                         behind.extend(self.behind(&path, &source, stat));
                     }
@@ -143,7 +143,7 @@ impl Copier {
             let fresh = found.is_none();
             let children = found.map_or(0, |(stat, _)| stat.num_children);
             // What the target does not have at all does not differ.
-            if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == CopyMode::Check) {
+            if (source.num_children > 0 || children > 0) && !(fresh && self.purpose == CheckRehearseOrCopy::Check) {
                 parents.push(PendingParent { path, children: source.num_children, fresh });
             }
         }
@@ -165,7 +165,7 @@ impl Copier {
 
     fn changes(&self, path: &str, target: &Stat, wanted: NodeDataAndAcl, found: &NodeDataAndAcl) -> Vec<Write> {
         // The root is always there. As long as nobody has written it, it may be written as if it were not.
-        if self.purpose == CopyMode::Check && target.mzxid == 0 && target.aversion == 0 {
+        if self.purpose == CheckRehearseOrCopy::Check && target.mzxid == 0 && target.aversion == 0 {
             return Vec::new();
         }
         let mut writes = Vec::new();
@@ -184,17 +184,17 @@ impl Copier {
     async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>, String> {
         let mut missing = Vec::new();
         match self.purpose {
-            CopyMode::Check => {
+            CheckRehearseOrCopy::Check => {
                 writes.iter().filter(|write| !is_creation(write)).for_each(|write| self.tally.differ(&write.path));
                 return Ok(missing);
             }
-            CopyMode::Rehearse => {
+            CheckRehearseOrCopy::Rehearse => {
                 for write in &writes {
                     self.tally.rehearse(&write.op)?;
                 }
                 return Ok(missing);
             }
-            CopyMode::Copy => {}
+            CheckRehearseOrCopy::Copy => {}
         }
         // ZooKeeper delivers a watch event before a read can return the change.
         self.listen();

@@ -1,7 +1,7 @@
 //! Walks the source tree: parents before their children, many nodes at a time, and never all of them in memory.
 
 use super::compare::{NodeToCompare, PendingParent, is_ephemeral};
-use super::{Copier, CopyMode};
+use super::{CheckRehearseOrCopy, Copier};
 use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
@@ -83,7 +83,7 @@ impl Copier {
 
     /// Deletes or names nodes that only the target has. Ephemeral ones are its clients' own.
     async fn attend(&mut self, only_there: Vec<String>) -> Result<(), String> {
-        if self.purpose == CopyMode::Check || only_there.is_empty() {
+        if self.purpose == CheckRehearseOrCopy::Check || only_there.is_empty() {
             return Ok(());
         }
         let exists = |path| RequestWithHeader::read(0, QueryOp::Exists { path }, false);
@@ -110,7 +110,7 @@ impl Copier {
     async fn delete(&mut self, paths: Vec<String>, is_old: bool) -> Result<(), String> {
         for paths in paths.rchunks(NODES) {
             let ops: Vec<WriteOp> = paths.iter().rev().map(|path| WriteOp::Delete { path: path.clone(), version: -1 }).collect();
-            if self.purpose == CopyMode::Rehearse {
+            if self.purpose == CheckRehearseOrCopy::Rehearse {
                 ops.iter().try_for_each(|op| self.tally.rehearse(op))?;
                 continue;
             }

@@ -25,7 +25,7 @@ pub(super) struct ShellVariables<'a> {
 
 /// A word of a variable's value.
 #[derive(Debug)]
-pub(super) struct ShellWord {
+pub(super) struct VariableValueWord {
     pub(super) text: String,
     pub(super) place: KeySource,
     pub(super) conditional: bool,
@@ -37,12 +37,12 @@ impl<'a> ShellVariables<'a> {
     }
 
     /// The words of a variable, as an unquoted `$NAME` gives them.
-    pub(super) fn words(&mut self, name: &str) -> Vec<ShellWord> {
+    pub(super) fn words(&mut self, name: &str) -> Vec<VariableValueWord> {
         let letters = self.value(name).unwrap_or_default();
         let words = letters.split(|(letter, _)| letter.is_ascii_whitespace()).filter(|word| !word.is_empty());
         let word = |letters: &[CharWithOrigin]| {
             let (place, conditional) = self.places[letters[0].1].clone();
-            ShellWord { text: letters.iter().map(|(letter, _)| letter).collect(), place, conditional }
+            VariableValueWord { text: letters.iter().map(|(letter, _)| letter).collect(), place, conditional }
         };
         words.map(word).collect()
     }

@@ -6,12 +6,12 @@ use crate::on_raft::store::CLUSTER;
 use bytes::Bytes;
 use consensus::{NodeId, Position, Promise, Snapshot, StateMachine};
 use storage::{
-    BlankOrKeyspaceFolder, DataError, DataFile, DataFolder, DataMemoryLimits, DurablePosition, Fault, Identity, Log, LogOptions,
-    OpenError, OpenedMemberFolder, ReceiveError, SealedData,
+    BlankOrKeyspaceFolder, DataError, DataFile, DataFileCacheSizes, DataFolder, DurablePosition, Fault, Identity, Log,
+    LogOptions, OpenError, OpenedMemberFolder, ReceiveError, SealedData,
 };
 
 /// Small caches, so that much is read from the file.
-const SMALL_CACHES: DataMemoryLimits = DataMemoryLimits { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
+const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
 
 /// A data file, and what of it is durable.
 pub(crate) struct DataFileStorage {

@@ -41,7 +41,7 @@ struct KnownRevisionsAndLeases {
 }
 
 /// The next request.
-enum KvOperation {
+enum NextKvRequest {
     Write(Command),
     Read(RangeRequest),
 }
@@ -65,8 +65,8 @@ impl EtcdWorld {
         // The answer may come during the call.
         self.clients.kv_clients[client].pending = None;
         let token = match operation {
-            KvOperation::Write(command) => self.send_command(member, Requester::KvClient(client), command),
-            KvOperation::Read(range) => {
+            NextKvRequest::Write(command) => self.send_command(member, Requester::KvClient(client), command),
+            NextKvRequest::Read(range) => {
                 let serializable = range.serializable;
                 self.send_query(member, Requester::KvClient(client), Query::Range(range), serializable)
             }
@@ -98,20 +98,20 @@ fn revision(answer: &Answer) -> i64 {
     }
 }
 
-fn operation(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> KvOperation {
+fn operation(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> NextKvRequest {
     let KnownRevisionsAndLeases { seen, head, compacted, ref leases } = *known;
     if head - compacted > HISTORY_MAX {
-        return KvOperation::Write(Command::Compact(CompactRequest { revision: head - HISTORY_KEPT, physical: false }));
+        return NextKvRequest::Write(Command::Compact(CompactRequest { revision: head - HISTORY_KEPT, physical: false }));
     }
     match chance.below(100) {
-        0..35 => KvOperation::Write(Command::Txn(txn(chance, known))),
+        0..35 => NextKvRequest::Write(Command::Txn(txn(chance, known))),
         35..55 => {
             let key = key(chance);
-            KvOperation::Write(Command::Put(put(chance, key, leases)))
+            NextKvRequest::Write(Command::Put(put(chance, key, leases)))
         }
         55..63 => {
             let (key, range_end) = span(chance);
-            KvOperation::Write(Command::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: chance.one_in(1, 2) }))
+            NextKvRequest::Write(Command::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: chance.one_in(1, 2) }))
         }
         63..70 if seen > 1 => {
             let back = [0, 3, 20, 100][chance.below(4) as usize];
@@ -119,9 +119,9 @@ fn operation(chance: &mut Chance, known: &KnownRevisionsAndLeases) -> KvOperatio
             // received yet.
             let ahead = [0, 1, 3, 10][chance.below(4) as usize];
             let revision = (seen + chance.below(ahead + 1) as i64 - chance.below(back + 1) as i64).max(1);
-            KvOperation::Write(Command::Compact(CompactRequest { revision, physical: false }))
+            NextKvRequest::Write(Command::Compact(CompactRequest { revision, physical: false }))
         }
-        _ => KvOperation::Read(RangeRequest { serializable: chance.one_in(1, 2), ..range(chance, known) }),
+        _ => NextKvRequest::Read(RangeRequest { serializable: chance.one_in(1, 2), ..range(chance, known) }),
     }
 }
 

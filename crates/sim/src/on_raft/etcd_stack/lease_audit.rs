@@ -1,7 +1,7 @@
 //! Computes when leases should expire, independently of the leader's own code.
 
 use consensus::{Instant, SmallMap, SmallSet, StateMachine};
-use keyspace::{Answer, AnswerOrError, Command, Keyspace, LeaseSettings, Query, ValueStore};
+use keyspace::{Answer, AnswerOrError, Command, Keyspace, LeaseFailoverSettings, Query, ValueStore};
 use std::time::Duration;
 
 /// The leader must end an expired lease within this time. It pauses between revocations, and after a refused one.
@@ -30,7 +30,7 @@ impl LeaseAudit {
 
     /// A new leader must start each lease with the remaining time from the log, or with up to the allowed extension more.
     pub(super) fn lead<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) -> Option<String> {
-        let extension = LeaseSettings::default().extension;
+        let extension = LeaseFailoverSettings::default().extension;
         *self = LeaseAudit { leading: true, ..LeaseAudit::default() };
         let Ok(Answer::Leases { ids, .. }) = machine.read(Query::Leases) else { return None };
         let mut wrong = None;
