@@ -60,7 +60,10 @@ impl replica::Codec for EtcdCodec {
     }
 
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
-        let codec::DecodedEntry { id, command } = applicable(entry)?;
+        let codec::DecodedEntry { id, mut command } = applicable(entry)?;
+        if let Some(command) = &mut command {
+            command.unshare_minor_values(entry.data.len());
+        }
         Ok(DecodedEntry { id: id.map(|id| RequestId(id.into())), command })
     }
 }

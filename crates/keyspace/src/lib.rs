@@ -48,6 +48,7 @@ mod restore;
 mod revision;
 pub mod row;
 mod shared_map;
+mod shared_values;
 mod sizes;
 mod snapshot;
 mod sweep;

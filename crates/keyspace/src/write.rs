@@ -2,6 +2,7 @@
 
 use crate::index::DeletedKey;
 use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
+use crate::shared_values::SHARED_BYTES_MIN;
 use crate::view::{BorrowedKeyspaceView, fetched};
 use crate::{
     DeleteRangeAnswer, DeleteRangeRequest, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError, PutAnswer, PutRequest,
@@ -80,8 +81,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
                 answer.prev_kv.clone_from(&before);
             }
         }
-        // An allocation of its own: a slice would keep alive the message that it came with, for as long as the value lives.
-        let value = Bytes::copy_from_slice(value);
+        let value = if value.len() < SHARED_BYTES_MIN { Bytes::copy_from_slice(value) } else { value.clone() };
         self.put_value(&request.key, value, lease);
         answer
     }

@@ -127,3 +127,17 @@ fn a_stored_key_does_not_hold_the_message_that_brought_it() {
     machine.put(request).unwrap();
     assert!(message.is_unique(), "nobody else holds it");
 }
+
+#[test]
+fn a_large_value_holds_its_entry_only_if_it_is_most_of_it() {
+    for (value_bytes, is_shared) in [(1_000, false), (4_000, false), (6_000, true)] {
+        let mut machine = Machine::default();
+        let entry = bytes(&"x".repeat(10_000));
+        let put = PutRequest { key: entry.slice(..1), value: entry.slice(..value_bytes), ..PutRequest::default() };
+        let mut command = Command::Put(put);
+        command.unshare_minor_values(entry.len());
+        let Command::Put(put) = command else { panic!("it stays a put") };
+        machine.put(put).unwrap();
+        assert_eq!(!entry.is_unique(), is_shared, "{value_bytes} bytes");
+    }
+}

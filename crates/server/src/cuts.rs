@@ -94,18 +94,18 @@ impl CutSwitches {
 
 /// The switch that cuts the link to one address. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct CutSwitch(Arc<CutSwitchState>);
+pub struct CutSwitch(Arc<OneLinkCutState>);
 
 #[derive(Debug)]
-struct CutSwitchState {
+struct OneLinkCutState {
     is_cut: watch::Sender<bool>,
     /// Connections that this side gave up while the way was cut: the other side does not hear of it before it is healed.
     given_up: Mutex<Vec<Box<dyn Any + Send>>>,
 }
 
-impl Default for CutSwitchState {
-    fn default() -> CutSwitchState {
-        CutSwitchState { is_cut: watch::Sender::new(false), given_up: Mutex::default() }
+impl Default for OneLinkCutState {
+    fn default() -> OneLinkCutState {
+        OneLinkCutState { is_cut: watch::Sender::new(false), given_up: Mutex::default() }
     }
 }
 

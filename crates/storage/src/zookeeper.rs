@@ -45,7 +45,7 @@ pub use install::{MergeError, merge};
 pub use log::{Log, LogError, LogReader, SetAsideData};
 pub use servers::{keep_servers, read_servers, servers_file};
 pub use snapshot::{
-    PublishedSnapshot, RawSnapshotReader, ReceiveProgress, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
+    PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
     Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
 };
 pub use store::{Lock, OpenError, OpenedStoreParts, Options, Recovered, Warning, journal_add, journal_tail, my_id, open};

@@ -68,6 +68,8 @@ struct State {
     dirty: BTreeSet<(usize, usize)>,
     /// Pages that are not in the file yet, and where each is in the batch.
     batched: BTreeMap<u64, usize>,
+    /// How many batches were written since the last large one.
+    small_batches: u64,
     failure: Option<Failure>,
     /// While free pages are looked for.
     filler: Option<ElidedZeroBlocks>,
@@ -134,6 +136,7 @@ impl CheckedPages {
             groups: Vec::new(),
             dirty: BTreeSet::new(),
             batched: BTreeMap::new(),
+            small_batches: 0,
             failure: None,
             filler: None,
         };

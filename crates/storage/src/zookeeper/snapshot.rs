@@ -21,7 +21,7 @@ mod writer;
 
 pub(super) use catalog::SnapshotSearch;
 pub use catalog::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
-pub use copy::{RawSnapshotReader, UploadedSnapshot};
+pub use copy::{SnapshotBackupReader, UploadedSnapshot};
 pub use reader::SnapshotReader;
 pub use writer::{SnapshotReceiver, SnapshotWriter};
 

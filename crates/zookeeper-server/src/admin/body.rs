@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use storage::zookeeper::RawSnapshotReader;
+use storage::zookeeper::SnapshotBackupReader;
 use tokio::sync::mpsc;
 use tokio::task::{spawn_blocking, yield_now};
 
@@ -78,7 +78,7 @@ impl ResponseBody {
 
 impl ResponseBody {
     /// A file, read as its reader takes it.
-    pub(super) fn file(mut file: RawSnapshotReader) -> ResponseBody {
+    pub(super) fn file(mut file: SnapshotBackupReader) -> ResponseBody {
         let (feed, pieces) = mpsc::channel(PIECES);
         let left = file.length();
         spawn_blocking(move || {

@@ -43,10 +43,10 @@ impl<S: Stack> Checker<Raft<S>> {
 impl<S: Stack> Checker<Raft<S>> {
     /// Records a step. A member may say that it was paused before. That counts if it is true, and once for each silence.
     pub(crate) fn note_step(&mut self, member: usize, now: Instant, was_away: bool) {
-        let heard = self.quorum_heard(member, now);
+        let heard = was_away.then(|| self.quorum_heard(member, now));
         let heartbeat = self.protocol.settings.heartbeat_interval;
         let protocol = &mut self.members[member].protocol;
-        if was_away && now.since(protocol.last_step) > heartbeat / 2 && heard >= protocol.resumed_at {
+        if heard.is_some_and(|heard| heard >= protocol.resumed_at) && now.since(protocol.last_step) > heartbeat / 2 {
             protocol.resumed_at = now;
         }
         protocol.last_step = now;

@@ -12,6 +12,8 @@ use std::sync::MutexGuard;
 const BATCH_BYTES: usize = 4 << 20;
 /// A longer write saves nothing more.
 const WRITE_BYTES: usize = 256 << 10;
+/// After so many small batches in a row, the memory of a large one is given back.
+const SMALL_BATCHES_MAX: u64 = 4;
 
 impl CheckedPages {
     /// Takes whole pages, from page `first` on. They replace earlier contents that still wait.
@@ -53,13 +55,14 @@ impl CheckedPages {
             };
             self.0.file.write_at(offset, bytes).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
         }
-        self.state().batched.clear();
-        // A large batch is mostly followed by another. New memory for that would cost a page fault for each page.
-        if batch.len() > BATCH_BYTES / 2 {
-            batch.clear();
-        } else {
+        let mut state = self.state();
+        state.batched.clear();
+        // Under load a large batch comes again soon. New memory for it would cost a page fault for each page.
+        state.small_batches = if batch.len() > WRITE_BYTES { 0 } else { state.small_batches + 1 };
+        if state.small_batches > SMALL_BATCHES_MAX {
             *batch = Vec::new();
         }
+        batch.clear();
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use bytes::Bytes;
 const PIECE: usize = 256 << 10;
 
 /// The file of a snapshot, from front to back. It can be read to the end even if it is removed meanwhile.
-pub struct RawSnapshotReader {
+pub struct SnapshotBackupReader {
     named: CatalogEntry,
     file: File,
     length: u64,
@@ -22,15 +22,15 @@ pub struct RawSnapshotReader {
 
 impl PublishedSnapshot {
     /// Opens its file.
-    pub fn open(&self) -> Result<RawSnapshotReader, Fault> {
+    pub fn open(&self) -> Result<SnapshotBackupReader, Fault> {
         let named = self.named().clone();
         let file = named.disk.open(&named.path).map_err(fault(&named.disk, DiskOperation::Open, &named.path))?;
         let length = file.len().map_err(fault(&named.disk, DiskOperation::Read, &named.path))?;
-        Ok(RawSnapshotReader { named, file, length, offset: 0 })
+        Ok(SnapshotBackupReader { named, file, length, offset: 0 })
     }
 }
 
-impl RawSnapshotReader {
+impl SnapshotBackupReader {
     /// How many bytes it has.
     pub fn length(&self) -> u64 {
         self.length
