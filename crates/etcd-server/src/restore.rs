@@ -352,7 +352,10 @@ fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &P
             let position = entry.position;
             let unclear = |why: etcd::Malformed| RestoreFault::Entry { copy: copy.to_owned(), position, why: why.to_string() };
             match codec::decode(&entry).map_err(unclear)?.command {
-                Some(command) => drop(machine.apply(position, command, &mut Vec::new())),
+                Some(mut command) => {
+                    command.unshare_minor_values(entry.data.len());
+                    drop(machine.apply(position, command, &mut Vec::new()));
+                }
                 None => machine.skip(position),
             }
         }

@@ -152,15 +152,17 @@ impl EntriesByEpoch {
 
 /// The hash of a prefix that ends with `entry`, where `before` is the hash of everything before it.
 pub(crate) fn prefix_hash(before: u64, entry: &Entry) -> u64 {
-    let mut hash = mix(mix(before, entry.position.epoch), entry.position.index);
-    let mut describe = entry.data.chunks_exact(8);
-    for word in &mut describe {
-        hash = mix(hash, u64::from_le_bytes(word.try_into().expect("the chunk has eight bytes")));
+    mix_bytes(mix(mix(before, entry.position.epoch), entry.position.index), &entry.data)
+}
+
+/// Mixes bytes and their length into a hash.
+pub(crate) fn mix_bytes(mut hash: u64, bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks::<8>();
+    for word in words {
+        hash = mix(hash, u64::from_le_bytes(*word));
     }
-    for &byte in describe.remainder() {
-        hash = mix(hash, u64::from(byte));
-    }
-    mix(hash, entry.data.len() as u64)
+    let rest = rest.iter().fold(0, |word, &byte| word << 8 | u64::from(byte));
+    mix(mix(hash, rest), bytes.len() as u64)
 }
 
 #[cfg(test)]

@@ -159,6 +159,10 @@ impl Workload {
     fn begin(&mut self, client: usize, now: Instant, change: Option<Change>) -> (u64, u16) {
         let op = self.operations.len() as u64;
         let key = self.chance.below(self.options.keys) as u16;
+        if self.operations.len() == self.operations.capacity() {
+            // Growing copies all of them, and memory that is not touched costs nothing.
+            self.operations.reserve(7 * self.operations.len());
+        }
         self.operations.push(Operation {
             client,
             key,

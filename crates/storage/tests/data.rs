@@ -122,6 +122,28 @@ fn a_machine_over_a_file_answers_as_one_in_memory() {
 }
 
 #[test]
+fn large_flushes_and_small_ones_follow_each_other() {
+    let disk = MemoryDisk::new();
+    let (mut store, mut model) = (found(&disk).unwrap(), Keyspace::<MemoryValues>::new());
+    for puts in [120, 1, 60, 2, 30] {
+        for number in 0..puts {
+            let (key, value) = (format!("k{}", number % 7).into(), vec![number as u8; 100 + number * 37 % 3_000].into());
+            let put = Command::Put(PutRequest { key, value, ..Default::default() });
+            assert_eq!(apply(&mut store.machine, put.clone()), apply(&mut model, put));
+        }
+        assert!(flush(&mut store.machine));
+    }
+    log_entries(&mut store, model.applied().index);
+    drop(store);
+    let store = reopen(&disk);
+    assert_eq!(store.machine.status().db_size_in_use, model.status().db_size_in_use);
+    for revision in 1..=model.revision() {
+        let range = keyspace::RangeRequest { key: "k".into(), range_end: "l".into(), revision, ..Default::default() };
+        assert_eq!(store.machine.read(keyspace::Query::Range(range.clone())), model.read(keyspace::Query::Range(range)));
+    }
+}
+
+#[test]
 fn what_was_flushed_survives_a_power_failure_between_any_two_operations() {
     let mut chance = Chance::new(7);
     let mut images = 0;

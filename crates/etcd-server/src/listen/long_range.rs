@@ -50,6 +50,8 @@ pub(super) struct ResponseInPieces {
     view: Option<Arc<ReadView>>,
     outdated_since: Option<Instant>,
     parts: VecDeque<ResponsePart>,
+    /// Whether the first part is the rest of a longer one.
+    is_split: bool,
     encode: EncodeKeys,
     /// Counts the parts.
     parts_held: AnswerReservation,
@@ -85,18 +87,30 @@ impl ResponseInPieces {
     /// `held` counts the parts until the first is asked for.
     pub(super) fn new(view: Arc<ReadView>, parts: Vec<ResponsePart>, held: AnswerReservation, encode: EncodeKeys) -> Self {
         let piece_held = AnswerReservation::none();
-        ResponseInPieces { view: Some(view), outdated_since: None, parts: parts.into(), encode, parts_held: held, piece_held }
+        ResponseInPieces {
+            view: Some(view),
+            outdated_since: None,
+            parts: parts.into(),
+            is_split: false,
+            encode,
+            parts_held: held,
+            piece_held,
+        }
     }
 
     /// The next bytes, when the client has taken those before; `None` after the last. After an error the response is incomplete.
     pub(super) async fn next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
         self.piece_held = AnswerReservation::none();
-        self.parts_held = AnswerReservation::of(&port.meter.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
+        // What is left of a split part keeps all of its memory.
+        if !std::mem::take(&mut self.is_split) {
+            self.parts_held = AnswerReservation::of(&port.meter.unsent, self.parts.iter().map(ResponsePart::bytes).sum());
+        }
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
             Some(ResponsePart::Encoded(mut bytes)) => {
                 // The patience is for a piece, so a slow client must not get more at once.
-                if bytes.len() > PIECE_BYTES {
+                self.is_split = bytes.len() > PIECE_BYTES;
+                if self.is_split {
                     self.parts.push_front(ResponsePart::Encoded(bytes.split_off(PIECE_BYTES)));
                 }
                 return Ok(Some(bytes));

@@ -10,6 +10,7 @@ use super::session_clients::SessionClientsAndPorts;
 use super::snapshot_format::{RegistersAsZnodesFormat, node};
 use super::{Stack, Zab};
 use crate::driver::ReplicaEvent;
+use crate::history::mix_bytes;
 use crate::registers::{
     ApplyListener, Change, Command, InMemoryMachine, RegisterAnswer, RegisterMachine, SnapshotFormat, SnapshotWriteCursor, mix,
     restore_error,
@@ -208,7 +209,7 @@ impl RegisterMachine for CheckedTree {
         }
         for (&session, paths) in self.tree.ephemerals() {
             digest = mix(digest, session as u64);
-            digest = paths.iter().flat_map(|path| path.bytes()).fold(digest, |digest, byte| mix(digest, u64::from(byte)));
+            digest = paths.iter().fold(digest, |digest, path| mix_bytes(digest, path.as_bytes()));
         }
         self.is_settled().then_some(digest)
     }

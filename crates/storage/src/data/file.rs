@@ -336,27 +336,33 @@ impl<'t> Tables<'t> {
     fn put_changes(&mut self, changes: &KeyChangeList, sums: &mut DataTotals) -> Result<(), redb::Error> {
         // A cursor buffers its rows. So many still fit into the processor's cache.
         const APPEND_BYTES: usize = 96 << 10;
+        // When a cursor closes, it may leave two pages half full. So a small flush goes without one.
+        const APPEND_BYTES_MIN: u64 = 32 << 10;
+        let is_large = changes.iter().map(|(_, change)| change.bytes()).sum::<u64>() >= APPEND_BYTES_MIN;
+        let mut count = |row: &[u8]| {
+            sums.changes += 1;
+            sums.bytes += row::change_frame_bytes(row);
+        };
         let (mut row, mut earlier) = (Vec::new(), Vec::new());
         let mut changes = changes.iter().peekable();
-        while changes.peek().is_some() {
+        while is_large && changes.peek().is_some() {
             let (mut end, mut bytes) = (self.changes.upper_bound_mut(Bound::<u128>::Unbounded)?, 0);
-            while let Some((at, change)) = changes.next_if(|_| bytes < APPEND_BYTES) {
+            while let Some(next @ (at, change)) = changes.next_if(|_| bytes < APPEND_BYTES) {
                 row.clear();
                 row::encode_change(change, &mut row);
                 match end.insert_before(number(*at), &row[..]) {
-                    Err(CursorError::UnorderedKey) => earlier.push((at, change)),
-                    appended => appended?,
+                    Err(CursorError::UnorderedKey) => earlier.push(next),
+                    appended => appended.map(|()| count(&row))?,
                 }
                 bytes += row.len();
-                sums.changes += 1;
-                sums.bytes += row::change_frame_bytes(&row);
             }
             end.close()?;
         }
-        for (at, change) in earlier {
+        for (at, change) in earlier.into_iter().chain(changes) {
             row.clear();
             row::encode_change(change, &mut row);
             self.changes.insert(number(*at), &row[..])?;
+            count(&row);
         }
         Ok(())
     }
