@@ -124,12 +124,14 @@ fn a_machine_over_a_file_answers_as_one_in_memory() {
 #[test]
 fn large_flushes_and_small_ones_follow_each_other() {
     let disk = MemoryDisk::new();
-    let (mut store, mut model) = (found(&disk).unwrap(), Keyspace::<MemoryValues>::new());
+    // The model flushes each change by itself.
+    let (mut store, mut model) = (found(&disk).unwrap(), found(&MemoryDisk::new()).unwrap().machine);
     for puts in [120, 1, 60, 2, 30] {
         for number in 0..puts {
             let (key, value) = (format!("k{}", number % 7).into(), vec![number as u8; 100 + number * 37 % 3_000].into());
             let put = Command::Put(PutRequest { key, value, ..Default::default() });
             assert_eq!(apply(&mut store.machine, put.clone()), apply(&mut model, put));
+            assert!(flush(&mut model));
         }
         assert!(flush(&mut store.machine));
     }

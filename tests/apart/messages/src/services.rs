@@ -77,7 +77,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     writeln!(
         text,
         "    use crate::grpc::Streaming;
-    use crate::grpc::server::{{Answer, CallHandler, not_built}};
+    use crate::grpc::server::{{CallHandler, HandlerResult, not_built}};
     use std::future::Future;
     use std::sync::Arc;
     use tonic::Request;
@@ -94,7 +94,7 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
         };
         writeln!(
             text,
-            "        fn {rust}(&self, _: Request<{input}>) -> impl Future<Output = Answer<{output}>> + Send {{
+            "        fn {rust}(&self, _: Request<{input}>) -> impl Future<Output = HandlerResult<{output}>> + Send {{
             not_built()
         }}"
         )?;
