@@ -1,7 +1,7 @@
 //! What lies beside the binary: manual pages, completions, and whose work is built in.
 
 use super::{Release, make_folder, tools};
-use crate::shell::{quietly, read, run};
+use crate::shell::{cargo, quietly, read, run};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -26,6 +26,8 @@ pub(super) fn of_binary(content: &Path) -> Result<(), String> {
 
 /// The libraries that are built in: their licenses as text, and a list for programs.
 pub(super) fn of_libraries(release: &Release, content: &Path) -> Result<(), String> {
+    // It looks at the crates of all platforms, and the build has fetched only those of this one.
+    run(cargo("fetch").arg("--locked").current_dir(&release.tree))?;
     let mut about = Command::new(tools::ABOUT.path()?);
     // Without a network only the crates' own files are read, so the same commit gives the same text.
     about.args(["generate", "--fail", "--frozen", "--manifest-path", "crates/quorate/Cargo.toml"]);
