@@ -188,18 +188,14 @@ pub fn run_python(program: &str, arguments: &[&str]) -> String {
 
 /// Every running server holds the same tree, and none has found a transaction after which its digest was not the leader's. Of a Java
 /// server that was started again this is not asked: with a snapshot that was taken while others wrote it finds one now and then,
-/// among Java servers alone as well. Nor of one that a Java leader has made log transactions twice.
+/// among Java servers alone as well.
 pub fn assert_equal_trees(ensemble: &Ensemble) {
     assert_equal_trees_but(ensemble, None);
 }
 
 /// The same of all but one, whose tree is its own affair.
 pub fn assert_equal_trees_but(ensemble: &Ensemble, but: Option<usize>) {
-    let java_has_led = ensemble.servers.iter().any(|server| server.log().contains("Peer state changed: leading - broadcast"));
-    let knows = |server: &&Server| {
-        let is_excused = || server.starts > 1 || java_has_led && server.failed_at_an_open_proposal();
-        server.is_running() && !(server.kind.is_java() && is_excused())
-    };
+    let knows = |server: &&Server| server.is_running() && !(server.kind.is_java() && server.starts > 1);
     for server in ensemble.servers.iter().filter(knows) {
         let mismatches = server.monitored("zk_digest_mismatches_count");
         assert!(mismatches.as_deref() == Some("0"), "{} ({:?}) found {mismatches:?} digests wrong", server.name, server.kind);

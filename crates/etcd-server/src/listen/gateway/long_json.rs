@@ -79,6 +79,6 @@ pub(super) fn body(mut pieces: ResponseInPieces, port: Arc<ClientServiceContext>
 fn encode_keys(kvs: Vec<KeyValue>, is_last: bool) -> Bytes {
     let kind = methods::find("/v3/kv/range").expect("a path of the gateway").output;
     let text = transcode::to_json(kind, &long_grpc::encode_keys(kvs, is_last), JsonForm::Gateway).expect("a message of our own");
-    let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).unwrap_or_default();
+    let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).expect("a piece has keys");
     [list, if is_last { "" } else { "," }].concat().into()
 }
