@@ -2,6 +2,7 @@
 
 use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
 use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};
+use crate::stored_key::copy_key;
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
 
@@ -105,7 +106,7 @@ impl Index {
 
     /// Adds a key that is not there.
     pub(crate) fn add(&mut self, key: &[u8], history: KeyHistory) {
-        self.keys.insert(&Bytes::copy_from_slice(key), history);
+        self.keys.insert(&copy_key(key), history);
     }
 
     /// Takes in a change from a snapshot, whose changes come in order. Returns the key as the index holds it; `None` if the change
@@ -181,7 +182,7 @@ fn enter(leaf: LeafMut<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, l
         was_alive = leaf.entries[leaf.at].1.is_alive();
         leaf.entries[leaf.at].1.push(mark);
     } else {
-        leaf.entries.insert(leaf.at, (Bytes::copy_from_slice(key), KeyHistory::new(mark)));
+        leaf.entries.insert(leaf.at, (copy_key(key), KeyHistory::new(mark)));
     }
     let (key, history) = &mut leaf.entries[leaf.at];
     let LiveCount { alive, since } = history.count();

@@ -51,6 +51,7 @@ mod shared_map;
 mod shared_values;
 mod sizes;
 mod snapshot;
+mod stored_key;
 mod sweep;
 mod txn;
 mod values;

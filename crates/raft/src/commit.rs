@@ -5,6 +5,9 @@ use crate::mutant::Mutant;
 use alloc::vec::Vec;
 use consensus::{Configuration, Entry, Fetch, FetchRecipient, NodeId, Output, Position};
 
+/// Of entries that no follower lacks, at most so many bytes stay in memory. They are for the followers of a later term.
+const SPARE_BYTES: usize = 1 << 20;
+
 impl Raft {
     /// Counts what a quorum holds. This leader counts itself only with what is synced here.
     pub(crate) fn advance_commit(&mut self) {
@@ -117,7 +120,10 @@ impl Raft {
 
     /// Drops old entries that take too much memory, if this member is sure to find them on disk and has no use for them.
     pub(crate) fn shrink_cache(&mut self) {
-        self.cache.shrink(self.config.cache_bytes_max, self.applied.min(self.disk.synced()));
+        let settled = self.applied.min(self.disk.synced());
+        self.cache.shrink(self.config.cache_bytes_max, settled);
+        let followers = self.role.leading().into_iter().flat_map(|leading| leading.progress.values());
+        self.cache.shrink(SPARE_BYTES, followers.map(|progress| progress.matched()).fold(settled, u64::min));
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {

@@ -137,6 +137,28 @@ fn old_entries_come_from_the_disk() {
 }
 
 #[test]
+fn more_than_a_mebibyte_of_entries_stays_in_memory_only_while_a_follower_lacks_them() {
+    for third_has_them in [false, true] {
+        let mut leader = leader(|_| {});
+        leader.step(Input::Applied { position: at(1, 1) });
+        leader.step(Input::Propose { commands: vec![Bytes::from(vec![7; 1_000_000]); 3] });
+        leader.sync();
+        leader.receive(2, 1, Body::Appended { upto: 4 });
+        if third_has_them {
+            leader.receive(3, 1, Body::Appended { upto: 4 });
+        }
+        for index in 2..=4 {
+            leader.step(Input::Applied { position: at(1, index) });
+        }
+        // The third comes back as another process, without them.
+        leader.step(Input::Connected { peer: id(3), link: LinkKind::Peer, incarnation: 9 });
+        leader.receive(3, 1, Body::Refused { previous: 4, hint: at(1, 1) });
+        assert_eq!(leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), third_has_them);
+        assert_eq!(to(&leader, 3).is_empty(), third_has_them);
+    }
+}
+
+#[test]
 fn old_entries_are_read_ahead_and_leave_in_messages_of_the_usual_size() {
     let mut config = Config::new(id(1));
     (config.message_bytes_max, config.inflight_bytes_max) = (2, 6);

@@ -51,7 +51,7 @@ pub type Machine = keyspace::Keyspace<DataValues>;
 /// The memory limits of a data file. They may differ at each start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DataFileCacheSizes {
-    /// Bytes of pages that redb keeps. 8 MiB: the operating system keeps the rest.
+    /// Bytes of pages that redb keeps. 5 MiB: the operating system keeps the rest.
     pub cache_bytes: usize,
     /// Bytes of changes that stay in memory once they are durable. 16 MiB.
     pub memory_bytes: usize,
@@ -59,6 +59,6 @@ pub struct DataFileCacheSizes {
 
 impl Default for DataFileCacheSizes {
     fn default() -> DataFileCacheSizes {
-        DataFileCacheSizes { cache_bytes: 8 << 20, memory_bytes: 16 << 20 }
+        DataFileCacheSizes { cache_bytes: 5 << 20, memory_bytes: 16 << 20 }
     }
 }
