@@ -18,8 +18,10 @@ mod peers;
 mod process;
 mod quota;
 mod rpcs;
+mod sharded;
 
 pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
+pub(crate) use sharded::ShardedCounter;
 
 use super::status::Status;
 use super::watch::WatchMetrics;

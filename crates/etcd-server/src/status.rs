@@ -1,7 +1,8 @@
 //! The status of a member, shared with the code that reports it.
 
 use super::membership::LearnerProgress;
-use consensus::{NodeId, SmallMap};
+use arc_swap::ArcSwap;
+use consensus::{NodeId, Role, SmallMap};
 use server::page::{LeaderHistory, LeaderPeriod, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,9 +19,25 @@ const DECISIONS_KEPT: usize = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct StatusBoard {
     inner: Arc<Mutex<StatusState>>,
+    /// Every call of a client asks for it, on any thread. So it is behind no lock.
+    term_and_role: Arc<ArcSwap<TermAndRole>>,
     leadership: watch::Sender<Leadership>,
     /// A reader has asked for the last index of each log.
     logs_wanted: Arc<AtomicBool>,
+}
+
+/// The part of the status that seldom changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct TermAndRole {
+    pub(crate) term: u64,
+    pub(crate) role: Role,
+    pub(crate) leader: Option<NodeId>,
+}
+
+impl TermAndRole {
+    fn of(status: &Status) -> TermAndRole {
+        TermAndRole { term: status.epoch, role: status.role, leader: status.leader }
+    }
 }
 
 /// The leader, its term, and whether an entry of that term has been applied here.
@@ -66,7 +83,8 @@ impl StatusBoard {
         let (leadership, _) = watch::channel(Leadership::of(&status, None));
         let (reigns, logs) = (LeaderHistory::default(), SmallMap::new());
         let inner = StatusState { status, revision, decisions: VecDeque::new(), learners: Vec::new(), reigns, logs };
-        StatusBoard { inner: Arc::new(Mutex::new(inner)), leadership, logs_wanted: Arc::default() }
+        let term_and_role = Arc::new(ArcSwap::from_pointee(TermAndRole::of(&status)));
+        StatusBoard { inner: Arc::new(Mutex::new(inner)), term_and_role, leadership, logs_wanted: Arc::default() }
     }
 
     /// Notes where the replica stands; true if the leader is another than before.
@@ -76,6 +94,9 @@ impl StatusBoard {
         if changed || inner.status.epoch != status.epoch {
             let leader = status.leader.map(|leader| leader.to_string());
             inner.reigns.note(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
+        }
+        if TermAndRole::of(&inner.status) != TermAndRole::of(&status) {
+            self.term_and_role.store(Arc::new(TermAndRole::of(&status)));
         }
         inner.status = status;
         inner.revision = revision;
@@ -132,6 +153,10 @@ impl StatusBoard {
     /// Tells of every change of leadership.
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.subscribe()
+    }
+
+    pub(crate) fn term_and_role(&self) -> TermAndRole {
+        **self.term_and_role.load()
     }
 
     pub(crate) fn status(&self) -> Status {

@@ -119,7 +119,8 @@ async fn requests_may_be_compressed() {
     compressed!(HealthClient, check, HealthCheckRequest::default());
     // What is small on the wire is as large as it is.
     let refused = kv.put(PutRequest { value: vec![7; 100_000_000].into(), ..put }).await;
-    assert!(refused.is_err(), "a hundred megabytes");
+    let words = "grpc: received message after decompression larger than max (2097153 vs. 2097152)";
+    assert_eq!(said(refused), (Code::ResourceExhausted, words.to_owned()));
     assert_eq!(client.value("a").await.len(), 1_000_000);
 }
 

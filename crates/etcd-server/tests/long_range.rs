@@ -8,12 +8,18 @@ use etcd::pb::etcdserverpb::response_op::Response;
 use etcd::pb::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest,
 };
+use flate2::Compression;
+use flate2::bufread::GzEncoder;
+use futures_util::{SinkExt, StreamExt};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use prost::Message;
 use serde_json::{Value, json};
+use std::io::Read;
 use std::time::Duration;
+use tokio::net::{TcpSocket, TcpStream};
+use tokio_tungstenite::{WebSocketStream, client_async};
 use tonic::body::Body;
 use tonic::transport::Endpoint;
 use tower::ServiceExt;
@@ -46,11 +52,29 @@ async fn filled() -> Cluster {
 }
 
 /// Begins a range whose client takes next to nothing until it reads on.
-async fn begin_slowly(cluster: &Cluster) -> Body {
+async fn begin_slowly(cluster: &Cluster, is_compressed: bool) -> Body {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
     let request = hyper::Request::post("/etcdserverpb.KV/Range").header("content-type", "application/grpc");
-    let request = request.body(Body::new(Full::new(bytes::Bytes::from(outgoing(all()).framed())))).unwrap();
+    let mut message = outgoing(all()).framed();
+    if is_compressed {
+        let mut packed = Vec::new();
+        GzEncoder::new(&message[5..], Compression::fast()).read_to_end(&mut packed).unwrap();
+        message = [&[1], &(packed.len() as u32).to_be_bytes()[..], &packed].concat();
+    }
+    let request = request.header("grpc-encoding", if is_compressed { "gzip" } else { "identity" });
+    let request = request.body(Body::new(Full::new(bytes::Bytes::from(message)))).unwrap();
     endpoint.initial_stream_window_size(65_535).connect_lazy().oneshot(request).await.unwrap().into_body()
+}
+
+/// The same over a WebSocket.
+async fn begin_over_websocket(cluster: &Cluster) -> WebSocketStream<TcpStream> {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(64 << 10).unwrap();
+    let stream = socket.connect(cluster.address(0).to_string().parse().unwrap()).await.unwrap();
+    let (mut socket, _) = client_async(format!("ws://{}/v3/kv/range", cluster.address(0)), stream).await.unwrap();
+    socket.send(json!({"key": "ay8=", "range_end": "azA="}).to_string().into()).await.unwrap();
+    socket.get_ref().peek(&mut [0]).await.unwrap();
+    socket
 }
 
 async fn read_on(body: Body) -> Result<RangeResponse, tonic::Status> {
@@ -144,14 +168,21 @@ async fn a_long_range_is_what_a_transaction_reads_at_once() {
 #[tokio::test]
 async fn a_client_that_stands_still_holds_no_compaction_back_and_is_told_of_it() {
     let cluster = filled().await;
-    let (first, second) = (begin_slowly(&cluster).await, begin_slowly(&cluster).await);
+    let (first, second) = (begin_slowly(&cluster, false).await, begin_slowly(&cluster, false).await);
+    let compressed = begin_slowly(&cluster, true).await;
+    let (mut early_socket, mut late_socket) = (begin_over_websocket(&cluster).await, begin_over_websocket(&cluster).await);
     // Longer than the member's patience.
     tokio::time::sleep(Duration::from_secs(7)).await;
-    cluster.client(0).put("k/0000", "newer").await.unwrap();
+    cluster.client(0).put("k/1199", "newer").await.unwrap();
     let whole = read_on(first).await.unwrap();
-    assert_eq!((whole.kvs.len(), whole.kvs[0].value.len(), whole.header.unwrap().revision), (KEYS, 9_400, 13));
+    assert_eq!((whole.kvs.len(), whole.kvs[KEYS - 1].value.len(), whole.header.unwrap().revision), (KEYS, 10_257, 13));
+    let whole: Value = serde_json::from_slice(&early_socket.next().await.unwrap().unwrap().into_data()).unwrap();
+    assert_eq!((whole["kvs"].as_array().unwrap().len(), &whole["kvs"][KEYS - 1]["version"]), (KEYS, &json!("1")));
     delete_and_compact(&cluster).await;
-    assert_eq!(read_on(second).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
+    for late in [second, compressed] {
+        assert_eq!(read_on(late).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
+    }
+    assert!(late_socket.next().await.unwrap().is_err(), "a part of an answer is no message");
 }
 
 #[tokio::test]

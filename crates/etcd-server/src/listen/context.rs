@@ -30,7 +30,8 @@ use tonic::metadata::MetadataMap;
 pub(super) const API_VERSION: &str = "client-api-version";
 pub(super) const HAS_LEADER: &str = "hasleader";
 
-/// The client port's view of the member.
+/// The client port's view of the member. Clones share all state.
+#[derive(Clone)]
 pub(crate) struct ClientServiceContext {
     pub(super) config: Arc<Config>,
     pub(super) me: NodeId,
@@ -44,10 +45,10 @@ pub(crate) struct ClientServiceContext {
     pub(super) lessor: LeaseQueryForwarder,
     pub(super) snapshotting: Arc<SnapshotTransfers>,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) meter: ClientBudgets,
+    pub(super) meter: Arc<ClientBudgets>,
     pub(super) strangers: RejectedPeers,
     pub(super) logins: Arc<Authenticator>,
-    pub(super) passwords: PasswordWorkers,
+    pub(super) passwords: Arc<PasswordWorkers>,
     quota: Arc<Quota>,
 }
 
@@ -94,8 +95,8 @@ impl ClientServiceContext {
             strangers,
             logins,
         } = inside;
-        let meter = ClientBudgets::new(unsent);
-        let passwords = PasswordWorkers::new(config.bcrypt_cost);
+        let meter = Arc::new(ClientBudgets::new(unsent));
+        let passwords = Arc::new(PasswordWorkers::new(config.bcrypt_cost));
         ClientServiceContext {
             config,
             me,
@@ -128,7 +129,7 @@ impl ClientServiceContext {
 
     /// Whether this member may answer a request with this metadata (etcd's unary interceptor).
     pub(super) fn admit(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
-        if self.admitted(metadata, by, "unary")? && self.board.status().leader.is_none() {
+        if self.admitted(metadata, by, "unary")? && self.board.term_and_role().leader.is_none() {
             return Err(known(KnownError::NoLeader));
         }
         Ok(())
@@ -156,8 +157,7 @@ impl ClientServiceContext {
 
     /// Whether a request that may be answered here needs a leader.
     fn admitted(&self, metadata: &MetadataMap, by: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
-        let status = self.board.status();
-        if by == VoterRequirement::Voter && matches!(status.role, Role::Learner { .. }) {
+        if by == VoterRequirement::Voter && matches!(self.board.term_and_role().role, Role::Learner { .. }) {
             return Err(known(KnownError::NotSupportedForLearner));
         }
         let said = |key| metadata.get(key).and_then(|value| value.to_str().ok());
@@ -174,7 +174,11 @@ impl ClientServiceContext {
 
     /// The header of an answer that is given now.
     pub(super) fn header(&self) -> ResponseHeaderWithoutRevision {
-        ResponseHeaderWithoutRevision { cluster_id: self.cluster, member_id: self.me.0, raft_term: self.board.status().epoch }
+        ResponseHeaderWithoutRevision {
+            cluster_id: self.cluster,
+            member_id: self.me.0,
+            raft_term: self.board.term_and_role().term,
+        }
     }
 
     /// Asks the replica.

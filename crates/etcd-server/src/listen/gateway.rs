@@ -18,6 +18,7 @@ pub(super) use long_json::UnreadKeysSlot;
 
 use super::grpc::Services;
 use super::messages::MessageCounter;
+use crate::metrics::ShardedCounter;
 use crate::workers::make;
 use answers::{GrpcResponseReader, failure, lines};
 use bytes::Bytes;
@@ -26,7 +27,6 @@ use http_body_util::{BodyExt, Full};
 use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TE};
 use hyper::{Method, Request, Response, StatusCode};
 use methods::RpcDescriptor;
-use prometheus_client::metrics::counter::Counter;
 use requests::JsonRequestReader;
 use tonic::Status;
 use tonic::body::Body;
@@ -67,9 +67,9 @@ pub(super) async fn answer(request: Request<Body>, services: &Services, named: b
 
 async fn call(request: Request<Body>, method: &RpcDescriptor, services: &Services) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let nobody = || MessageCounter::new(Counter::default());
+    let nobody = || MessageCounter::new(ShardedCounter::default());
     // What is counted is the call that becomes of it.
-    let body = services.port.meter.request(body, method.takes_many, Counter::default(), nobody())?;
+    let body = services.port.meter.request(body, method.takes_many, ShardedCounter::default(), nobody())?;
     // Bytes are a third longer in base64, and fields have names.
     let limit = services.request_bytes_max(method.about_leases).saturating_mul(3) / 2;
     let requests = JsonRequestReader::new(body, method.input, limit);

@@ -101,7 +101,7 @@ impl Services {
         call.follow(weigh(mend_size_limit(self.route(request).await)).await)
     }
 
-    pub(super) fn begin(&self, rpc: &Arc<MethodMetrics>) -> CallMetricsGuard {
+    fn begin(&self, rpc: &Arc<MethodMetrics>) -> CallMetricsGuard {
         CallMetricsGuard::begin(rpc.clone(), self.port.config.extensive_metrics)
     }
 

@@ -1,12 +1,12 @@
 //! Counts the gRPC messages in a byte stream. Each begins with a one-byte compression flag and a four-byte length.
 
-use prometheus_client::metrics::counter::Counter;
+use crate::metrics::ShardedCounter;
 
 const HEAD: usize = 5;
 
 /// Counts the messages that pass, however they are cut into frames.
 pub(super) struct MessageCounter {
-    counter: Counter,
+    counter: ShardedCounter,
     /// What was seen of the next message's head.
     head: [u8; HEAD],
     seen: usize,
@@ -15,7 +15,7 @@ pub(super) struct MessageCounter {
 }
 
 impl MessageCounter {
-    pub(super) fn new(counter: Counter) -> MessageCounter {
+    pub(super) fn new(counter: ShardedCounter) -> MessageCounter {
         MessageCounter { counter, head: [0; HEAD], seen: 0, left: 0 }
     }
 
@@ -47,7 +47,7 @@ mod tests {
         let message = |length: u8| [&[0, 0, 0, 0, length][..], &vec![7; usize::from(length)]].concat();
         let bytes = [message(0), message(9), message(1), message(0)].concat();
         for size in 1..=bytes.len() {
-            let counter = Counter::default();
+            let counter = ShardedCounter::default();
             let mut messages = MessageCounter::new(counter.clone());
             bytes.chunks(size).for_each(|piece| messages.pass(piece));
             assert_eq!(counter.get(), 4, "in pieces of {size}");

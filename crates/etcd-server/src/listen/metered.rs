@@ -9,13 +9,13 @@ use super::super::unread::{AnswerReservation, UnreadAnswers};
 use super::super::workers::make;
 use super::context::known;
 use super::messages::MessageCounter;
+use crate::metrics::ShardedCounter;
 use bytes::Bytes;
 use etcd::error::KnownError;
 use http_body_util::BodyExt;
 use hyper::Response;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use keyspace::{Op, RangeRequest, TxnRequest};
-use prometheus_client::metrics::counter::Counter;
 use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -89,7 +89,7 @@ impl ClientBudgets {
         &self,
         body: Body,
         stream: bool,
-        bytes: Counter,
+        bytes: ShardedCounter,
         messages: MessageCounter,
     ) -> Result<MeteredRequestBody, Status> {
         Ok(MeteredRequestBody { body, share: self.place(stream)?, stream, bytes, messages })
@@ -170,7 +170,7 @@ pub(super) struct MeteredRequestBody {
     body: Body,
     share: BudgetShare,
     stream: bool,
-    bytes: Counter,
+    bytes: ShardedCounter,
     messages: MessageCounter,
 }
 

@@ -1,6 +1,7 @@
 //! Routes the requests of a client's connection to their handlers.
 
 use super::caller::ClientCertificateUser;
+use super::context::ClientServiceContext;
 use super::gateway::websocket::{self, WebSocketCall};
 use super::grpc::Services;
 use super::{ClientPortApis, access, gateway, http, unary};
@@ -23,6 +24,8 @@ const PROBE: &str = "/grpc.health.v1.Health/Check";
 pub(super) struct PerConnectionRouter {
     /// Once the member takes part.
     services: Arc<OnceLock<Services>>,
+    /// See [`PerConnectionRouter::own_port`].
+    port: OnceLock<Arc<ClientServiceContext>>,
     offer: ClientPortApis,
     secure: bool,
     /// Whom the connection's certificate names.
@@ -43,7 +46,8 @@ impl PerConnectionRouter {
         user: Option<ClientCertificateUser>,
         is_over_limit: bool,
     ) -> PerConnectionRouter {
-        PerConnectionRouter { services, offer, secure, user, is_over_limit, asked: Notify::new(), upgrade: Mutex::new(None) }
+        let (port, asked, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
+        PerConnectionRouter { services, port, offer, secure, user, is_over_limit, asked, upgrade }
     }
 
     pub(super) fn has_user(&self) -> bool {
@@ -54,6 +58,11 @@ impl PerConnectionRouter {
     pub(super) fn grpc(&self) -> Option<&Services> {
         let is_offered = matches!(self.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly);
         self.services.get().filter(|_| is_offered && !self.is_over_limit)
+    }
+
+    /// This connection's copy of the context. Every call clones the `Arc`, and threads must not contend for its reference count.
+    pub(super) fn own_port(&self, services: &Services) -> &Arc<ClientServiceContext> {
+        self.port.get_or_init(|| Arc::new(ClientServiceContext::clone(&services.port)))
     }
 
     /// A request over HTTP/2.

@@ -6,12 +6,12 @@
 //!
 //! A call has been handled when its answer's last byte was taken, or nobody takes it any more: a watch may be open for weeks.
 
-use super::super::metrics::{Metrics, RpcCounters, RpcMethodLabels};
+use super::super::metrics::{Metrics, RpcCounters, RpcMethodLabels, ShardedCounter};
 use super::messages::MessageCounter;
 use bytes::Bytes;
 use hyper::Response;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
-use prometheus_client::metrics::counter::Counter;
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -100,11 +100,11 @@ pub(super) struct RpcTable {
 pub(super) struct MethodMetrics {
     metrics: Arc<Metrics>,
     pub(super) name: RpcMethodLabels,
-    started: Counter,
+    started: ShardedCounter,
     /// How often it ended well.
-    done: Counter,
-    pub(super) received: Counter,
-    sent: Counter,
+    done: ShardedCounter,
+    pub(super) received: ShardedCounter,
+    sent: ShardedCounter,
 }
 
 impl RpcTable {
@@ -135,16 +135,16 @@ impl MethodMetrics {
     }
 }
 
-/// Tracks a call from start to end. The call is counted when this is dropped.
-pub(super) struct CallMetricsGuard {
-    rpc: Arc<MethodMetrics>,
+/// Tracks a call from start to end. The call is counted when this is dropped. A call on the fast path only borrows its counters.
+pub(super) struct CallMetricsGuard<R: Deref<Target = MethodMetrics> = Arc<MethodMetrics>> {
+    rpc: R,
     /// When it began; for the histogram, if that is wanted.
     began: Option<Instant>,
     code: &'static str,
 }
 
-impl CallMetricsGuard {
-    pub(super) fn begin(rpc: Arc<MethodMetrics>, timed: bool) -> CallMetricsGuard {
+impl<R: Deref<Target = MethodMetrics>> CallMetricsGuard<R> {
+    pub(super) fn begin(rpc: R, timed: bool) -> Self {
         rpc.started.inc();
         // A call that is dropped before its end counts as canceled.
         CallMetricsGuard { rpc, began: timed.then(Instant::now), code: "Canceled" }
@@ -157,6 +157,15 @@ impl CallMetricsGuard {
         self.code = OK;
     }
 
+    /// The call has ended with this error. Returns the answer that says so.
+    pub(super) fn failed(mut self, status: Status) -> Response<Body> {
+        let answer = status.into_http::<Body>();
+        self.code = code(answer.headers().get("grpc-status").map_or(&[], |status| status.as_bytes()));
+        answer
+    }
+}
+
+impl CallMetricsGuard {
     /// Follows an answer to its end.
     pub(super) fn follow(mut self, answer: Response<Body>) -> Response<Body> {
         if let Some(status) = answer.headers().get("grpc-status") {
@@ -169,7 +178,7 @@ impl CallMetricsGuard {
     }
 }
 
-impl Drop for CallMetricsGuard {
+impl<R: Deref<Target = MethodMetrics>> Drop for CallMetricsGuard<R> {
     fn drop(&mut self) {
         let CallMetricsGuard { rpc, began, code } = self;
         match *code {
@@ -186,7 +195,7 @@ impl Drop for CallMetricsGuard {
 struct CountedResponseBody {
     body: Body,
     call: CallMetricsGuard,
-    bytes: Counter,
+    bytes: ShardedCounter,
     messages: MessageCounter,
 }
 

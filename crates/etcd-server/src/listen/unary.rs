@@ -1,6 +1,6 @@
 //! The fast path for unary calls: it takes the request's bytes, calls the method, and returns the response's bytes.
 //!
-//! It takes the usual calls only. A message that is compressed, too long or missing takes the general path (`grpc`).
+//! It takes the usual calls only. A message that is too long, missing, or compressed with anything but gzip takes the general path (`grpc`).
 
 use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
@@ -9,17 +9,20 @@ use super::kv::{self, KvReply};
 use super::long_grpc::{LongGrpcResponse, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
 use super::router::{PerConnectionRouter, is_grpc};
-use super::rpcs::MethodMetrics;
+use super::rpcs::{CallMetricsGuard, MethodMetrics};
 use crate::budget::BudgetShare;
 use crate::workers::make;
 use bytes::{Bytes, BytesMut};
 use etcd::grpc::server::{CallHandler, UnaryHandler, typed};
 use etcd::grpc::{PREFIX_BYTES, outgoing};
+use flate2::bufread::MultiGzDecoder;
+use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use http2::{EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::future::poll_fn;
+use std::io::Read;
 use std::sync::{Arc, LazyLock};
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
@@ -34,9 +37,10 @@ static TRAILERS: LazyLock<EncodedResponseHeaders> =
 pub(super) struct FastPathCall<'a> {
     router: &'a PerConnectionRouter,
     services: &'a Services,
-    rpc: &'a Arc<MethodMetrics>,
+    rpc: &'a MethodMetrics,
     /// Of the request's message, with its prefix.
     bytes: usize,
+    is_compressed: bool,
 }
 
 /// The reply to a unary call.
@@ -51,20 +55,32 @@ pub(super) async fn recognize<'a>(router: &'a PerConnectionRouter, head: &Head, 
     let services = router.grpc()?;
     let rpc = services.rpcs.find(head.path()).filter(|rpc| rpc.is_unary())?;
     let field = |wanted: &str| head.fields().iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value);
-    if !is_grpc(field(CONTENT_TYPE.as_str())?) || field("grpc-encoding").is_some_and(|encoding| encoding != "identity") {
+    let encoding = field("grpc-encoding").map_or(&b"identity"[..], HeaderValue::as_bytes);
+    if !is_grpc(field(CONTENT_TYPE.as_str())?) || !matches!(encoding, b"identity" | b"gzip") {
         return None;
     }
-    // A call that never sends its message holds a place, too.
-    let _place = services.port.meter.place(false).ok()?;
-    let [0, length @ ..] = poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx)).await? else { return None };
+    let mut prefix = poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx));
+    let [flag, length @ ..] = match (&mut prefix).now_or_never() {
+        Some(prefix) => prefix?,
+        None => {
+            // A call that never sends its message holds a place, too.
+            let _place = services.port.meter.place(false).ok()?;
+            prefix.await?
+        }
+    };
+    let is_compressed = match (flag, encoding) {
+        (0, _) => false,
+        (1, b"gzip") => true,
+        _ => return None,
+    };
     let length = u32::from_be_bytes(length) as usize;
     let fits = length <= services.request_bytes_max(rpc.name.grpc_service == LEASE);
-    fits.then_some(FastPathCall { router, services, rpc, bytes: PREFIX_BYTES + length })
+    fits.then_some(FastPathCall { router, services, rpc, bytes: PREFIX_BYTES + length, is_compressed })
 }
 
 impl FastPathCall<'_> {
     pub(super) async fn answer(self, head: Head, body: &mut RequestBody, mut responder: Responder) {
-        let call = self.services.begin(self.rpc);
+        let call = CallMetricsGuard::begin(self.rpc, self.services.port.config.extensive_metrics);
         let (message, share) = match self.perform(head, body).await {
             Ok(WholeOrLongReply::Whole(message, share)) => (message, share),
             Ok(WholeOrLongReply::Long(range)) => {
@@ -74,12 +90,12 @@ impl FastPathCall<'_> {
                     responder.end_with(&TRAILERS);
                     return call.answered(bytes);
                 };
-                let mut refusal = call.follow(status.into_http());
+                let mut refusal = call.failed(status);
                 refusal.headers_mut().remove(CONTENT_TYPE);
                 return responder.end_with(&EncodedResponseHeaders::trailers(refusal.headers()));
             }
             Err(status) => {
-                let refusal = call.follow(status.into_http());
+                let refusal = call.failed(status);
                 return responder.end_with(&EncodedResponseHeaders::head(refusal.status(), refusal.headers()));
             }
         };
@@ -97,7 +113,7 @@ impl FastPathCall<'_> {
     async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<WholeOrLongReply, Status> {
         let message = self.read(body).await?;
         let request = self.request(head, message);
-        let port = &self.services.port;
+        let port = self.router.own_port(self.services);
         let reply = match (self.rpc.name.grpc_service, self.rpc.name.grpc_method) {
             ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(outgoing),
             ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(outgoing),
@@ -147,7 +163,20 @@ impl FastPathCall<'_> {
             message = whole.freeze();
         }
         self.rpc.received.inc();
-        Ok(message.slice(PREFIX_BYTES..self.bytes))
+        let message = message.slice(PREFIX_BYTES..self.bytes);
+        if self.is_compressed { self.decompress(&message) } else { Ok(message) }
+    }
+
+    /// The size limit applies to the decompressed message, too. The errors are those of Go's gRPC.
+    fn decompress(&self, message: &[u8]) -> Result<Bytes, Status> {
+        let (most, mut plain) = (self.services.request_bytes_max(self.rpc.name.grpc_service == LEASE), Vec::new());
+        match MultiGzDecoder::new(message).take((most as u64).saturating_add(1)).read_to_end(&mut plain) {
+            Ok(bytes) if bytes <= most => Ok(plain.into()),
+            Ok(bytes) => Err(Status::resource_exhausted(format!(
+                "grpc: received message after decompression larger than max ({bytes} vs. {most})"
+            ))),
+            Err(error) => Err(Status::internal(format!("grpc: failed to decompress the received message: {error}"))),
+        }
     }
 
     fn method(&self) -> Result<UnaryHandler, Status> {

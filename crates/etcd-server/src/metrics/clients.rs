@@ -1,8 +1,7 @@
 //! Metrics of client requests, by kind and by the API version that the client reports.
 
-use super::{Metrics, metric};
+use super::{Metrics, ShardedCounter, metric};
 use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use std::sync::OnceLock;
@@ -12,9 +11,9 @@ const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
 /// Counters of client requests.
 pub(super) struct ClientRequestCounters {
-    requests: Family<ClientRequestLabels, Counter>,
+    requests: Family<ClientRequestLabels, ShardedCounter>,
     /// Of those, the unary ones of usual clients, found without a search.
-    usual: [OnceLock<Counter>; USUAL_VERSIONS.len()],
+    usual: [OnceLock<ShardedCounter>; USUAL_VERSIONS.len()],
 }
 
 impl ClientRequestCounters {

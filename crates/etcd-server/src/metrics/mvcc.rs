@@ -1,11 +1,11 @@
 //! Metrics of the stored data and of the operations on it.
 
-use super::{IntegerGauge, Metrics, histogram, metric};
+use super::{IntegerGauge, Metrics, ShardedCounter, histogram, metric};
 use keyspace::OperationCounts;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Keyspace metrics.
@@ -17,7 +17,7 @@ pub(super) struct MvccMetrics {
     db_size: IntegerGauge,
     db_size_in_use: IntegerGauge,
     /// Ranges that were read outside of the log.
-    reads: AtomicU64,
+    reads: ShardedCounter,
     ranges: Counter,
     puts: Counter,
     deletes: Counter,
@@ -34,7 +34,7 @@ impl MvccMetrics {
             keys: metric(r, "etcd_debugging_mvcc_keys_total", "Keys that exist now"),
             db_size: metric(r, "etcd_mvcc_db_total_size_in_bytes", "Bytes of every revision that is held"),
             db_size_in_use: metric(r, "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes that a reader could ask for"),
-            reads: AtomicU64::new(0),
+            reads: ShardedCounter::default(),
             ranges: metric(r, "etcd_mvcc_range", "Ranges read here"),
             puts: metric(r, "etcd_mvcc_put", "Puts applied here"),
             deletes: metric(r, "etcd_mvcc_delete", "Deletes applied here"),
@@ -66,13 +66,13 @@ impl Metrics {
 
     /// A range was read outside of the log.
     pub(crate) fn range(&self) {
-        self.mvcc.reads.fetch_add(1, Ordering::Relaxed);
+        self.mvcc.reads.inc();
     }
 
     /// What was done with keys through the log.
     pub(crate) fn keys(&self, tally: OperationCounts) {
         let MvccMetrics { ranges, puts, deletes, txns, reads, .. } = &self.mvcc;
-        let ranged = tally.ranges + reads.load(Ordering::Relaxed);
+        let ranged = tally.ranges + reads.get();
         for (counter, count) in [(ranges, ranged), (puts, tally.puts), (deletes, tally.deletes), (txns, tally.txns)] {
             counter.inner().store(count, Ordering::Relaxed);
         }

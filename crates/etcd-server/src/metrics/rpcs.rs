@@ -1,8 +1,7 @@
 //! Metrics of clients' RPCs, as in go-grpc-prometheus, and of their bytes.
 
-use super::{Histograms, Metrics, histograms, metric};
+use super::{Histograms, Metrics, ShardedCounter, histograms, metric};
 use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
@@ -33,13 +32,13 @@ const FAILURES: [&str; 16] = [
 
 /// RPC metrics.
 pub(super) struct RpcMetrics {
-    started: Family<RpcMethodLabels, Counter>,
-    handled: Family<RpcStatusLabels, Counter>,
-    received: Family<RpcMethodLabels, Counter>,
-    sent: Family<RpcMethodLabels, Counter>,
+    started: Family<RpcMethodLabels, ShardedCounter>,
+    handled: Family<RpcStatusLabels, ShardedCounter>,
+    received: Family<RpcMethodLabels, ShardedCounter>,
+    sent: Family<RpcMethodLabels, ShardedCounter>,
     seconds: Histograms<RpcMethodLabels>,
-    received_bytes: Counter,
-    sent_bytes: Counter,
+    received_bytes: ShardedCounter,
+    sent_bytes: ShardedCounter,
 }
 
 impl RpcMetrics {
@@ -58,12 +57,12 @@ impl RpcMetrics {
 
 /// The counters that every call of an RPC updates.
 pub(crate) struct RpcCounters {
-    pub(crate) started: Counter,
+    pub(crate) started: ShardedCounter,
     /// Those that ended well.
-    pub(crate) done: Counter,
+    pub(crate) done: ShardedCounter,
     /// Messages.
-    pub(crate) received: Counter,
-    pub(crate) sent: Counter,
+    pub(crate) received: ShardedCounter,
+    pub(crate) sent: ShardedCounter,
 }
 
 impl Metrics {
@@ -92,11 +91,11 @@ impl Metrics {
         self.rpcs.seconds.get_or_create(&name).observe(took.as_secs_f64());
     }
 
-    pub(crate) fn grpc_received_bytes(&self) -> &Counter {
+    pub(crate) fn grpc_received_bytes(&self) -> &ShardedCounter {
         &self.rpcs.received_bytes
     }
 
-    pub(crate) fn grpc_sent_bytes(&self) -> &Counter {
+    pub(crate) fn grpc_sent_bytes(&self) -> &ShardedCounter {
         &self.rpcs.sent_bytes
     }
 }

@@ -1,11 +1,12 @@
 //! An HTTP/2 connection that carries many concurrent requests.
 //!
 //! tonic's own channel passes each request through a queue to a task of its own; the generator shall cost as little as it can, since
-//! it shares the processors with the servers that it measures. So requests go straight to hyper's HTTP/2.
+//! it shares the processors with the servers that it measures. So requests go straight to the `h2` crate.
 
+use super::bodies::{self, AnswerBody};
 use crate::BoxedResultFuture;
-use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use bytes::Bytes;
+use h2::client::{Builder, SendRequest};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tls::{Connector, Stream};
@@ -16,13 +17,15 @@ use tonic::codegen::http::{Request, Response, Uri};
 
 /// What HTTP/2 gives a stream if nobody says anything, and what Go's client leaves it at.
 const WINDOW: u32 = 65_535;
+/// A connection's window: it takes 80 unread streams to fill it.
+const CONNECTION_WINDOW: u32 = 5 << 20;
 /// How long a member may take to accept a connection.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A connection to one member.
 #[derive(Clone)]
 pub struct Connection {
-    sender: SendRequest<Body>,
+    sender: SendRequest<Bytes>,
     origin: Uri,
 }
 
@@ -44,9 +47,13 @@ impl Connection {
                 Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| failed(error.to_string()))?,
                 None => Stream::plain(stream),
             };
-            let mut builder = Builder::new(TokioExecutor::new());
-            builder.initial_stream_window_size(window.unwrap_or(WINDOW)).initial_connection_window_size(window);
-            builder.handshake(TokioIo::new(stream)).await.map_err(|error| failed(error.to_string()))
+            let mut builder = Builder::new();
+            builder
+                .initial_window_size(window.unwrap_or(WINDOW))
+                .initial_connection_window_size(window.unwrap_or(CONNECTION_WINDOW));
+            // One call at a time, until the member has said how many it takes.
+            builder.initial_max_send_streams(1);
+            builder.handshake(stream).await.map_err(|error| failed(error.to_string()))
         };
         let opened = tokio::time::timeout(PATIENCE, opened).await;
         let (sender, driver) = opened.map_err(|_| failed("it accepts no connection".to_owned()))??;
@@ -67,15 +74,18 @@ impl Connection {
 }
 
 impl Service<Request<Body>> for Connection {
-    type Response = Response<hyper::body::Incoming>;
-    type Error = hyper::Error;
-    type Future = std::pin::Pin<Box<dyn Future<Output = Result<Self::Response, hyper::Error>> + Send>>;
+    type Response = Response<AnswerBody>;
+    type Error = h2::Error;
+    type Future = std::pin::Pin<Box<dyn Future<Output = Result<Self::Response, h2::Error>> + Send>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), hyper::Error>> {
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         self.sender.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        Box::pin(self.sender.send_request(request))
+        let (head, body) = request.into_parts();
+        let begun = self.sender.send_request(Request::from_parts(head, ()), false);
+        let answer = begun.and_then(|(answer, stream)| bodies::send(body, stream).map(|()| answer));
+        Box::pin(async move { Ok(answer?.await?.map(AnswerBody)) })
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use etcd::grpc::outgoing;
 use etcd::pb::etcdserverpb::RangeRequest;
 use http_body_util::{BodyExt, Full};
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -50,6 +51,7 @@ async fn list(url: &str, tls: Option<&Connector>, message: &Bytes, stopped: &Ato
     loop {
         let request = Request::post(format!("{url}/etcdserverpb.KV/Range")).header("content-type", "application/grpc");
         let request = request.header("te", "trailers").body(Body::new(Full::new(message.clone()))).map_err(|why| failed(&why))?;
+        poll_fn(|cx| connection.poll_ready(cx)).await.map_err(|why| failed(&why))?;
         let (mut head, mut body) = connection.call(request).await.map_err(|why| failed(&why))?.into_parts();
         while let Some(frame) = body.frame().await {
             match frame.map_err(|why| failed(&why))?.into_data() {

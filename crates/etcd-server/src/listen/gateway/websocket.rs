@@ -135,7 +135,9 @@ impl WebSocketCall {
             let mut answer = answer.into_body();
             // A message goes in pieces as it comes: what a client does not read waits where all answers wait, and counts there.
             let mut begun = false;
-            while let Some(Ok(frame)) = answer.frame().await {
+            while let Some(frame) = answer.frame().await {
+                // An answer that breaks off must not pass for a whole message: the connection ends without its last piece.
+                let Ok(frame) = frame else { return };
                 let Ok(mut data) = frame.into_data() else { continue };
                 while !data.is_empty() {
                     let end = data.iter().position(|&byte| byte == b'\n');

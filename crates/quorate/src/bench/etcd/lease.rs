@@ -15,12 +15,15 @@ use load::etcd::{LoadClient, drive};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 
 /// Longer than the bench.
 const TTL: i64 = 3600;
+/// How long a member may take to open a stream.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn measure(options: &LeaseArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
@@ -45,7 +48,10 @@ async fn with(options: &LeaseArgs, servers: &Servers) -> Result<String, String> 
     let leases: Rc<[i64]> = granted.borrow().as_slice().into();
     let mut keepers = Vec::new();
     for index in clients.clone() {
-        keepers.push(KeepAliveClient::open(at(index), Rc::clone(&leases)).await.map_err(|status| status.message().to_owned())?);
+        let opened = tokio::time::timeout(PATIENCE, KeepAliveClient::open(at(index), Rc::clone(&leases))).await;
+        let opened = opened
+            .map_err(|_| "a stream of keep-alives did not open; if the member limits its streams, use more --connections")?;
+        keepers.push(opened.map_err(|status| status.message().to_owned())?);
     }
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);

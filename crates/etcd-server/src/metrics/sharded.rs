@@ -1,0 +1,57 @@
+//! A counter that many threads increase at once. Each writes to a cache line of its own, and a scrape adds them up.
+
+use prometheus_client::metrics::counter::{Atomic, Counter};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+/// With more threads than this, some share a shard.
+const SHARDS: usize = 32;
+
+/// The counter. `inc` and `inc_by` return the earlier value of this thread's shard only.
+pub(crate) type ShardedCounter = Counter<u64, Shards>;
+
+/// They are allocated at the first increase: most counters stay at zero.
+#[derive(Debug, Default)]
+pub(crate) struct Shards(OnceLock<Box<[Shard; SHARDS]>>);
+
+/// Processors fetch cache lines in pairs.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct Shard(AtomicU64);
+
+static THREADS_SEEN: AtomicUsize = AtomicUsize::new(0);
+
+thread_local! {
+    static OWN_SHARD: usize = THREADS_SEEN.fetch_add(1, Ordering::Relaxed) % SHARDS;
+}
+
+impl Atomic<u64> for Shards {
+    fn inc(&self) -> u64 {
+        self.inc_by(1)
+    }
+
+    fn inc_by(&self, more: u64) -> u64 {
+        self.0.get_or_init(Box::default)[OWN_SHARD.with(|own| *own)].0.fetch_add(more, Ordering::Relaxed)
+    }
+
+    fn get(&self) -> u64 {
+        self.0.get().map_or(0, |shards| shards.iter().map(|shard| shard.0.load(Ordering::Relaxed)).sum())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_thread_counts_also_if_there_are_more_threads_than_shards() {
+        let counter = ShardedCounter::default();
+        assert_eq!(counter.get(), 0);
+        std::thread::scope(|scope| {
+            for _ in 0..2 * SHARDS {
+                scope.spawn(|| (counter.inc(), counter.inc_by(10)));
+            }
+        });
+        assert_eq!(counter.get(), 2 * SHARDS as u64 * 11);
+    }
+}
