@@ -3,24 +3,32 @@
 //! The server is pinned to the first cores and has a thread for each. The load generators have the other cores, or share the server's if there
 //! are no others. What the server's own thread does, no other can: its share of the processor time is the serial part of Amdahl's law.
 
+mod replay;
+
 use super::{program, write};
 use crate::shell::root;
-use serde_json::Value;
+use replay::{ReplayedConnection, replay};
 use std::fmt::Write as _;
 use std::fs;
 use std::net::{TcpListener, TcpStream};
+use std::ops::Range;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const ROUNDS: usize = 5;
+/// How long a round reads.
+const SPAN: Duration = Duration::from_secs(3);
+/// So many connections for each thread that serves clients.
+const CONNECTIONS: usize = 4;
 
 const HEAD: &str = "# One server on more cores\n\n\
-    Reads of one Quorate server alone, pinned to the first cores. The load generators have the other cores, or share the server's if there are no\n\
-    others; then throughput shows how much is left to the server, not what it could do. `cargo xtask bench cores` writes this page anew, with a\n\
-    row for 1, 2, 4, … cores.\n\n\
+    Reads of one Quorate server alone, pinned to the first cores. `cargo xtask bench cores` writes this page anew, with a row for 1, 2, 4, … cores.\n\n\
+    The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
+    run on the cores that the server leaves. In the rows with all cores they share the server's, so the speed-up there is less than the server could do.\n\n\
     With three threads or more the server's own thread has no clients. Its share of the server's processor time is then the serial part: by Amdahl's\n\
-    law the server can use at most 100 % divided by that share of cores.\n";
+    law the server can use at most 100 % divided by that share of cores. A thread sleeps when it has no work or waits long for a lock. Shorter waits,\n\
+    also for shared cache lines, show as more CPU for a request.\n";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Product {
@@ -37,6 +45,25 @@ impl Drop for Server {
     }
 }
 
+/// What was measured in one round.
+#[derive(Clone)]
+struct Round {
+    requests: f64,
+    /// Requests a second.
+    rate: f64,
+    server: ThreadUsage,
+    generator_nanoseconds: f64,
+}
+
+/// What the threads of a server have used.
+#[derive(Clone, Default)]
+struct ThreadUsage {
+    nanoseconds: f64,
+    /// Of all threads that do not have `-clients-` in their name.
+    serial_nanoseconds: f64,
+    sleeps: f64,
+}
+
 pub(super) fn measure() -> Result<(), String> {
     let all = std::thread::available_parallelism().map_or(1, usize::from);
     let mut rows: Vec<(usize, usize)> =
@@ -48,8 +75,8 @@ pub(super) fn measure() -> Result<(), String> {
     for (product, title) in [(Product::Etcd, "serializable range"), (Product::ZooKeeper, "getData")] {
         let _ = write!(
             text,
-            "\n## {title}\n\n| cores | threads | requests a second | server's CPU a request, µs | of that its own thread, % | generators' CPU a request, µs |\n\
-             |---:|---:|---:|---:|---:|---:|\n"
+            "\n## {title}\n\n| cores | threads | requests a second | speed-up | server's CPU a request, µs | of that its own thread, % | \
+             sleeps in 1000 requests | generators' CPU a request, µs |\n|---:|---:|---:|---:|---:|---:|---:|---:|\n"
         );
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {
@@ -58,44 +85,63 @@ pub(super) fn measure() -> Result<(), String> {
                 rounds.push(run(product, cores, threads, all).map_err(|error| format!("cannot measure {title}: {error}"))?);
             }
         }
-        for ((cores, threads), mut rounds) in rows.iter().zip(measured) {
-            let [rate, cpu, own, generators] = [0, 1, 2, 3].map(|figure| {
-                rounds.sort_by(|one: &[f64; 4], other| one[figure].total_cmp(&other[figure]));
-                rounds[ROUNDS / 2][figure]
-            });
-            let _ = writeln!(text, "| {cores} | {threads} | {rate:.0} | {cpu:.2} | {own:.1} | {generators:.2} |");
+        for ((cores, threads), rounds) in rows.iter().zip(&measured) {
+            let median = |figure: fn(&Round, &Round) -> f64| {
+                let mut values: Vec<f64> =
+                    rounds.iter().zip(&measured[0]).map(|(round, one_core)| figure(round, one_core)).collect();
+                values.sort_by(f64::total_cmp);
+                values[ROUNDS / 2]
+            };
+            let _ = writeln!(
+                text,
+                "| {cores} | {threads} | {:.0} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
+                median(|round, _| round.rate),
+                median(|round, one_core| round.rate / one_core.rate),
+                median(|round, _| round.server.nanoseconds / 1e3 / round.requests),
+                median(|round, _| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
+                median(|round, _| 1e3 * round.server.sleeps / round.requests),
+                median(|round, _| round.generator_nanoseconds / 1e3 / round.requests),
+            );
         }
     }
     let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {all} cores.");
     write(root().join("docs/bench-cores.md"), &text)
 }
 
-/// Requests a second, the server's µs for each, its own thread's percent of those, and the generators' µs.
-fn run(product: Product, cores: usize, threads: usize, all: usize) -> std::io::Result<[f64; 4]> {
+fn run(product: Product, cores: usize, threads: usize, all: usize) -> std::io::Result<Round> {
     let folder = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     fs::create_dir_all(&folder)?;
     let (server, address) = start(product, cores, threads, &folder)?;
-    let (first, count) = if cores < all { (cores, all - cores) } else { (0, all) };
-    let load = match product {
-        Product::Etcd => {
-            "etcd range --consistency serializable --clients 500 --connections 50 --keys 100 --total 100000 --endpoints"
-        }
-        Product::ZooKeeper => "zookeeper get --connections 50 --total 500000 --servers",
-    };
-    let generator = |_| {
-        pinned(first, all).arg("bench").args(load.split(' ')).args([&address, "--keep", "--json"]).stdout(Stdio::piped()).spawn()
-    };
-    let (mut rate, mut requests, mut generators) = (0.0, 0.0, 0.0);
-    for generator in (0..count).map(generator).collect::<Result<Vec<Child>, _>>()? {
-        let printed: Value = serde_json::from_slice(&generator.wait_with_output()?.stdout)?;
-        let figure = |name: &str| printed[name].as_f64().unwrap_or(f64::NAN);
-        (rate, requests) = (rate + figure("requests_per_second"), requests + figure("requests"));
-        generators += figure("client_cpu_us_per_request") / count as f64;
-    }
-    let (own, whole) = nanoseconds(server.0.id())?;
+    let free = if cores < all { cores..all } else { 0..all };
+    let serving = if threads < 3 { threads } else { threads - 1 };
+    let open = |number| ReplayedConnection::open(product, &address, &format!("quorate-bench-{number}"));
+    let mut connections = (0..CONNECTIONS * serving).map(open).collect::<Result<Vec<_>, _>>()?;
+    let share = connections.len().div_ceil(free.len());
+    let (before, begun) = (usage(server.0.id())?, Instant::now());
+    let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
+        let generators: Vec<_> = connections.chunks_mut(share).map(|own| scope.spawn(|| generate(own, &free))).collect();
+        generators.into_iter().map(|generator| generator.join().expect("a generator does not panic")).collect()
+    });
+    let (seconds, after) = (begun.elapsed().as_secs_f64(), usage(server.0.id())?);
     drop(server);
     fs::remove_dir_all(&folder)?;
-    Ok([rate, whole / 1e3 / requests, 100.0 * own / whole, generators])
+    let (requests, generator_nanoseconds) = generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+    let server = ThreadUsage {
+        nanoseconds: after.nanoseconds - before.nanoseconds,
+        serial_nanoseconds: after.serial_nanoseconds - before.serial_nanoseconds,
+        sleeps: after.sleeps - before.sleeps,
+    };
+    Ok(Round { requests, rate: requests / seconds, server, generator_nanoseconds })
+}
+
+/// Pins this thread and reads on it. Returns the number of answers, and how long the thread has run.
+fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std::io::Result<(f64, f64)> {
+    let this = fs::canonicalize("/proc/thread-self")?;
+    let id = this.file_name().unwrap_or_default();
+    if !Command::new("taskset").args(["--pid", "--cpu-list", &cpu_list(cores)]).arg(id).output()?.status.success() {
+        return Err(std::io::Error::other(format!("taskset cannot pin a thread to the cores {}", cpu_list(cores))));
+    }
+    Ok((replay(connections, SPAN)? as f64, nanoseconds(&this)?))
 }
 
 /// Starts a server, and gives its address.
@@ -103,7 +149,8 @@ fn start(product: Product, cores: usize, threads: usize, folder: &Path) -> std::
     let free = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
     drop(free);
-    let mut command = pinned(0, cores);
+    let mut command = Command::new("taskset");
+    command.args(["--cpu-list", &cpu_list(&(0..cores))]).arg(program());
     if product == Product::Etcd {
         command.args(["etcd", "--name=m", &format!("--threads={threads}"), &format!("--initial-cluster=m=http://{peer}")]);
         command.args(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://{client}")));
@@ -126,23 +173,31 @@ fn start(product: Product, cores: usize, threads: usize, folder: &Path) -> std::
     Ok((server, client.to_string()))
 }
 
-/// Our binary on the cores from `first` to before `end`.
-fn pinned(first: usize, end: usize) -> Command {
-    let mut command = Command::new("taskset");
-    command.args(["--cpu-list", &format!("{first}-{}", end - 1)]).arg(program());
-    command
+fn cpu_list(cores: &Range<usize>) -> String {
+    format!("{}-{}", cores.start, cores.end - 1)
 }
 
-/// How long the busiest thread that has no clients of its own has run, which is the server's, and how long all have.
-fn nanoseconds(pid: u32) -> std::io::Result<(f64, f64)> {
-    let (mut own, mut whole) = (0.0_f64, 0.0);
+fn usage(pid: u32) -> std::io::Result<ThreadUsage> {
+    let mut usage = ThreadUsage::default();
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-        let read = |name: &str| fs::read_to_string(thread.as_ref().map(|thread| thread.path().join(name)).unwrap_or_default());
-        let ran: f64 = read("schedstat")?.split(' ').next().and_then(|ran| ran.parse().ok()).unwrap_or(0.0);
-        whole += ran;
-        if !read("comm")?.contains("-clients-") {
-            own = own.max(ran);
+        let thread = thread?.path();
+        let ran = nanoseconds(&thread)?;
+        usage.nanoseconds += ran;
+        if !fs::read_to_string(thread.join("comm"))?.contains("-clients-") {
+            usage.serial_nanoseconds += ran;
         }
+        let status = fs::read_to_string(thread.join("status"))?;
+        usage.sleeps += first_number(status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")))?;
     }
-    Ok((own, whole))
+    Ok(usage)
+}
+
+/// How long the thread with this folder in `/proc` has run.
+fn nanoseconds(thread: &Path) -> std::io::Result<f64> {
+    first_number(Some(&fs::read_to_string(thread.join("schedstat"))?))
+}
+
+fn first_number(text: Option<&str>) -> std::io::Result<f64> {
+    let number = text.and_then(|text| text.split_whitespace().next()?.parse().ok());
+    number.ok_or_else(|| std::io::Error::other("/proc does not say what a thread has used"))
 }

@@ -1,0 +1,180 @@
+//! A load generator that costs next to nothing: it sends the same encoded reads again and again, and counts the answers.
+//!
+//! A client library takes more processor time for a read than the server does. On cores that the two share, the library would be measured.
+
+use super::Product;
+use std::io::{Error, Read, Result, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+/// Each connection has so many reads under way. Their answers fit into the server's buffer of 64 KiB, so none comes in two frames.
+const READS: usize = 128;
+const VALUE: [u8; 256] = [b'x'; 256];
+
+/// Kinds of frames and flags of HTTP/2 (RFC 9113 §6).
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const GOAWAY: u8 = 7;
+const WINDOW_UPDATE: u8 = 8;
+const END_STREAM: u8 = 1;
+const END_HEADERS: u8 = 4;
+const FRAME_HEAD: usize = 9;
+
+/// A connection with its own keys or its own node.
+pub(super) struct ReplayedConnection {
+    product: Product,
+    socket: TcpStream,
+    /// The reads, encoded.
+    requests: Vec<u8>,
+    /// etcd: where the frames in `requests` name their stream, and the last stream that was opened.
+    stream_places: Vec<[usize; 2]>,
+    stream: u32,
+    received: Vec<u8>,
+    filled: usize,
+}
+
+/// Reads over all connections for so long. Returns the number of answers.
+pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> Result<usize> {
+    let (begun, mut answers) = (Instant::now(), 0);
+    connections.iter_mut().try_for_each(ReplayedConnection::send)?;
+    loop {
+        let goes_on = begun.elapsed() < span;
+        for connection in &mut *connections {
+            if connection.receive(READS)? != READS {
+                return Err(Error::other("a read was answered without its value"));
+            }
+            answers += READS;
+            if goes_on {
+                connection.send()?;
+            }
+        }
+        if !goes_on {
+            return Ok(answers);
+        }
+    }
+}
+
+impl ReplayedConnection {
+    /// Connects, and writes what it will read under `name`.
+    pub(super) fn open(product: Product, address: &str, name: &str) -> Result<ReplayedConnection> {
+        let socket = TcpStream::connect(address)?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(Duration::from_secs(30)))?;
+        let (requests, stream_places, received) = (Vec::new(), Vec::new(), vec![0; 256 << 10]);
+        let mut it = ReplayedConnection { product, socket, requests, stream_places, stream: 1, received, filled: 0 };
+        match product {
+            Product::Etcd => it.prepare_etcd(name)?,
+            Product::ZooKeeper => it.prepare_zookeeper(name)?,
+        }
+        Ok(it)
+    }
+
+    fn prepare_etcd(&mut self, name: &str) -> Result<()> {
+        // Headers are sent once and then named by their place in the table, as Go's client does (RFC 7541 §6).
+        let remembered = |name: &str, value: &str| [&[0x40][..], &with_u8_length(name), &with_u8_length(value)].concat();
+        let [put, range] = ["Put", "Range"].map(|method| remembered(":path", &format!("/etcdserverpb.KV/{method}")));
+        let (post, kind) = ([0x83, 0x86], remembered("content-type", "application/grpc"));
+        let key = |number: usize| [&[0x0a][..], &with_u8_length(&format!("{name}/{number:010}"))].concat();
+        // A window of 2 GB lasts for more answers than a connection gets in a run.
+        let window = frame(WINDOW_UPDATE, 0, &2_000_000_000_u32.to_be_bytes());
+        self.socket.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, &[]), &window].concat())?;
+        for number in 0..READS {
+            let head = if number == 0 { [&post[..], &put, &kind].concat() } else { [post, [0xbf, 0xbe]].concat() };
+            self.add_call(&head, &[&key(number)[..], &[0x12, 0x80, 0x02], &VALUE].concat());
+        }
+        self.send_once(READS)?;
+        let serializable = |number| [key(number), vec![0x38, 1]].concat();
+        self.add_call(&[&post[..], &range, &[0xbf]].concat(), &serializable(0));
+        self.send_once(1)?;
+        (0..READS).for_each(|number| self.add_call(&[post, [0xbe, 0xbf]].concat(), &serializable(number)));
+        Ok(())
+    }
+
+    fn add_call(&mut self, head: &[u8], message: &[u8]) {
+        let first = self.requests.len();
+        self.requests.extend(frame(HEADERS, END_HEADERS, head));
+        self.stream_places.push([first + 5, self.requests.len() + 5]);
+        self.requests.extend(frame(DATA, END_STREAM, &[&[0][..], &with_u32_length(message)].concat()));
+    }
+
+    fn prepare_zookeeper(&mut self, name: &str) -> Result<()> {
+        let (path, int) = (with_u32_length(format!("/{name}").as_bytes()), u32::to_be_bytes);
+        // Version, last zxid, timeout, session, password.
+        self.requests = with_u32_length(&[&[0; 12][..], &int(30_000), &[0; 8], &with_u32_length(&[0; 16])].concat());
+        self.send_once(1)?;
+        let anyone = [&int(1)[..], &int(31), &with_u32_length(b"world"), &with_u32_length(b"anyone")].concat();
+        // An xid, the operation, and its fields: create, then getData.
+        self.requests = with_u32_length(&[&int(1)[..], &int(1), &path, &with_u32_length(&VALUE), &anyone, &int(0)].concat());
+        self.send_once(1)?;
+        self.requests = with_u32_length(&[&int(2)[..], &int(4), &path, &[0]].concat()).repeat(READS);
+        Ok(())
+    }
+
+    fn send_once(&mut self, count: usize) -> Result<()> {
+        self.send()?;
+        self.requests.clear();
+        self.stream_places.clear();
+        self.receive(count).map(drop)
+    }
+
+    // This and `receive` run for each request, in a crate that is not optimized. So they use plain indexes.
+    fn send(&mut self) -> Result<()> {
+        let (requests, places) = (&mut self.requests[..], &self.stream_places[..]);
+        let mut call = 0;
+        while call < places.len() {
+            self.stream += 2;
+            let ([head, data], id) = (places[call], self.stream.to_be_bytes());
+            [requests[head], requests[head + 1], requests[head + 2], requests[head + 3]] = id;
+            [requests[data], requests[data + 1], requests[data + 2], requests[data + 3]] = id;
+            call += 1;
+        }
+        self.socket.write_all(&self.requests)
+    }
+
+    /// Waits for so many answers. Returns how many of them were long enough to hold the value.
+    fn receive(&mut self, mut missing: usize) -> Result<usize> {
+        let (is_etcd, mut with_value) = (self.product == Product::Etcd, 0);
+        let head = if is_etcd { FRAME_HEAD } else { 4 };
+        while missing > 0 {
+            match self.socket.read(&mut self.received[self.filled..])? {
+                0 => return Err(Error::other("the server closed the connection")),
+                count => self.filled += count,
+            }
+            let (bytes, mut at) = (&self.received[..self.filled], 0);
+            while at + head <= bytes.len() {
+                // Both lengths are below 64 KiB here; HTTP/2's has three bytes, ZooKeeper's four.
+                let low = if is_etcd { at + 2 } else { at + 3 };
+                let length = (bytes[low - 1] as usize) << 8 | bytes[low] as usize;
+                if at + head + length > bytes.len() {
+                    break;
+                }
+                if is_etcd && matches!(bytes[at + 3], RST_STREAM | GOAWAY) {
+                    return Err(Error::other("the server refused a call"));
+                }
+                missing -= (!is_etcd || (bytes[at + 3] == HEADERS && bytes[at + 4] & END_STREAM != 0)) as usize;
+                with_value += (length > VALUE.len() && (!is_etcd || bytes[at + 3] == DATA)) as usize;
+                at += head + length;
+            }
+            self.received.copy_within(at..self.filled, 0);
+            self.filled -= at;
+        }
+        Ok(with_value)
+    }
+}
+
+/// A frame of HTTP/2. It names stream 0 until `send` writes a call's stream there.
+fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags, 0, 0, 0, 0], payload].concat()
+}
+
+/// Bytes behind a length of four bytes.
+fn with_u32_length(bytes: &[u8]) -> Vec<u8> {
+    [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
+}
+
+/// A text behind a length of one byte.
+fn with_u8_length(text: &str) -> Vec<u8> {
+    [&[text.len() as u8], text.as_bytes()].concat()
+}
