@@ -42,7 +42,8 @@ pub struct Config {
     /// The most bytes of entries on their way to one follower that it has not answered.
     pub inflight_bytes_max: usize,
     /// The most bytes of entries kept in memory for followers. Older entries are read from the disk with `Output::Fetch`. The default equals
-    /// `inflight_bytes_max`, so a follower that keeps up is served from memory. Of entries that no follower lacks, 1 MiB stays. (etcd keeps at least 5000 entries, of any size.)
+    /// `inflight_bytes_max`, so a follower that keeps up is served from memory. Of entries that no follower lacks, 1 MiB stays after each write.
+    /// (etcd keeps at least 5000 entries, of any size.)
     pub cache_bytes_max: usize,
     /// How long the log after a snapshot is kept once the snapshot was delivered, so that its receiver can catch up. etcd: 30 s.
     pub catching_up: Duration,

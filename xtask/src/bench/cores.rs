@@ -85,27 +85,29 @@ pub(super) fn measure() -> Result<(), String> {
                 rounds.push(run(product, cores, threads, all).map_err(|error| format!("cannot measure {title}: {error}"))?);
             }
         }
+        let one_core = median(&measured[0], |round| round.rate);
         for ((cores, threads), rounds) in rows.iter().zip(&measured) {
-            let median = |figure: fn(&Round, &Round) -> f64| {
-                let mut values: Vec<f64> =
-                    rounds.iter().zip(&measured[0]).map(|(round, one_core)| figure(round, one_core)).collect();
-                values.sort_by(f64::total_cmp);
-                values[ROUNDS / 2]
-            };
+            let rate = median(rounds, |round| round.rate);
             let _ = writeln!(
                 text,
                 "| {cores} | {threads} | {:.0} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
-                median(|round, _| round.rate),
-                median(|round, one_core| round.rate / one_core.rate),
-                median(|round, _| round.server.nanoseconds / 1e3 / round.requests),
-                median(|round, _| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
-                median(|round, _| 1e3 * round.server.sleeps / round.requests),
-                median(|round, _| round.generator_nanoseconds / 1e3 / round.requests),
+                rate,
+                rate / one_core,
+                median(rounds, |round| round.server.nanoseconds / 1e3 / round.requests),
+                median(rounds, |round| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
+                median(rounds, |round| 1e3 * round.server.sleeps / round.requests),
+                median(rounds, |round| round.generator_nanoseconds / 1e3 / round.requests),
             );
         }
     }
     let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {all} cores.");
     write(root().join("docs/bench-cores.md"), &text)
+}
+
+fn median(rounds: &[Round], figure: fn(&Round) -> f64) -> f64 {
+    let mut values: Vec<f64> = rounds.iter().map(figure).collect();
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }
 
 fn run(product: Product, cores: usize, threads: usize, all: usize) -> std::io::Result<Round> {

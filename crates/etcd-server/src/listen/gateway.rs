@@ -28,6 +28,7 @@ use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, H
 use hyper::{Method, Request, Response, StatusCode};
 use methods::RpcDescriptor;
 use requests::JsonRequestReader;
+use std::sync::LazyLock;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -36,6 +37,9 @@ const MUCH_BYTES: usize = 64 << 10;
 /// Headers that begin so are handed on without that.
 const METADATA: &str = "grpc-metadata-";
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
+
+/// A counter that no scrape reads. All calls share it: one of their own would take 4 KiB each.
+static UNREPORTED: LazyLock<ShardedCounter> = LazyLock::new(ShardedCounter::default);
 
 /// As in etcd, where it is a sentence of its own.
 const CERTIFICATE_NAMES_USER: &str =
@@ -67,9 +71,9 @@ pub(super) async fn answer(request: Request<Body>, services: &Services, named: b
 
 async fn call(request: Request<Body>, method: &RpcDescriptor, services: &Services) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let nobody = || MessageCounter::new(ShardedCounter::default());
     // What is counted is the call that becomes of it.
-    let body = services.port.meter.request(body, method.takes_many, ShardedCounter::default(), nobody())?;
+    let body =
+        services.port.meter.request(body, method.takes_many, UNREPORTED.clone(), MessageCounter::new(UNREPORTED.clone()))?;
     // Bytes are a third longer in base64, and fields have names.
     let limit = services.request_bytes_max(method.about_leases).saturating_mul(3) / 2;
     let requests = JsonRequestReader::new(body, method.input, limit);

@@ -5,15 +5,21 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// What clients say of themselves, most of them: clientv3 its version, others nothing.
 const USUAL_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
+
+/// Other versions get about so many counters in all. Any further version counts as unknown.
+const OTHERS_MAX: usize = 64;
 
 /// Counters of client requests.
 pub(super) struct ClientRequestCounters {
     requests: Family<ClientRequestLabels, ShardedCounter>,
     /// Of those, the unary ones of usual clients, found without a search.
     usual: [OnceLock<ShardedCounter>; USUAL_VERSIONS.len()],
+    /// How many counters other versions have got.
+    others: AtomicUsize,
 }
 
 impl ClientRequestCounters {
@@ -21,7 +27,16 @@ impl ClientRequestCounters {
         ClientRequestCounters {
             requests: metric(r, "etcd_server_client_requests", "Client requests by kind and client version"),
             usual: std::array::from_fn(|_| OnceLock::new()),
+            others: AtomicUsize::new(0),
         }
+    }
+
+    /// Whether a version has a counter, or gets one now. Clients may send anything, and a counter takes 4 KiB for ever.
+    fn admits(&self, labels: &ClientRequestLabels) -> bool {
+        let version = labels.client_api_version.as_str();
+        let is_version = version.len() <= 5 && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+        let is_known = USUAL_VERSIONS.contains(&version) || self.requests.get(labels).is_some();
+        is_known || (is_version && self.others.fetch_add(1, Ordering::Relaxed) < OTHERS_MAX)
     }
 }
 
@@ -32,10 +47,11 @@ impl Metrics {
             counter.inc();
             return;
         }
-        // Clients may send anything; only what could be a version gets a line of its own.
-        let short = client_api_version.len() <= 5 && client_api_version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        let client_api_version = if short { client_api_version } else { "unknown" }.to_owned();
-        let counter = self.clients.requests.get_or_create(&ClientRequestLabels { r#type: kind, client_api_version }).clone();
+        let mut labels = ClientRequestLabels { r#type: kind, client_api_version: client_api_version.to_owned() };
+        if !self.clients.admits(&labels) {
+            labels.client_api_version = "unknown".to_owned();
+        }
+        let counter = self.clients.requests.get_or_create(&labels).clone();
         counter.inc();
         if let Some(at) = usual {
             // If another thread set it first, it set the same counter.
@@ -48,4 +64,22 @@ impl Metrics {
 struct ClientRequestLabels {
     r#type: &'static str,
     client_api_version: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_cannot_make_counters_without_end() {
+        let metrics = Metrics::new(consensus::NodeId(1));
+        for version in (0..1000).map(|number| number.to_string()).chain(["0", "3.5", "<b>"].map(str::to_owned)) {
+            metrics.client_request("unary", &version);
+        }
+        let count = |version: &str| {
+            let labels = ClientRequestLabels { r#type: "unary", client_api_version: version.to_owned() };
+            metrics.clients.requests.get(&labels).map(|counter| counter.get())
+        };
+        assert_eq!(["0", "63", "64", "3.5", "unknown"].map(count), [Some(2), Some(1), None, Some(1), Some(937)]);
+    }
 }

@@ -15,7 +15,12 @@ const METRICS: [(&str, &str, &str, &str); 70] = [
     ("etcd_server_read_indexes_failed_total", "counter", "linearizable reads that were refused", ""),
     ("etcd_server_slow_read_indexes_total", "counter", "linearizable reads that were not confirmed in time", ""),
     ("etcd_server_slow_apply_total", "counter", "batches of entries that took more than 100 ms to apply", ""),
-    ("etcd_server_client_requests_total", "counter", "requests, by kind and by version of the client", "the first request"),
+    (
+        "etcd_server_client_requests_total",
+        "counter",
+        "requests, by kind and by version of the client; after 64 unusual versions, further ones count as `unknown`",
+        "the first request",
+    ),
     ("etcd_server_quota_backend_bytes", "gauge", "the quota", "the start, with `--quota-backend-bytes`"),
     ("etcd_server_version", "gauge", "1; the label has the version", ""),
     ("etcd_server_id", "gauge", "1; the label has the member's id", ""),
