@@ -9,15 +9,19 @@ use crate::bench::{moving, progress};
 use crate::cli::etcd::ListArgs;
 use bytes::Bytes;
 use etcd::pb::etcdserverpb::RangeRequest;
+use load::RequestStats;
 use load::etcd::keys::{self, clean, key};
 use load::etcd::{BackgroundListLoad, drive};
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
 
 /// What is listed has values of so many bytes, and is written so many to a transaction.
 const LISTED_BYTES: usize = 1_000;
 const BATCH: u16 = 100;
 /// So many other keys are written meanwhile.
 const WRITTEN_KEYS: u64 = 10_000;
+/// Beside the lists the puts are repeated for at least so long. Otherwise a quick server is done with them before its first list arrives.
+const BESIDE_MIN: Duration = Duration::from_secs(8);
 
 pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
     let servers = Servers::find(&options.servers, 3, &[]).await?;
@@ -56,7 +60,7 @@ async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, Load
     let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_BYTES as u64;
     fill(&connections, listed_keys, clients.key_size, &vec![b'x'; LISTED_BYTES].into(), BATCH, &progress(listed_keys)).await?;
     let (value, bar) = (Bytes::from(vec![b'x'; clients.value_size]), progress(2 * options.total));
-    let put = async || {
+    let put = async |at_least: Duration| {
         let writer = |index: usize| Writer {
             client: keys::client(&connections[index % connections.len()]),
             first: 0,
@@ -64,16 +68,20 @@ async fn with(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, Load
             key_size: clients.key_size,
             value: value.clone(),
         };
-        let meter = UsageMeter::start(&servers.processes);
-        let counts = drive((0..clients.clients as usize).map(writer).collect(), options.total, moving(&bar)).await;
-        counts.map(|counts| meter.stop(counts))
+        let (meter, begun, mut counts) = (UsageMeter::start(&servers.processes), Instant::now(), RequestStats::default());
+        loop {
+            counts.add(&drive((0..clients.clients as usize).map(writer).collect(), options.total, moving(&bar)).await?);
+            if begun.elapsed() >= at_least {
+                return Ok::<_, String>(meter.stop(counts));
+            }
+        }
     };
-    let without = put().await?;
+    let without = put(Duration::ZERO).await?;
     let range =
         RangeRequest { key: key(0, clients.key_size), range_end: key(listed_keys, clients.key_size), ..Default::default() };
     let members = servers.members.iter().cycle().take(options.lists.into());
     let listers = BackgroundListLoad::start(members.map(|member| (member.url.clone(), member.tls.clone())).collect(), range);
-    let beside = put().await;
+    let beside = put(BESIDE_MIN).await;
     let listed = listers.stop()?;
     bar.finish_and_clear();
     if !clients.keep && servers.cluster.is_none() {

@@ -155,7 +155,7 @@ pub(crate) struct ListArgs {
     /// How much each list has, in values of 1000 bytes
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub(crate) megabytes: u16,
-    /// How many puts alone, and how many beside the lists
+    /// How many puts alone. Beside the lists they are repeated for at least 8 seconds
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,
     #[command(flatten)]
