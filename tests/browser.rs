@@ -65,8 +65,8 @@ fn the_laboratory_tells_stories_and_obeys() {
 fn check_a_cluster(name: &str, ports: &[u16], more: &[&str]) {
     let Some(browser) = Browser::find() else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    // One member may be added.
-    let dev = Dev::start(&folder.path().join("dev"), base_port_of(4, ports), more);
+    // One member may be added. A killed one waits for the click that starts it, however slow the browser is.
+    let dev = Dev::start(&folder.path().join("dev"), base_port_of(4, ports), &[&["--no-restart"], more].concat());
     browser.check("live.cjs", name, dev.ready["page"].as_str().expect("an address"));
 }
 

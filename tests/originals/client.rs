@@ -238,7 +238,10 @@ fn members_that_run_are_measured_and_left_as_they_were() {
             "{kind:?}: {unread}"
         );
         let lists = measure("lists --megabytes 1 --lists 2 --clients 4 --total 100");
-        assert!(lists["beside"]["requests"] == 100 && lists["listed_mb_per_second"].as_f64() > Some(0.0), "{kind:?}: {lists}");
+        // Beside the lists the puts are repeated for 8 seconds.
+        let (puts, seconds) = (lists["beside"]["requests"].as_u64().expect("a count"), lists["beside"]["seconds"].as_f64());
+        assert!(lists["without"]["requests"] == 100 && puts % 100 == 0 && seconds >= Some(8.0), "{kind:?}: {lists}");
+        assert!(lists["beside"]["failed"] == 0 && lists["listed_mb_per_second"].as_f64() > Some(0.0), "{kind:?}: {lists}");
         let leases = measure("lease --leases 20 --total 100 --clients 4");
         assert_eq!(
             (&leases["grants"]["requests"], &leases["keep_alives"]["failed"]),
