@@ -6,10 +6,9 @@ use etcd::peer::{ReceivedMessage, frame::MessageStreamDecoder};
 fn decode(bytes: &[u8], size: usize) -> (Vec<ReceivedMessage>, bool) {
     let mut decoder = MessageStreamDecoder::new(NodeId(2));
     let mut all = Vec::new();
-    for piece in bytes.chunks(size) {
-        decoder.feed(piece);
+    for mut piece in bytes.chunks(size) {
         loop {
-            match decoder.next() {
+            match decoder.decode(&mut piece) {
                 Ok(Some(received)) => all.push(received),
                 Ok(None) => break,
                 Err(_) => return (all, false),

@@ -210,7 +210,8 @@ fn a_leader_whose_disk_is_full() {
     let environment: Vec<(&str, &str)> = environment.iter().map(|(name, value)| (&name[..], &value[..])).collect();
     tells(&mut Cluster::start_with(&OURS, &[], &environment), &[Cause::FullDisk], |cluster, leader| {
         saboteur.fill_disk_of(cluster.members[leader].pid());
-        let (other, value) = (cluster.members[(leader + 1) % 3].client.clone(), "x".repeat(50_000));
+        // Longer entries go to the log without the C library, where the saboteur does not see them.
+        let (other, value) = (cluster.members[(leader + 1) % 3].client.clone(), "x".repeat(4_000));
         wait("its disk to be too small", || {
             // One that is under way when the leader ends may fail.
             let put = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["put", "key", &value, "--endpoints", &other]).output();

@@ -29,6 +29,7 @@ mod listen;
 mod members;
 mod mismatch;
 mod outbox;
+mod pieces;
 mod post;
 mod probe;
 pub(crate) mod seen;

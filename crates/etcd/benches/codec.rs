@@ -87,17 +87,13 @@ fn appends(criterion: &mut Criterion) {
     encoder.encode(&second, &mut bytes);
     let started = || {
         let mut decoder = msgapp::Decoder::new(NodeId(2), NodeId(1));
-        decoder.feed(&head);
-        assert!(matches!(decoder.next(), Ok(Some(ReceivedMessage::Message(_)))));
+        assert!(matches!(decoder.decode(&mut &head[..]), Ok(Some(ReceivedMessage::Message(_)))));
         decoder
     };
     group.bench_function("decode", |bencher| {
         bencher.iter_batched(
             started,
-            |mut decoder| {
-                decoder.feed(&bytes);
-                decoder.next().expect("it was encoded here")
-            },
+            |mut decoder| decoder.decode(&mut &bytes[..]).expect("it was encoded here"),
             BatchSize::SmallInput,
         );
     });

@@ -15,5 +15,6 @@ pub mod http;
 pub mod message;
 pub mod msgapp;
 pub(crate) mod raftpb;
+mod reassembly;
 
 pub use message::{Envelope, ReceivedMessage};

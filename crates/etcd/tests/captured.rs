@@ -18,14 +18,14 @@ const US: NodeId = NodeId(0x2dac_a86d_5cb2_bc1a);
 
 fn messages() -> Vec<ReceivedMessage> {
     let mut decoder = frame::MessageStreamDecoder::new(GO);
-    decoder.feed(MESSAGES);
-    std::iter::from_fn(|| decoder.next().expect("a Go member said it")).collect()
+    let mut arrived = MESSAGES;
+    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("a Go member said it")).collect()
 }
 
 fn appends() -> Vec<ReceivedMessage> {
     let mut decoder = msgapp::Decoder::new(US, GO);
-    decoder.feed(APPENDS);
-    std::iter::from_fn(|| decoder.next().expect("a Go member said it")).collect()
+    let mut arrived = APPENDS;
+    std::iter::from_fn(|| decoder.decode(&mut arrived).expect("a Go member said it")).collect()
 }
 
 fn bodies(received: Vec<ReceivedMessage>) -> Vec<(u64, Body)> {

@@ -1,7 +1,7 @@
 //! Messages between members: there and back, in pieces, in the forms of three versions, and broken.
 
 use bytes::{Bytes, BytesMut};
-use consensus::{Configuration, Entry, EntryKind, NodeId, Position, Snapshot};
+use consensus::{Configuration, Entry, EntryKind, GatherBuffer, NodeId, Position, Snapshot};
 use etcd::Malformed;
 use etcd::pb::raftpb as pb;
 use etcd::peer::{Envelope, ReceivedMessage, frame, message, msgapp};
@@ -134,14 +134,13 @@ proptest! {
         }
         let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
         let mut received = Vec::new();
-        for piece in out.chunks(piece) {
-            decoder.feed(piece);
-            while let Some(message) = decoder.next().unwrap() {
+        for mut piece in out.chunks(piece) {
+            while let Some(message) = decoder.decode(&mut piece).unwrap() {
                 received.push(message);
             }
+            prop_assert!(piece.is_empty());
         }
         prop_assert_eq!(received, expected);
-        prop_assert!(decoder.buffer().is_empty());
 
         out.clear();
         let mut expected = Vec::new();
@@ -154,38 +153,44 @@ proptest! {
         }
         let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
         let mut received = Vec::new();
-        for piece in out.chunks(piece) {
-            decoder.feed(piece);
-            while let Some(message) = decoder.next().unwrap() {
+        for mut piece in out.chunks(piece) {
+            while let Some(message) = decoder.decode(&mut piece).unwrap() {
                 received.push(message);
             }
+            prop_assert!(piece.is_empty());
         }
         prop_assert_eq!(received, expected);
     }
 
     /// A leader's stream: one full append, then mostly short ones, with steps back and changes of term between.
     #[test]
-    fn a_leaders_stream_is_read_as_it_was_meant(steps in vec((0..4usize, 0..8u8), 1..30)) {
+    fn a_leaders_stream_is_read_as_it_was_meant(
+        steps in vec((0..4usize, 0..8u8, prop_oneof![1..20usize, 4000..4200usize]), 1..30),
+        piece in prop_oneof![1..20usize, 1..20_000usize],
+    ) {
         let (mut term, mut last) = (3, Position::new(2, 10));
         let mut encoder = msgapp::Encoder::new();
         let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-        for (count, choice) in steps {
+        for (count, choice, length) in steps {
             match choice {
                 0 => last.index = 7, // the follower refused: back
                 1 => term += 1,      // another term
                 _ => {}
             }
-            let entry = |index| Entry { position: Position::new(term, index), kind: EntryKind::Command, data: Bytes::from_static(b"x") };
+            let entry = |index| Entry { position: Position::new(term, index), kind: EntryKind::Command, data: vec![index as u8; length].into() };
             let entries: Vec<Entry> = (1..=count as u64).map(|step| entry(last.index + step)).collect();
             let previous = last;
             last = entries.last().map_or(last, |entry| entry.position);
             let envelope = from_remote(term, Body::Append { previous, entries, commit: last.index });
 
-            let mut out = BytesMut::new();
+            let mut out = GatherBuffer::default();
             encoder.encode(&envelope, &mut out);
-            decoder.feed(&out);
-            prop_assert_eq!(decoder.next(), Ok(Some(ReceivedMessage::Message(envelope))));
-            prop_assert_eq!(decoder.next(), Ok(None));
+            let mut received = Vec::new();
+            for mut piece in out.into_pieces().concat().chunks(piece) {
+                received.extend(decoder.decode(&mut piece).unwrap());
+                prop_assert!(piece.is_empty());
+            }
+            prop_assert_eq!(received, [ReceivedMessage::Message(envelope)]);
         }
     }
 
@@ -193,14 +198,11 @@ proptest! {
     fn garbage_is_refused_and_never_worse(garbage in vec(any::<u8>(), 0..200)) {
         let _ = message::decode(REMOTE, &garbage);
         let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-        decoder.feed(&(garbage.len() as u64).to_be_bytes());
-        decoder.feed(&garbage);
-        while let Ok(Some(_)) = decoder.next() {}
+        let _ = decoder.decode(&mut &[&(garbage.len() as u64).to_be_bytes(), &garbage[..]].concat()[..]);
         for first in 0..4 {
             let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-            decoder.feed(&[first]);
-            decoder.feed(&garbage);
-            while let Ok(Some(_)) = decoder.next() {}
+            let mut arrived = &[&[first], &garbage[..]].concat()[..];
+            while let Ok(Some(_)) = decoder.decode(&mut arrived) {}
         }
     }
 
@@ -368,23 +370,14 @@ fn refusals_name_what_was_wrong() {
 #[test]
 fn lengths_are_not_believed() {
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-    decoder.feed(&frame::LIMIT.to_be_bytes());
-    assert_eq!(decoder.next(), Ok(None));
-    assert!(decoder.buffer().capacity() < 1 << 16, "memory comes with the bytes");
+    assert_eq!(decoder.decode(&mut &frame::LIMIT.to_be_bytes()[..]), Ok(None));
 
-    let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-    decoder.feed(&u64::MAX.to_be_bytes());
-    let error = decoder.next().unwrap_err();
+    let error = frame::MessageStreamDecoder::new(REMOTE).decode(&mut &u64::MAX.to_be_bytes()[..]).unwrap_err();
     assert_eq!(error.to_string(), "message: 18446744073709551615 bytes; at most 536870912 are taken");
 
-    let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-    decoder.feed(&[1]);
-    decoder.feed(&(1_u64 << 18).to_be_bytes());
-    assert_eq!(decoder.next(), Ok(None), "so many entries may come, but none has");
-    let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-    decoder.feed(&[1]);
-    decoder.feed(&((1_u64 << 18) + 1).to_be_bytes());
-    assert!(matches!(decoder.next(), Err(Malformed::TooLong { .. })));
+    let announce = |count: u64| msgapp::Decoder::new(LOCAL, REMOTE).decode(&mut &[&[1], &count.to_be_bytes()[..]].concat()[..]);
+    assert_eq!(announce(1 << 18), Ok(None), "so many entries may come, but none has");
+    assert!(matches!(announce((1 << 18) + 1), Err(Malformed::TooLong { .. })));
 
     // Entries of two bytes each would take far more room than they came in.
     let many: Vec<u8> = [0x08, 0x02].into_iter().chain([0x3a, 0x00].repeat((1 << 18) + 1)).collect();
@@ -425,12 +418,10 @@ fn only_appends_go_over_msgapp() {
     let mut out = BytesMut::from(&[2][..]);
     frame::encode(&Envelope { from: REMOTE, to: LOCAL, message: vote }, &mut out);
     let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-    decoder.feed(&out);
-    assert_eq!(decoder.next(), Err(Malformed::NotAnAppend));
+    assert_eq!(decoder.decode(&mut &out[..]), Err(Malformed::NotAnAppend));
 
     let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
-    decoder.feed(&[3]);
-    assert_eq!(decoder.next(), Err(Malformed::FrameType(3)));
+    assert_eq!(decoder.decode(&mut &[3][..]), Err(Malformed::FrameType(3)));
 }
 
 #[test]
@@ -441,7 +432,36 @@ fn a_snapshots_bytes_follow_its_message() {
     frame::encode(&envelope, &mut body);
     body.extend_from_slice(b"the snapshot");
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
-    decoder.feed(&body);
-    assert_eq!(decoder.next(), Ok(Some(ReceivedMessage::Message(envelope))));
-    assert_eq!(decoder.buffer()[..], b"the snapshot"[..]);
+    let mut arrived = &body[..];
+    assert_eq!(decoder.decode(&mut arrived), Ok(Some(ReceivedMessage::Message(envelope))));
+    assert_eq!(arrived, b"the snapshot");
+}
+
+#[test]
+fn large_entries_leave_from_where_they_lie() {
+    let data = Bytes::from(vec![7; 30_000]);
+    let append = |index: u64| {
+        let entries = vec![Entry { position: Position::new(3, index + 1), kind: EntryKind::Command, data: data.clone() }];
+        from_remote(3, Body::Append { previous: Position::new(3, index), entries, commit: 0 })
+    };
+    let (mut encoder, mut out) = (msgapp::Encoder::new(), GatherBuffer::default());
+    // A full append, a short one, and a proposal that a follower forwards.
+    encoder.encode(&append(1), &mut out);
+    encoder.encode(&append(2), &mut out);
+    frame::encode(&from_remote(0, Body::Propose { proposals: vec![(EntryKind::Command, data.clone())] }), &mut out);
+    assert_eq!(out.slices(0).filter(|slice| slice.as_ptr() == data.as_ptr()).count(), 3);
+}
+
+#[test]
+fn entries_of_a_message_that_came_in_pieces_do_not_keep_each_other() {
+    let proposals = [1, 10_000, 1].map(|length| (EntryKind::Command, Bytes::from(vec![7; length]))).to_vec();
+    let mut out = BytesMut::new();
+    frame::encode(&from_remote(0, Body::Propose { proposals }), &mut out);
+    let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
+    let received = out.chunks(1000).find_map(|mut piece| decoder.decode(&mut piece).unwrap());
+    let Some(ReceivedMessage::Message(Envelope { message: Message { body: Body::Propose { proposals }, .. }, .. })) = received
+    else {
+        panic!("{received:?}")
+    };
+    assert!(proposals.iter().all(|(_, data)| data.is_unique()));
 }

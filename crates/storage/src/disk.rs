@@ -141,6 +141,14 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Writes all of `data` at `offset`, which may be at or behind the end of the file.
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()>;
 
+    /// The same for bytes that lie in several places.
+    fn write_vectored_at(&self, offset: u64, slices: &[&[u8]]) -> io::Result<()> {
+        match slices {
+            [data] => self.write_at(offset, data),
+            _ => self.write_at(offset, &slices.concat()),
+        }
+    }
+
     /// The file's length in bytes.
     fn len(&self) -> io::Result<u64>;
 

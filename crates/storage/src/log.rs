@@ -37,7 +37,8 @@ use crate::data::{Machine, SealedData};
 use crate::disk::{Disk, Lock, fault};
 use crate::fault::{DiskOperation, Fault};
 use crate::identity::Identity;
-use consensus::{Append, Entry, Persist, Position, Promise};
+use bytes::BufMut;
+use consensus::{Append, Entry, EntrySink, GatherBuffer, Persist, Position, Promise};
 use header::{HEADER, Header, SECTOR};
 use history::EpochHistory;
 use index::Index;
@@ -120,14 +121,14 @@ pub struct Log {
 struct PendingRecords {
     /// Where the bytes go.
     offset: u64,
-    bytes: Vec<u8>,
+    bytes: GatherBuffer,
     /// (Offset, after, count) of each append among them.
     appends: Vec<(u64, u64, u64)>,
 }
 
 impl PendingRecords {
     fn end(&self) -> u64 {
-        self.offset + self.bytes.len() as u64
+        self.offset + self.bytes.written() as u64
     }
 }
 
@@ -145,7 +146,7 @@ impl Log {
             history: EpochHistory::after(base),
             promise,
             index: Arc::new(Mutex::new(Index::after(base.index))),
-            pending: PendingRecords { offset: 0, bytes: Vec::new(), appends: Vec::new() },
+            pending: PendingRecords { offset: 0, bytes: GatherBuffer::default(), appends: Vec::new() },
             allocated: 0,
             next: 1,
             synced: 0,
@@ -172,7 +173,7 @@ impl Log {
             history: found.history,
             promise: found.promise,
             index: Arc::new(Mutex::new(found.index)),
-            pending: PendingRecords { offset: found.tail, bytes: Vec::new(), appends: Vec::new() },
+            pending: PendingRecords { offset: found.tail, bytes: GatherBuffer::default(), appends: Vec::new() },
             allocated: found.allocated,
             next: found.next,
             synced: found.next - 1,
@@ -355,7 +356,7 @@ impl Log {
 
     /// Creates the next segment; its header waits with the records.
     fn begin_segment(&mut self, fresh: bool) -> Result<(), Fault> {
-        debug_assert!(self.pending.bytes.is_empty(), "the last segment has all its records");
+        debug_assert_eq!(self.pending.bytes.written(), 0, "the last segment has all its records");
         let number = self.segments.last().map_or(1, |last| last.number + 1);
         let path = segment::path(number);
         let file = Arc::new(self.disk.create(&path).map_err(fault(&self.disk, DiskOperation::Create, &path))?);
@@ -367,23 +368,24 @@ impl Log {
         self.pending.offset = 0;
         let (identity, promise) = (self.identity, self.promise);
         Header { identity, segment: number, first: self.next, synced: self.synced, base, promise, fresh }
-            .encode(&mut self.pending.bytes);
+            .encode(self.pending.bytes.own());
         Ok(())
     }
 
     /// Writes the records that wait, all at once, and lets readers see them.
     fn flush(&mut self) -> Result<(), Fault> {
-        if self.pending.bytes.is_empty() {
+        if self.pending.bytes.written() == 0 {
             return Ok(());
         }
         let (from, end) = (self.pending.offset, self.pending.end());
         if end + MARK_ROOM > self.allocated {
             self.allocated = (end + MARK_ROOM).next_multiple_of(self.options.step_bytes);
-            self.pending.bytes.resize((self.allocated - from) as usize, 0);
+            self.pending.bytes.own().put_bytes(0, (self.allocated - end) as usize);
         }
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;
-        file.write_at(from, &self.pending.bytes).map_err(self.fault_in(DiskOperation::Write, number))?;
+        let slices: Vec<&[u8]> = self.pending.bytes.slices(0).collect();
+        file.write_vectored_at(from, &slices).map_err(self.fault_in(DiskOperation::Write, number))?;
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
         }
@@ -392,8 +394,7 @@ impl Log {
             index.append(number, offset, after, count);
         }
         self.pending.offset = end;
-        self.pending.bytes.clear();
-        self.pending.bytes.shrink_to(BUFFER_KEPT);
+        self.pending.bytes.clear(BUFFER_KEPT);
         Ok(())
     }
 
@@ -405,9 +406,8 @@ impl Log {
         if offset + RECORD_HEADER as u64 > self.allocated {
             return Ok(());
         }
-        let mut mark = Vec::with_capacity(RECORD_HEADER);
         let seed = ChecksumSeed::of(self.identity, *number);
-        encode_mark(&mut mark, RecordContext { seed, offset, number: self.next, synced: self.synced });
+        let mark = encode_mark(RecordContext { seed, offset, number: self.next, synced: self.synced });
         file.write_at(offset, &mark).map_err(self.fault_in(DiskOperation::Write, *number))
     }
 

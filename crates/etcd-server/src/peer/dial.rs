@@ -213,8 +213,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
             Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
         };
         received.inc_by(data.len() as u64);
-        decoder.feed(&data);
-        match deliver(shared, &standing, &mut decoder, &mut refused).await {
+        match deliver(shared, &standing, &mut decoder, &data, &mut refused).await {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,
             Err(error) => {
@@ -250,9 +249,10 @@ async fn deliver(
     shared: &TransportState,
     standing: &OpenStream,
     decoder: &mut Decoder,
+    mut arrived: &[u8],
     refused: &mut RefusedMessageLog,
 ) -> Result<bool, Malformed> {
-    while let Some(received) = decoder.next()? {
+    while let Some(received) = decoder.decode(&mut arrived)? {
         match received {
             ReceivedMessage::LinkHeartbeat => {}
             ReceivedMessage::Ignored { kind } => debug!(kind, "ignored a message of a type that members do not send"),

@@ -1,7 +1,6 @@
 //! The two kinds of stream, behind one interface.
 
-use bytes::BytesMut;
-use consensus::NodeId;
+use consensus::{GatherBuffer, NodeId};
 use etcd::Malformed;
 use etcd::peer::http::StreamType;
 use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
@@ -21,14 +20,14 @@ impl Encoder {
         }
     }
 
-    pub(crate) fn encode(&mut self, envelope: &Envelope, out: &mut BytesMut) {
+    pub(crate) fn encode(&mut self, envelope: &Envelope, out: &mut GatherBuffer) {
         match self {
             Encoder::MsgApp(encoder) => encoder.encode(envelope, out),
             Encoder::Message => frame::encode(envelope, out),
         }
     }
 
-    pub(crate) fn encode_link_heartbeat(&self, out: &mut BytesMut) {
+    pub(crate) fn encode_link_heartbeat(&self, out: &mut GatherBuffer) {
         match self {
             Encoder::MsgApp(_) => msgapp::Encoder::encode_link_heartbeat(out),
             Encoder::Message => frame::encode_link_heartbeat(out),
@@ -51,17 +50,10 @@ impl Decoder {
         }
     }
 
-    pub(crate) fn feed(&mut self, bytes: &[u8]) {
+    pub(crate) fn decode(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
         match self {
-            Decoder::MsgApp(decoder) => decoder.feed(bytes),
-            Decoder::Message(decoder) => decoder.feed(bytes),
-        }
-    }
-
-    pub(crate) fn next(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
-        match self {
-            Decoder::MsgApp(decoder) => decoder.next(),
-            Decoder::Message(decoder) => decoder.next(),
+            Decoder::MsgApp(decoder) => decoder.decode(arrived),
+            Decoder::Message(decoder) => decoder.decode(arrived),
         }
     }
 }

@@ -14,6 +14,7 @@ use super::super::membership::{MembershipChangeHandle, MembershipRefusal};
 use super::super::status::StatusBoard;
 use super::caller;
 use super::identity::incarnation;
+use super::pieces::Pieces;
 use super::stream::StreamBody;
 use super::watchdog::{WatchdogStream, WriteTimedOutFlag};
 use super::{Transport, body, hash, lease, snapshot};
@@ -59,7 +60,7 @@ pub(crate) const STARTING: &str = "this member is starting\n";
 pub(crate) const HAS_DATA: HeaderName = HeaderName::from_static("x-quorate-has-data");
 
 /// A response of the peer port.
-type PeerResponse = Response<Either<Full<Bytes>, StreamBody>>;
+type PeerResponse = Response<Either<Full<Pieces>, StreamBody>>;
 
 /// The state that requests to the peer port need.
 pub(crate) struct PeerPortState {
@@ -279,7 +280,7 @@ async fn about_lease(request: Request<Incoming>, port: &PeerPortState) -> PeerRe
     let said = if internal { lease::looked(body, &port.lessor).await } else { lease::renewed(body, &port.lessor).await };
     match said {
         Ok(body) => {
-            let mut answer = Response::new(Either::Left(Full::new(body)));
+            let mut answer = whole(body);
             answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
             answer
         }
@@ -364,13 +365,13 @@ async fn version(port: &PeerPortState) -> String {
 }
 
 fn taken() -> PeerResponse {
-    let mut answer = Response::new(Either::Left(Full::default()));
+    let mut answer = whole(Bytes::new());
     *answer.status_mut() = StatusCode::from_u16(TAKEN).expect("a status");
     answer
 }
 
 fn in_json(text: String) -> PeerResponse {
-    let mut answer = Response::new(Either::Left(Full::from(text)));
+    let mut answer = whole(text.into());
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     answer
 }
@@ -387,10 +388,14 @@ fn refuse(refusal: Refusal) -> PeerResponse {
 
 /// As Go's http.Error writes it.
 fn text(status: StatusCode, words: String) -> PeerResponse {
-    let mut answer = Response::new(Either::Left(Full::from(words)));
+    let mut answer = whole(words.into());
     *answer.status_mut() = status;
     let headers = answer.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     headers.insert("x-content-type-options", HeaderValue::from_static("nosniff"));
     answer
+}
+
+fn whole(body: Bytes) -> PeerResponse {
+    Response::new(Either::Left(Full::new(Pieces::new(vec![body]))))
 }

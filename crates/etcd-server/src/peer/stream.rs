@@ -3,9 +3,10 @@
 use super::framing::Encoder;
 use super::link::{OpenStream, StreamEnd};
 use super::outbox::QueueReader;
+use super::pieces::Pieces;
 use super::watchdog::WriteTimedOutFlag;
 use super::{Peer, TransportState};
-use bytes::{Bytes, BytesMut};
+use consensus::{EntrySink, GatherBuffer};
 use etcd::peer::Envelope;
 use etcd::peer::http::StreamType;
 use hyper::body::{Body, Frame};
@@ -21,6 +22,8 @@ use tokio::time::{Instant, Sleep, sleep};
 const HEARTBEAT: Duration = Duration::from_millis(5_000 / 3);
 /// About how much is handed to the socket at a time.
 const BATCH_BYTES: usize = 256 << 10;
+/// Room for a usual message.
+const MESSAGE_BYTES: usize = 2 << 10;
 
 /// Messages to a peer, framed.
 pub(crate) struct StreamBody {
@@ -53,18 +56,19 @@ impl StreamBody {
 }
 
 impl Body for StreamBody {
-    type Data = Bytes;
+    type Data = Pieces;
     type Error = Infallible;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Pieces>, Infallible>>> {
         let this = &mut *self;
         if this.standing.is_void() {
             return Poll::Ready(None);
         }
-        let mut batch = BytesMut::new();
-        while batch.len() < BATCH_BYTES {
+        let mut batch = GatherBuffer::default();
+        while batch.written() < BATCH_BYTES {
             match this.attachment.poll_next(cx) {
                 Poll::Ready(Some(message)) => {
+                    batch.own().reserve(MESSAGE_BYTES);
                     let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
                     this.encoder.encode(&envelope, &mut batch);
                 }
@@ -81,11 +85,11 @@ impl Body for StreamBody {
             let _ = this.heartbeat.as_mut().poll(cx);
             this.encoder.encode_link_heartbeat(&mut batch);
         }
-        if batch.is_empty() {
+        if batch.written() == 0 {
             return Poll::Pending;
         }
-        this.sent.inc_by(batch.len() as u64);
-        Poll::Ready(Some(Ok(Frame::data(batch.freeze()))))
+        this.sent.inc_by(batch.written() as u64);
+        Poll::Ready(Some(Ok(Frame::data(Pieces::new(batch.into_pieces())))))
     }
 }
 

@@ -14,13 +14,15 @@
 //! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index |
 
 use super::raftpb::{BorrowedMessage, EntriesFieldContents, kind};
+use super::reassembly::detach;
 use crate::Malformed;
 use crate::pb::raftpb as pb;
-use bytes::{BufMut, Bytes};
-use consensus::{Configuration, Entry, EntryKind, NodeId, Position, Snapshot};
+use bytes::Bytes;
+use consensus::{Configuration, Entry, EntryKind, EntrySink, NodeId, Position, Snapshot};
 use prost::Message as _;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use raft::{Body, Message};
+use std::borrow::Cow;
 
 /// What the context of a vote request says when the leader itself told the sender to stand.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
@@ -60,7 +62,7 @@ pub fn encoded_len(envelope: &Envelope) -> usize {
 }
 
 /// Appends raftpb.Message as etcd 3.5 writes it.
-pub fn encode(envelope: &Envelope, out: &mut impl BufMut) {
+pub fn encode(envelope: &Envelope, out: &mut impl EntrySink) {
     fields(envelope).write(out);
 }
 
@@ -127,11 +129,23 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
 }
 
 /// Reads a raftpb.Message as 3.5, 3.6 or 3.7 write it. `remote` is whose connection it came over.
-///
-/// Everything is copied out of `data`: entries may live long in memory, and would keep the buffer of a whole connection.
 pub fn decode(remote: NodeId, data: &[u8]) -> Result<ReceivedMessage, Malformed> {
-    count_entries(data)?;
-    let message = pb::Message::decode(data).map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })?;
+    decode_frame(remote, Cow::Borrowed(data))
+}
+
+/// The same for a frame of a [stream](super::reassembly).
+pub(super) fn decode_frame(remote: NodeId, frame: Cow<'_, [u8]>) -> Result<ReceivedMessage, Malformed> {
+    count_entries(&frame)?;
+    let length = frame.len();
+    let message = match frame {
+        Cow::Borrowed(frame) => pb::Message::decode(frame),
+        Cow::Owned(frame) => pb::Message::decode(Bytes::from(frame)).map(|mut message| {
+            message.entries.iter_mut().for_each(|entry| detach(&mut entry.data, length));
+            detach(&mut message.context, length);
+            message
+        }),
+    };
+    let message = message.map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })?;
     let (from, to) = (NodeId(message.from()), NodeId(message.to()));
     if message.r#type() == kind::HEARTBEAT && from.0 == 0 && to.0 == 0 {
         return Ok(ReceivedMessage::LinkHeartbeat);

@@ -9,22 +9,21 @@
 //! Numbers are 8 bytes, big-endian. Both ends remember a position, (0, 0) on a new connection: the term of the last full message,
 //! and the index of the last entry sent. The first append on a connection is therefore a full one.
 
-use super::frame::{LIMIT, consume, framed};
+use super::frame::LIMIT;
 use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, follow};
 use super::raftpb::{entry_size, write_entry};
+use super::reassembly::{Reassembly, detach};
 use crate::Malformed;
 use crate::pb::raftpb as pb;
-use bytes::{BufMut, BytesMut};
-use consensus::{Entry, NodeId, Position};
+use bytes::{BufMut, Bytes};
+use consensus::{Entry, EntrySink, NodeId, Position};
 use prost::Message as _;
 use raft::{Body, Message};
+use std::borrow::Cow;
 
 const LINK_HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
 const MESSAGE: u8 = 2;
-
-/// Bytes of a number.
-const NUMBER: usize = 8;
 
 /// Whether a message goes over this stream, as long as it stands. All others go over [`super::frame`]'s.
 pub fn carries(message: &Message) -> bool {
@@ -44,7 +43,7 @@ impl Encoder {
     }
 
     /// Appends a message, which must be one that this stream [`carries`].
-    pub fn encode(&mut self, envelope: &Envelope, out: &mut BytesMut) {
+    pub fn encode(&mut self, envelope: &Envelope, out: &mut impl EntrySink) {
         let Body::Append { previous, entries, commit } = &envelope.message.body else {
             panic!("not an append: {envelope:?}");
         };
@@ -54,28 +53,27 @@ impl Encoder {
             encode_entries(entries, *commit, out);
             self.told.index += entries.len() as u64;
         } else {
-            out.put_u8(MESSAGE);
+            out.buffer().put_u8(MESSAGE);
             super::frame::encode(envelope, out);
             self.told = Position::new(term, entries.last().map_or(previous.index, |last| last.position.index));
         }
     }
 
     /// Appends what shows that the connection lives.
-    pub fn encode_link_heartbeat(out: &mut BytesMut) {
-        out.put_u8(LINK_HEARTBEAT);
+    pub fn encode_link_heartbeat(out: &mut impl EntrySink) {
+        out.buffer().put_u8(LINK_HEARTBEAT);
     }
 }
 
-fn encode_entries(entries: &[Entry], commit: u64, out: &mut BytesMut) {
+fn encode_entries(entries: &[Entry], commit: u64, out: &mut impl EntrySink) {
     let size = |entry: &Entry| entry_size(entry.kind, entry.position, &entry.data);
-    out.reserve(1 + 2 * NUMBER + entries.iter().map(|entry| NUMBER + size(entry)).sum::<usize>());
-    out.put_u8(ENTRIES);
-    out.put_u64(entries.len() as u64);
+    out.buffer().put_u8(ENTRIES);
+    out.buffer().put_u64(entries.len() as u64);
     for entry in entries {
-        out.put_u64(size(entry) as u64);
+        out.buffer().put_u64(size(entry) as u64);
         write_entry(entry.kind, entry.position, &entry.data, out);
     }
-    out.put_u64(commit);
+    out.buffer().put_u64(commit);
 }
 
 /// The reading end of one connection: takes bytes as they arrive and gives messages.
@@ -84,9 +82,17 @@ pub struct Decoder {
     local: NodeId,
     remote: NodeId,
     told: Position,
-    /// A frame of type 1 that is not whole yet.
-    partial: Option<PartialFrame>,
-    buffer: BytesMut,
+    stage: Stage,
+    reassembly: Reassembly,
+}
+
+/// What a decoder reads next.
+#[derive(Debug)]
+enum Stage {
+    FrameType,
+    Message,
+    Count,
+    Entries(PartialFrame),
 }
 
 /// A partly read frame of type 1. It may hold many entries; none is parsed twice.
@@ -102,42 +108,40 @@ struct PartialFrame {
 impl Decoder {
     /// For a new connection from `local` to `remote`.
     pub fn new(local: NodeId, remote: NodeId) -> Decoder {
-        Decoder { local, remote, told: Position::ZERO, partial: None, buffer: BytesMut::new() }
+        Decoder { local, remote, told: Position::ZERO, stage: Stage::FrameType, reassembly: Reassembly::default() }
     }
 
-    /// Where arriving bytes go. Only append.
-    pub fn buffer(&mut self) -> &mut BytesMut {
-        &mut self.buffer
-    }
-
-    /// Takes bytes.
-    pub fn feed(&mut self, bytes: &[u8]) {
-        self.buffer.extend_from_slice(bytes);
-    }
-
-    /// The next message; `None` until more bytes come. After an error the connection is to be closed.
-    #[expect(clippy::should_implement_trait, reason = "None is not the end, but a pause")]
-    pub fn next(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
-        if self.partial.is_some() {
-            return self.entries();
+    /// Takes the next message off `arrived`. `None`: all was taken, and more has to come. After an error the connection is to be closed.
+    pub fn decode(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
+        loop {
+            self.stage = match &mut self.stage {
+                Stage::FrameType => match arrived.split_off_first() {
+                    None => return Ok(None),
+                    Some(&LINK_HEARTBEAT) => return Ok(Some(ReceivedMessage::LinkHeartbeat)),
+                    Some(&ENTRIES) => Stage::Count,
+                    Some(&MESSAGE) => Stage::Message,
+                    Some(&other) => return Err(Malformed::FrameType(other)),
+                },
+                Stage::Message => return self.message(arrived),
+                Stage::Count => match self.reassembly.number(arrived) {
+                    None => return Ok(None),
+                    Some(count) => Stage::Entries(PartialFrame::new(self.told, count)?),
+                },
+                Stage::Entries(partial) => {
+                    let Some(body) = partial.read(&mut self.reassembly, arrived)? else { return Ok(None) };
+                    self.told.index = partial.last.index;
+                    self.stage = Stage::FrameType;
+                    let message = Message { term: self.told.epoch, body };
+                    return Ok(Some(ReceivedMessage::Message(Envelope { from: self.remote, to: self.local, message })));
+                }
+            };
         }
-        match self.buffer.first() {
-            None => Ok(None),
-            Some(&LINK_HEARTBEAT) => {
-                consume(&mut self.buffer, 1);
-                Ok(Some(ReceivedMessage::LinkHeartbeat))
-            }
-            Some(&ENTRIES) => self.begin_entries(),
-            Some(&MESSAGE) => self.message(),
-            Some(&other) => Err(Malformed::FrameType(other)),
-        }
     }
 
-    fn message(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
-        let Some(frame) = framed(&self.buffer[1..], "append", LIMIT)? else { return Ok(None) };
-        let length = frame.len();
-        let received = message::decode(self.remote, frame)?;
-        consume(&mut self.buffer, 1 + NUMBER + length);
+    fn message(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
+        let Some(frame) = self.reassembly.frame(arrived, "append")? else { return Ok(None) };
+        self.stage = Stage::FrameType;
+        let received = message::decode_frame(self.remote, frame)?;
         match &received {
             ReceivedMessage::LinkHeartbeat => {}
             ReceivedMessage::Message(Envelope {
@@ -151,45 +155,43 @@ impl Decoder {
         }
         Ok(Some(received))
     }
+}
 
-    fn begin_entries(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
-        let Some(count) = number(&self.buffer[1..]) else { return Ok(None) };
-        consume(&mut self.buffer, 1 + NUMBER);
+impl PartialFrame {
+    fn new(previous: Position, count: u64) -> Result<PartialFrame, Malformed> {
         if count > ENTRIES_MAX {
             return Err(Malformed::TooLong { what: "an append's entries", unit: "entries", length: count, limit: ENTRIES_MAX });
         }
         // The count is only believed as entries arrive.
-        let (previous, last) = (self.told, self.told);
-        self.partial = Some(PartialFrame { previous, last, missing: count, bytes: 0, entries: Vec::new() });
-        self.entries()
+        Ok(PartialFrame { previous, last: previous, missing: count, bytes: 0, entries: Vec::new() })
     }
 
-    fn entries(&mut self) -> Result<Option<ReceivedMessage>, Malformed> {
-        let partial = self.partial.as_mut().expect("next() asked");
-        while partial.missing > 0 {
-            let Some(frame) = framed(&self.buffer, "entry", LIMIT)? else { return Ok(None) };
-            let entry = pb::Entry::decode(frame).map_err(|source| Malformed::Protobuf { what: "raftpb.Entry", source })?;
-            let length = frame.len();
-            partial.bytes += length as u64;
-            if partial.bytes > LIMIT {
-                return Err(Malformed::TooLong { what: "an append", unit: "bytes", length: partial.bytes, limit: LIMIT });
+    /// Reads on. Returns the append once it is whole.
+    fn read(&mut self, reassembly: &mut Reassembly, arrived: &mut &[u8]) -> Result<Option<Body>, Malformed> {
+        while self.missing > 0 {
+            let Some(frame) = reassembly.frame(arrived, "entry")? else { return Ok(None) };
+            self.bytes += frame.len() as u64;
+            let entry = decode_entry(frame).map_err(|source| Malformed::Protobuf { what: "raftpb.Entry", source })?;
+            if self.bytes > LIMIT {
+                return Err(Malformed::TooLong { what: "an append", unit: "bytes", length: self.bytes, limit: LIMIT });
             }
-            let entry = follow(partial.last, self.told.epoch, entry)?;
-            partial.last = entry.position;
-            partial.missing -= 1;
-            partial.entries.push(entry);
-            consume(&mut self.buffer, NUMBER + length);
+            let entry = follow(self.last, self.previous.epoch, entry)?;
+            self.last = entry.position;
+            self.missing -= 1;
+            self.entries.push(entry);
         }
-        let Some(commit) = number(&self.buffer) else { return Ok(None) };
-        consume(&mut self.buffer, NUMBER);
-        let PartialFrame { previous, last, entries, .. } = self.partial.take().expect("it was there above");
-        self.told.index = last.index;
-        let message = Message { term: self.told.epoch, body: Body::Append { previous, entries, commit } };
-        Ok(Some(ReceivedMessage::Message(Envelope { from: self.remote, to: self.local, message })))
+        let append = |commit| Body::Append { previous: self.previous, entries: std::mem::take(&mut self.entries), commit };
+        Ok(reassembly.number(arrived).map(append))
     }
 }
 
-/// The number at the buffer's beginning, once it is whole.
-fn number(buffer: &[u8]) -> Option<u64> {
-    buffer.first_chunk::<NUMBER>().map(|bytes| u64::from_be_bytes(*bytes))
+fn decode_entry(frame: Cow<'_, [u8]>) -> Result<pb::Entry, prost::DecodeError> {
+    let length = frame.len();
+    match frame {
+        Cow::Borrowed(frame) => pb::Entry::decode(frame),
+        Cow::Owned(frame) => pb::Entry::decode(Bytes::from(frame)).map(|mut entry| {
+            detach(&mut entry.data, length);
+            entry
+        }),
+    }
 }

@@ -2,10 +2,10 @@
 //!
 //! Fields ascend. Every number is written, even zero; `data` and `context` only if there are any; every message holds a
 //! snapshot, if only an empty one. Generated encoders leave zeros out, so this one is by hand. It knows its sizes first and then
-//! writes straight through: no message is built in between, and entries are copied once.
+//! writes straight through: no message is built in between.
 
 use bytes::{BufMut, Bytes};
-use consensus::{Configuration, Entry, EntryKind, Position, Snapshot};
+use consensus::{Configuration, Entry, EntryKind, EntrySink, Position, Snapshot};
 
 /// raftpb.MessageType, as far as members send such messages to each other.
 pub(super) mod kind {
@@ -53,11 +53,11 @@ pub(super) enum EntriesFieldContents<'a> {
     /// Entries that have no place in the log yet.
     Proposals(&'a [(EntryKind, Bytes)]),
     /// The context of a ReadIndex.
-    Context(&'a [u8]),
+    Context(&'a Bytes),
 }
 
 impl EntriesFieldContents<'_> {
-    fn each(&self, mut visit: impl FnMut(EntryKind, Position, &[u8])) {
+    fn each(&self, mut visit: impl FnMut(EntryKind, Position, &Bytes)) {
         match self {
             EntriesFieldContents::None => {}
             EntriesFieldContents::Log(entries) => entries.iter().for_each(|entry| visit(entry.kind, entry.position, &entry.data)),
@@ -84,7 +84,8 @@ impl BorrowedMessage<'_> {
     }
 
     /// Appends the message.
-    pub(super) fn write(&self, out: &mut impl BufMut) {
+    pub(super) fn write(&self, sink: &mut impl EntrySink) {
+        let out = sink.buffer();
         field(1, u64::from(self.kind), out);
         field(2, self.to, out);
         field(3, self.from, out);
@@ -92,9 +93,10 @@ impl BorrowedMessage<'_> {
         field(5, self.log_term, out);
         field(6, self.index, out);
         self.entries.each(|kind, position, data| {
-            open(7, entry_size(kind, position, data), out);
-            write_entry(kind, position, data, out);
+            open(7, entry_size(kind, position, data), sink.buffer());
+            write_entry(kind, position, data, sink);
         });
+        let out = sink.buffer();
         field(8, self.commit, out);
         open(9, snapshot_size(self.snapshot), out);
         write_snapshot(self.snapshot, out);
@@ -114,13 +116,14 @@ pub(super) fn entry_size(kind: EntryKind, position: Position, data: &[u8]) -> us
 }
 
 /// Appends raftpb.Entry.
-pub(super) fn write_entry(kind: EntryKind, position: Position, data: &[u8], out: &mut impl BufMut) {
+pub(super) fn write_entry(kind: EntryKind, position: Position, data: &Bytes, sink: &mut impl EntrySink) {
+    let out = sink.buffer();
     field(1, number_of(kind), out);
     field(2, position.epoch, out);
     field(3, position.index, out);
     if !data.is_empty() {
         open(4, data.len(), out);
-        out.put_slice(data);
+        sink.put_data(data);
     }
 }
 

@@ -5,7 +5,7 @@ use super::{Disk, DiskFile, FileSystem, Lock};
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -190,6 +190,26 @@ impl DiskFile for File {
         self.write_all_at(data, offset)
     }
 
+    fn write_vectored_at(&self, mut offset: u64, slices: &[&[u8]]) -> io::Result<()> {
+        if let [data] = slices {
+            return self.write_all_at(data, offset);
+        }
+        let mut slices: Vec<IoSlice<'_>> = slices.iter().filter(|data| !data.is_empty()).map(|data| IoSlice::new(data)).collect();
+        let mut rest = &mut slices[..];
+        while !rest.is_empty() {
+            match rustix::io::pwritev(self, rest, offset) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => {
+                    IoSlice::advance_slices(&mut rest, count);
+                    offset += count as u64;
+                }
+                Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
     fn len(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
     }
@@ -234,6 +254,16 @@ mod tests {
         assert_eq!(opened.expect("the third time"), 0);
         let refused = patiently(|| -> io::Result<()> { Err(io::ErrorKind::NotFound.into()) });
         assert_eq!(refused.expect_err("what fails otherwise fails at once").kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn more_slices_are_written_than_one_call_takes() {
+        let file = tempfile::tempfile().expect("a temporary file");
+        let data: Vec<u8> = (0..15_000).map(|number| (number % 251) as u8).collect();
+        DiskFile::write_vectored_at(&file, 7, &data.chunks(3).collect::<Vec<_>>()).expect("written");
+        let mut read = vec![0; data.len() + 1];
+        assert_eq!(DiskFile::read_at(&file, 7, &mut read).expect("read"), data.len());
+        assert_eq!(read[..data.len()], data);
     }
 
     #[test]

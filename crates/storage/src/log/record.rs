@@ -25,7 +25,7 @@
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut, Bytes};
-use consensus::{Entry, EntryKind, NodeId, Position, Promise};
+use consensus::{Entry, EntryKind, EntrySink, GatherBuffer, NodeId, Position, Promise};
 
 /// Bytes before the payload.
 pub(super) const RECORD_HEADER: usize = 24;
@@ -50,8 +50,8 @@ impl ChecksumSeed {
         ChecksumSeed(crc32c::crc32c_append(crc32c::crc32c(&identity.0), &segment.to_le_bytes()))
     }
 
-    fn checksum(self, offset: u64, rest: &[u8]) -> u32 {
-        crc32c::crc32c_append(crc32c::crc32c_append(self.0, &offset.to_le_bytes()), rest)
+    fn checksum<'a>(self, offset: u64, rest: impl IntoIterator<Item = &'a [u8]>) -> u32 {
+        rest.into_iter().fold(crc32c::crc32c_append(self.0, &offset.to_le_bytes()), crc32c::crc32c_append)
     }
 }
 
@@ -84,7 +84,7 @@ impl RecordHead {
 
     /// Whether `record`, all [`RecordHead::size`] bytes of it, is what was written at `offset`.
     pub(super) fn matches(&self, record: &[u8], seed: ChecksumSeed, offset: u64) -> bool {
-        record.len() as u64 == self.size() && self.checksum == seed.checksum(offset, &record[4..])
+        record.len() as u64 == self.size() && self.checksum == seed.checksum(offset, [&record[4..]])
     }
 }
 
@@ -101,14 +101,15 @@ pub(super) struct RecordContext {
     pub(super) synced: u64,
 }
 
-/// Appends a record to `buffer`.
+/// Appends a record to `out`.
 pub(super) fn encode(
-    buffer: &mut Vec<u8>,
+    out: &mut GatherBuffer,
     place: RecordContext,
     promise: Option<&Promise>,
     append: Option<(Position, &[Entry])>,
 ) {
-    frame(buffer, place, |buffer| {
+    frame(out, place, |out| {
+        let buffer = out.own();
         let voted = promise.is_some_and(|promise| promise.vote.is_some());
         let flags = [(promise.is_some(), PROMISE), (voted, VOTED), (append.is_some(), APPEND)];
         buffer.put_u8(flags.iter().filter(|(set, _)| *set).map(|(_, flag)| flag).sum());
@@ -123,34 +124,39 @@ pub(super) fn encode(
             buffer.put_u64_le(after.index);
             buffer.put_u32_le(u32::try_from(entries.len()).expect("a record holds few entries"));
             for entry in entries {
+                let buffer = out.own();
                 buffer.put_u64_le(entry.position.epoch);
                 buffer.put_u8(match entry.kind {
                     EntryKind::Command => 0,
                     EntryKind::Configuration => 1,
                 });
                 buffer.put_u32_le(u32::try_from(entry.data.len()).expect("an entry is far below 4 GiB"));
-                buffer.put_slice(&entry.data);
+                out.put_data(&entry.data);
             }
         }
     });
 }
 
-/// Appends a mark to `buffer`.
-pub(super) fn encode_mark(buffer: &mut Vec<u8>, place: RecordContext) {
-    frame(buffer, place, |_| {});
+/// The bytes of a mark.
+pub(super) fn encode_mark(place: RecordContext) -> Vec<u8> {
+    let mut out = GatherBuffer::default();
+    frame(&mut out, place, |_| {});
+    out.slices(0).flatten().copied().collect()
 }
 
-fn frame(buffer: &mut Vec<u8>, place: RecordContext, payload: impl FnOnce(&mut Vec<u8>)) {
-    let start = buffer.len();
+fn frame(out: &mut GatherBuffer, place: RecordContext, payload: impl FnOnce(&mut GatherBuffer)) {
+    let (start, before) = (out.own().len(), out.written());
+    let buffer = out.own();
     buffer.put_bytes(0, 8);
     buffer.put_u64_le(place.number);
     buffer.put_u64_le(place.synced);
-    payload(buffer);
-    let length = u32::try_from(buffer.len() - start - RECORD_HEADER).expect("a record is far below 4 GiB");
-    buffer[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
-    buffer.resize(start + (buffer.len() - start).next_multiple_of(ALIGN as usize), 0);
-    let checksum = place.seed.checksum(place.offset, &buffer[start + 4..]);
-    buffer[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
+    payload(out);
+    let size = out.written() - before;
+    let length = u32::try_from(size - RECORD_HEADER).expect("a record is far below 4 GiB");
+    out.own()[start + 4..start + 8].copy_from_slice(&length.to_le_bytes());
+    out.own().put_bytes(0, size.next_multiple_of(ALIGN as usize) - size);
+    let checksum = place.seed.checksum(place.offset, out.slices(start + 4));
+    out.own()[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
 }
 
 /// The bytes that an entry takes in a record.
@@ -257,6 +263,33 @@ mod tests {
         RecordContext { seed: ChecksumSeed::of(Identity([1; 16]), 3), offset, number: 8, synced: 5 }
     }
 
+    /// A record that follows another in its buffer.
+    fn encoded(promise: Option<&Promise>, append: Option<(Position, &[Entry])>) -> Vec<u8> {
+        let mut out = GatherBuffer::default();
+        encode(&mut out, place(0), promise, append);
+        let start = out.written();
+        encode(&mut out, place(512), promise, append);
+        out.into_pieces().concat().split_off(start)
+    }
+
+    #[test]
+    fn a_record_with_large_entries_reads_back() {
+        // One of these lengths needs no padding, so the record ends with shared data.
+        for length in 5000..5008 {
+            let entry = |index| Entry {
+                position: Position::new(3, index),
+                kind: EntryKind::Command,
+                data: vec![index as u8; length].into(),
+            };
+            let entries = [entry(11), entry(12), entry(13)];
+            let record = encoded(None, Some((Position::new(3, 10), &entries)));
+            let head = RecordHead::decode(&record).unwrap();
+            assert!(head.matches(&record, place(512).seed, 512));
+            let append = Payload::decode(&record[RECORD_HEADER..][..head.length as usize]).unwrap().append.unwrap();
+            assert_eq!(append.entries().map(|entry| entry.unwrap().to_entry()).collect::<Vec<_>>(), entries);
+        }
+    }
+
     #[test]
     fn a_record_reads_back() {
         let promise = Promise { epoch: 4, current: 1, vote: Some(NodeId(2)), committed: 9 };
@@ -266,8 +299,7 @@ mod tests {
             data: Bytes::from_static(data.as_bytes()),
         };
         let entries = [entry(3, 11, EntryKind::Command, "put"), entry(4, 12, EntryKind::Configuration, "")];
-        let mut buffer = Vec::new();
-        encode(&mut buffer, place(512), Some(&promise), Some((Position::new(3, 10), &entries)));
+        let buffer = encoded(Some(&promise), Some((Position::new(3, 10), &entries)));
 
         let head = RecordHead::decode(&buffer).unwrap();
         assert_eq!((head.number, head.synced, head.size()), (8, 5, buffer.len() as u64));
@@ -282,8 +314,7 @@ mod tests {
 
     #[test]
     fn a_record_is_valid_in_its_own_place_only() {
-        let mut buffer = Vec::new();
-        encode(&mut buffer, place(512), Some(&Promise::default()), None);
+        let buffer = encoded(Some(&Promise::default()), None);
         let head = RecordHead::decode(&buffer).unwrap();
         assert!(head.matches(&buffer, place(512).seed, 512));
         assert!(!head.matches(&buffer, place(512).seed, 520));
@@ -293,8 +324,7 @@ mod tests {
 
     #[test]
     fn no_flipped_bit_goes_unnoticed() {
-        let mut buffer = Vec::new();
-        encode(&mut buffer, place(512), Some(&Promise::default()), None);
+        let buffer = encoded(Some(&Promise::default()), None);
         for bit in 0..buffer.len() * 8 {
             let mut damaged = buffer.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);

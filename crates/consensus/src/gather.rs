@@ -1,0 +1,140 @@
+//! Output that refers to large entries instead of copying them. The log and the streams to peers send it with one vectored write.
+
+use alloc::vec::Vec;
+use bytes::{BufMut, Bytes, BytesMut};
+
+/// Shorter data is copied. A write to a socket takes 64 slices, and more writes would cost more than the copies.
+const SHARED_MIN: usize = 4 << 10;
+
+/// The destination of an encoder.
+pub trait EntrySink {
+    /// Takes the bytes between entries.
+    fn buffer(&mut self) -> &mut impl BufMut;
+
+    /// Appends an entry's data.
+    fn put_data(&mut self, data: &Bytes);
+
+    /// How many bytes it has in all.
+    fn written(&self) -> usize;
+}
+
+impl EntrySink for Vec<u8> {
+    fn buffer(&mut self) -> &mut impl BufMut {
+        self
+    }
+
+    fn put_data(&mut self, data: &Bytes) {
+        self.extend_from_slice(data);
+    }
+
+    fn written(&self) -> usize {
+        self.len()
+    }
+}
+
+impl EntrySink for BytesMut {
+    fn buffer(&mut self) -> &mut impl BufMut {
+        self
+    }
+
+    fn put_data(&mut self, data: &Bytes) {
+        self.extend_from_slice(data);
+    }
+
+    fn written(&self) -> usize {
+        self.len()
+    }
+}
+
+/// Bytes of its own, with shared data between them.
+#[derive(Debug, Default)]
+pub struct GatherBuffer {
+    own: Vec<u8>,
+    /// Each stands before this offset of `own`. The offsets never fall.
+    shared: Vec<(usize, Bytes)>,
+    shared_bytes: usize,
+}
+
+impl GatherBuffer {
+    /// Its own bytes. They may be changed and added to, but not removed.
+    pub fn own(&mut self) -> &mut Vec<u8> {
+        &mut self.own
+    }
+
+    /// Everything after the first `skipped` of its own bytes, in order. No slice is empty.
+    pub fn slices(&self, skipped: usize) -> impl Iterator<Item = &[u8]> {
+        let shared = &self.shared[self.shared.partition_point(|(at, _)| *at < skipped)..];
+        let (mut from, last) = (skipped, shared.last().map_or(skipped, |(at, _)| *at));
+        let before_last = shared.iter().flat_map(move |(at, data)| [&self.own[core::mem::replace(&mut from, *at)..*at], data]);
+        before_last.chain([&self.own[last..]]).filter(|slice| !slice.is_empty())
+    }
+
+    /// All of it, in order.
+    pub fn into_pieces(self) -> Vec<Bytes> {
+        let (mut own, mut from, mut pieces) = (Bytes::from(self.own), 0, Vec::with_capacity(2 * self.shared.len() + 1));
+        for (at, data) in self.shared {
+            pieces.extend([own.split_to(at - from), data]);
+            from = at;
+        }
+        pieces.push(own);
+        pieces
+    }
+
+    /// Empties it, and keeps room for at most `kept` bytes.
+    pub fn clear(&mut self, kept: usize) {
+        self.own.clear();
+        self.own.shrink_to(kept);
+        self.shared.clear();
+        self.shared_bytes = 0;
+    }
+}
+
+impl EntrySink for GatherBuffer {
+    fn buffer(&mut self) -> &mut impl BufMut {
+        &mut self.own
+    }
+
+    fn put_data(&mut self, data: &Bytes) {
+        if data.len() < SHARED_MIN {
+            return self.own.extend_from_slice(data);
+        }
+        self.shared.push((self.own.len(), data.clone()));
+        self.shared_bytes += data.len();
+    }
+
+    fn written(&self) -> usize {
+        self.own.len() + self.shared_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec;
+
+    #[test]
+    fn it_has_the_bytes_that_a_copy_would() {
+        let lengths = [0, 1, SHARED_MIN - 1, SHARED_MIN];
+        // Three entries of each length, with and without bytes before them.
+        for choice in 0..512_usize {
+            let (mut gathered, mut copied, mut starts) = (GatherBuffer::default(), Vec::new(), vec![(0, 0)]);
+            for number in 0..3 {
+                let (has_head, length) = (choice >> (3 * number) & 4 != 0, lengths[choice >> (3 * number) & 3]);
+                if has_head {
+                    gathered.buffer().put_u8(100 + number);
+                    copied.put_u8(100 + number);
+                    starts.push((gathered.own().len(), copied.len()));
+                }
+                let data = Bytes::from(vec![number; length]);
+                gathered.put_data(&data);
+                copied.put_data(&data);
+                assert_eq!(gathered.slices(0).any(|slice| slice.as_ptr() == data.as_ptr()), length == SHARED_MIN);
+            }
+            assert_eq!(gathered.written(), copied.len());
+            for (own, all) in starts {
+                assert_eq!(gathered.slices(own).collect::<Vec<_>>().concat(), copied[all..], "{choice}");
+            }
+            assert_eq!(gathered.into_pieces().concat(), copied, "{choice}");
+        }
+    }
+}
