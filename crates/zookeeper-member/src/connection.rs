@@ -3,7 +3,7 @@
 use crate::login::LoginStage;
 use crate::send::OUTPUT_BYTES_HIGH;
 use crate::stats::short_name;
-use crate::{ConnectionStats, Outcome};
+use crate::{ConnectionStats, DecodedWrites, Outcome};
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -94,6 +94,8 @@ pub(crate) struct Connection {
     pub(crate) received_bytes: u64,
     /// What it sent and was not looked at yet.
     pub(crate) input: BytesMut,
+    /// Writes in `input`, or on their way there, that were decoded on the client's thread.
+    pub(crate) decoded: DecodedWrites,
     /// Requests in the order in which they came, the oldest first.
     pub(crate) queue: VecDeque<WaitingRequest>,
     /// Bytes of records in `queue`.
@@ -135,6 +137,7 @@ impl Connection {
             login: LoginStage::default(),
             received_bytes: 0,
             input: BytesMut::new(),
+            decoded: DecodedWrites::default(),
             queue: VecDeque::new(),
             queue_bytes: 0,
             queued_reads: 0,

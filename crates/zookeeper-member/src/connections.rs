@@ -299,6 +299,7 @@ impl Connections {
         let last_sign = connection.take_sign_of_life();
         connection.stage = ConnectionStage::Closing;
         connection.input = bytes::BytesMut::new();
+        connection.decoded = crate::DecodedWrites::default();
         connection.has_more_text = false;
         let waiting = connection.wait_no_more();
         let session = connection.session;

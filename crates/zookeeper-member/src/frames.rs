@@ -44,7 +44,8 @@ impl Connections {
         }
     }
 
-    /// Takes whole frames off `bytes` as long as the next one may be looked at, and says how many bytes are done with.
+    /// Takes whole frames off `bytes` as long as the next one may be looked at, and says how many bytes are done with. `bytes` end with
+    /// the last one that was received.
     fn take(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut used = 0;
         loop {
@@ -85,9 +86,10 @@ impl Connections {
                 return bytes.len();
             }
             let Some(frame) = rest[4..].get(..within) else { return used };
+            let decoded = self.get_mut(id).and_then(|it| it.decoded.take(it.received_bytes - rest.len() as u64));
             if is_greeting {
                 self.on_connect_request(view, id, frame);
-            } else if !self.request(view, id, frame) {
+            } else if !self.request(view, id, frame, decoded) {
                 if let Some(connection) = self.get_mut(id) {
                     connection.is_stuck = true;
                 }

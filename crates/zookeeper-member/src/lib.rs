@@ -18,7 +18,7 @@
 //! tree without a detour.
 //!
 //! A socket may be on another thread. Then a [`ConnectionRelay`] stands between it and the connection, and answers simple reads from what is
-//! [`PublishedNodes`].
+//! [`PublishedNodes`]. A [`WriteDecoder`] decodes writes there.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -32,6 +32,7 @@ mod authenticate;
 mod connection;
 mod connections;
 mod counters;
+mod decoded;
 mod frames;
 mod handshake;
 mod local;
@@ -57,6 +58,7 @@ mod tests;
 pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
 pub use counters::{MntrCounters, SrvrTrafficStats};
+pub use decoded::{DecodedWrites, WriteDecoder};
 pub use login::{KerberosOutcome, LoginSettings};
 pub use notice::{ConnectionEvent, ConnectionEventKind, Severity};
 pub use published::{PublishedNodes, PublishedUpdate};

@@ -12,7 +12,7 @@
 //! which they were made. Whatever it does not answer is passed on as it is, with all that follows it.
 
 use crate::read::SimpleRead;
-use crate::{PacketSizes, PublishedNodes, SendResult};
+use crate::{DecodedWrites, PacketSizes, PublishedNodes, SendResult};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::{Buf, BytesMut};
@@ -28,6 +28,8 @@ pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 #[derive(Debug, Default)]
 pub struct ConnectionRelay {
     input: Vec<u8>,
+    /// Writes in `input`, by their place among all that was ever added to it.
+    decoded: DecodedWrites,
     output: BytesMut,
     /// All that was ever added to `input`.
     passed_bytes: u64,
@@ -61,13 +63,14 @@ pub struct RelayedReads {
 
 /// For the client's thread.
 impl ConnectionRelay {
-    /// The client sent this. `published` must not change during the call. Says how many reads were answered.
-    pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8]) -> usize {
-        let mut answered = 0;
+    /// The client sent `bytes`, with the `decoded` writes in them. `published` must not change during the call. Says how many reads were answered.
+    pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8], decoded: DecodedWrites) -> usize {
+        let (length, mut answered) = (bytes.len(), 0);
         while let Some(used) = self.answer(published, now, bytes) {
             bytes = &bytes[used..];
             answered += 1;
         }
+        self.decoded.append(decoded, (length - bytes.len()) as u64, self.passed_bytes);
         self.input.extend_from_slice(bytes);
         self.passed_bytes += bytes.len() as u64;
         answered
@@ -123,6 +126,11 @@ impl ConnectionRelay {
     pub fn take_input(&mut self, most: usize) -> Vec<u8> {
         let rest = self.input.split_off(most.min(self.input.len()));
         core::mem::replace(&mut self.input, rest)
+    }
+
+    /// The decoded writes among its input, for [`crate::Connections::add_decoded`].
+    pub fn take_writes(&mut self) -> DecodedWrites {
+        core::mem::take(&mut self.decoded)
     }
 
     /// Whether more is taken for the client now.

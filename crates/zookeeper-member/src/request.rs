@@ -9,14 +9,20 @@ use bytes::{Bytes, BytesMut};
 use znodes::{ClientWriteRequest, ErrorCode, Query, QueryOp, WriteOp};
 use zookeeper::client::{RequestBody, RequestWithHeader, encode_header};
 use zookeeper::jute::length_limit;
-use zookeeper::opcode;
+use zookeeper::{Malformed, opcode};
 
 /// The zxid of an answer that has seen no transaction: Java's request knows none yet.
 const NO_ZXID: i64 = -1;
 
 impl Connections {
-    /// Takes a request. False: it is a write that has to wait where it is.
-    pub(crate) fn request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
+    /// Takes a request, which may be `decoded` already. False: it is a write that has to wait where it is.
+    pub(crate) fn request(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        frame: &[u8],
+        decoded: Option<RequestWithHeader>,
+    ) -> bool {
         if !self.is_known(view, id, frame) {
             return true;
         }
@@ -25,8 +31,7 @@ impl Connections {
         if connection.queue.is_empty() && self.read_at_once(view, id, frame) {
             return true;
         }
-        let limit = length_limit(self.settings.frame_bytes_max, self.settings.frame_bytes_max);
-        let call = match RequestWithHeader::decode(&Bytes::copy_from_slice(frame), limit) {
+        let call = match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
             Ok(call) => call,
             Err(why) => {
                 self.note(id, ConnectionEventKind::Malformed(why));
@@ -195,7 +200,7 @@ impl Connections {
         self.totals.sends(bytes);
         self.counters.response_bytes += bytes as u64;
         let latency = self.account(id, op, xid, zxid, since, now);
-        if matches!(op, opcode::CLOSE_SESSION | opcode::MULTI) || is_write(op) {
+        if is_write(op) {
             self.counters.updatelatency.add(latency);
         } else {
             self.counters.readlatency.add(latency);
@@ -220,6 +225,11 @@ impl Connections {
     }
 }
 
+/// What a frame asks for. The result has its own copy of the bytes.
+pub(crate) fn decode_request(frame: &[u8], frame_bytes_max: usize) -> Result<RequestWithHeader, Malformed> {
+    RequestWithHeader::decode(&Bytes::copy_from_slice(frame), length_limit(frame_bytes_max, frame_bytes_max))
+}
+
 /// Whether this can be answered by a server that can only read.
 fn is_read(request: &RequestBody) -> bool {
     let needs_leader = matches!(request, RequestBody::Write(_) | RequestBody::Reconfig(_))
@@ -228,10 +238,12 @@ fn is_read(request: &RequestBody) -> bool {
 }
 
 /// Whether an operation writes.
-fn is_write(op: i32) -> bool {
+pub(crate) fn is_write(op: i32) -> bool {
     matches!(
         op,
-        opcode::CREATE
+        opcode::CLOSE_SESSION
+            | opcode::MULTI
+            | opcode::CREATE
             | opcode::CREATE2
             | opcode::CREATE_TTL
             | opcode::CREATE_CONTAINER

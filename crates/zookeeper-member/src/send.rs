@@ -3,7 +3,7 @@
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::frames::holds_frame;
 use crate::login::LoginStage;
-use crate::{ConnectionEventKind, ConnectionId, Connections, PublishedUpdate, ReadPermit, ServerView};
+use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, PublishedUpdate, ReadPermit, ServerView};
 use bytes::BytesMut;
 
 /// A client that has so much to read does not get more before it has read some.
@@ -119,8 +119,14 @@ impl Connections {
 
     /// Keeps account of the memory that a connection takes.
     pub(crate) fn weigh(&mut self, id: ConnectionId) {
+        let kept_bytes = self.kept_bytes;
         let Some(connection) = self.get_mut(id) else { return };
-        let bytes = connection.input.len() + connection.output.len() + connection.queue_bytes + connection.id_bytes();
+        if kept_bytes + connection.decoded.bytes() > KEPT_BYTES_MAX / 8 {
+            // They only save time, and nobody is let go for them.
+            connection.decoded = DecodedWrites::default();
+        }
+        let input = connection.input.len() + connection.decoded.bytes();
+        let bytes = input + connection.output.len() + connection.queue_bytes + connection.id_bytes();
         let before = core::mem::replace(&mut connection.kept_bytes, bytes);
         self.kept_bytes = self.kept_bytes - before + bytes;
         if self.kept_bytes > KEPT_BYTES_MAX && bytes > KEPT_BYTES_LITTLE {

@@ -119,6 +119,10 @@ impl World {
 
     fn send(&mut self, id: ConnectionId, bytes: &[u8]) {
         let passed_on = self.relays.as_mut().map(|relays| relays.pass_on(id, self.now, bytes));
+        let passed_on = passed_on.map(|(bytes, writes)| {
+            self.connections.add_decoded(id, writes);
+            bytes
+        });
         let bytes = passed_on.as_deref().unwrap_or(bytes);
         if passed_on.is_none() || !bytes.is_empty() {
             self.look(|connections, view| connections.receive(view, id, bytes));

@@ -43,7 +43,7 @@ use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info};
 use zookeeper::words::FourLetterWord;
-use zookeeper_member::{ConnectionId, Connections, LoginSettings, ServerView, Settings};
+use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
 
 /// So long a server looks for a leader before it serves those who only read, or for a tick, if that is longer.
 const READ_ONLY_PATIENCE: Duration = Duration::from_secs(2);
@@ -91,12 +91,13 @@ impl Clients {
             tree: core.tree().settings().clone(),
         };
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
+        let frame_bytes_max = settings.frame_bytes_max;
         let mut connections = Connections::new(settings, zookeeper::session::first_id(config.id, millis), RequestToken(1));
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
         let clients = Clients {
             connections: RefCell::new(connections),
             lines: RefCell::new(ClientSockets::new(published.clone())),
-            threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock())),
+            threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)),
             unsent: Cell::new(0),
             rests: RefCell::default(),
             tickets: kerberos_login::KerberosLogins::default(),
@@ -327,8 +328,9 @@ impl Clients {
         id
     }
 
-    fn receive(&self, id: ConnectionId, bytes: &[u8]) {
+    fn receive(&self, id: ConnectionId, bytes: &[u8], decoded: DecodedWrites) {
         self.count_relayed_of(id);
+        self.connections.borrow_mut().add_decoded(id, decoded);
         self.look(|connections, view| connections.receive(view, id, bytes));
     }
 

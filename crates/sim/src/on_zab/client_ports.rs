@@ -202,7 +202,8 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     fn take_input(&mut self, at: usize, id: ConnectionId) {
-        let input = self.port(at).threads.as_mut().map(|threads| threads.take_input(id));
+        let port = self.port(at);
+        let input = port.threads.as_mut().map(|threads| threads.take_input(id, &mut port.connections));
         if let Some(bytes) = input.filter(|bytes| !bytes.is_empty()) {
             self.port(at).count_relayed();
             self.on_bytes(at, id, &bytes);

@@ -14,7 +14,8 @@ use bytes::BytesMut;
 use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::time::Duration;
-use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit};
+use zookeeper::client::FRAME_LIMIT;
+use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit, WriteDecoder};
 
 /// The server's thread stalls only while fewer steps wait, so that it keeps up.
 const BACKLOG: usize = 8;
@@ -24,6 +25,7 @@ pub(super) struct ClientThreads {
     published: PublishedNodes,
     /// Each with its client.
     relays: SmallMap<ConnectionId, (usize, ConnectionRelay)>,
+    decoders: SmallMap<ConnectionId, WriteDecoder>,
     steps: VecDeque<ClientThreadCommand>,
     /// The next step is scheduled.
     is_stalled: bool,
@@ -39,11 +41,12 @@ pub(super) enum ClientThreadCommand {
 impl ClientThreads {
     pub(super) fn new(connections: &mut Connections) -> ClientThreads {
         let published = connections.begin_publishing();
-        ClientThreads { published, relays: SmallMap::new(), steps: VecDeque::new(), is_stalled: false }
+        ClientThreads { published, relays: SmallMap::new(), decoders: SmallMap::new(), steps: VecDeque::new(), is_stalled: false }
     }
 
     pub(super) fn connect(&mut self, id: ConnectionId, client: usize) {
         self.relays.insert(id, (client, ConnectionRelay::default()));
+        self.decoders.insert(id, WriteDecoder::new(FRAME_LIMIT));
     }
 
     /// Lets the connections count what the relays have answered.
@@ -55,9 +58,11 @@ impl ClientThreads {
         }
     }
 
-    /// What a relay has for the server.
-    pub(super) fn take_input(&mut self, id: ConnectionId) -> Vec<u8> {
-        self.relays.get_mut(&id).map(|(_, relay)| relay.take_input(usize::MAX)).unwrap_or_default()
+    /// The bytes that a relay has for the server. Their decoded writes go to `connections`.
+    pub(super) fn take_input(&mut self, id: ConnectionId, connections: &mut Connections) -> Vec<u8> {
+        let Some((_, relay)) = self.relays.get_mut(&id) else { return Vec::new() };
+        connections.add_decoded(id, relay.take_writes());
+        relay.take_input(usize::MAX)
     }
 }
 
@@ -76,7 +81,8 @@ impl World<Zab<ZooKeeperStack>> {
         let (now, incarnation) = (self.members[member].clock.read(self.now), self.members[member].incarnation);
         let threads = self.threads(member);
         let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
-        let (answered, has_input) = (relay.receive(&threads.published, now, bytes), relay.has_input());
+        let decoded = threads.decoders.get_mut(&id).expect("each relay has one").decode(bytes);
+        let (answered, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
         if has_input {
             let pause = self.clients.chance.between(Duration::ZERO, Duration::from_millis(2));
             self.send_to_port(pause, member, incarnation, EventAtClientPort::Input(id));
@@ -121,6 +127,7 @@ impl World<Zab<ZooKeeperStack>> {
                 self.send_relayed(member, id);
             }
             ClientThreadCommand::HangUp(id) => {
+                threads.decoders.remove(&id);
                 if let Some((client, _)) = threads.relays.remove(&id) {
                     self.end(client, (member, self.members[member].incarnation, id));
                 }

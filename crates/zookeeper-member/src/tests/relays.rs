@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
-use crate::{ConnectionRelay, PublishedNodes};
+use crate::{ConnectionRelay, DecodedWrites, PublishedNodes, WriteDecoder};
 use znodes::PublishableNode;
 use zookeeper::client::RequestBody;
 use zookeeper::opcode;
@@ -10,16 +10,18 @@ use zookeeper::opcode;
 pub(super) struct Relays {
     published: PublishedNodes,
     relays: HashMap<ConnectionId, ConnectionRelay>,
+    decoders: HashMap<ConnectionId, WriteDecoder>,
     /// Reads that they have answered.
     answered: usize,
 }
 
 impl Relays {
     /// What the relay does not answer.
-    pub(super) fn pass_on(&mut self, id: ConnectionId, now: Instant, bytes: &[u8]) -> Vec<u8> {
+    pub(super) fn pass_on(&mut self, id: ConnectionId, now: Instant, bytes: &[u8]) -> (Vec<u8>, DecodedWrites) {
+        let decoded = self.decoders.entry(id).or_insert_with(|| WriteDecoder::new(self.published.frame_bytes_max)).decode(bytes);
         let relay = self.relays.entry(id).or_default();
-        self.answered += relay.receive(&self.published, now, bytes);
-        relay.take_input(usize::MAX)
+        self.answered += relay.receive(&self.published, now, bytes, decoded);
+        (relay.take_input(usize::MAX), relay.take_writes())
     }
 
     pub(super) fn output(&mut self, id: ConnectionId) -> BytesMut {
@@ -48,7 +50,7 @@ impl World {
     fn with_relays() -> (World, ConnectionId) {
         let mut world = World::new();
         let published = world.connections.begin_publishing();
-        world.relays = Some(Relays { published, relays: HashMap::new(), answered: 0 });
+        world.relays = Some(Relays { published, relays: HashMap::new(), decoders: HashMap::new(), answered: 0 });
         let client = world.client();
         world.change(client, create("/a", "one"));
         (world, client)
@@ -292,4 +294,79 @@ fn relayed_reads_are_counted_as_the_servers_own_and_keep_the_session_alive() {
         format!("{:?} {:?} {:?}", it.counters(), it.totals(), it.get(client).map(|it| (&it.stats, it.active)))
     };
     assert_eq!(counted(true), counted(false));
+}
+
+fn framed(calls: &[RequestWithHeader]) -> BytesMut {
+    let mut bytes = BytesMut::new();
+    calls.iter().for_each(|call| call.encode(&mut bytes));
+    bytes
+}
+
+#[test]
+fn a_write_that_was_decoded_on_the_clients_thread_is_not_decoded_again() {
+    let (mut world, client) = World::with_relays();
+    world.is_relayed(client, "/a");
+    // The relay answers the read, so the server's count of bytes differs from the client's.
+    let calls = |data| framed(&[RequestWithHeader::read(2, get("/a"), false), RequestWithHeader::write(3, set("/a", data))]);
+    let relays = world.relays.as_mut().expect("there are relays");
+    let (relay, decoded) = (relays.relays.entry(client).or_default(), WriteDecoder::new(1000).decode(&calls("decoded")));
+    assert_eq!(relay.receive(&relays.published, world.now, &calls("the raw"), decoded), 1);
+    let (bytes, decoded) = (relay.take_input(usize::MAX), relay.take_writes());
+    world.connections.add_decoded(client, decoded);
+    world.look(|connections, view| connections.receive(view, client, &bytes));
+    assert_eq!(world.connections.take_requests().writes[0].1.op, set("/a", "decoded"));
+    assert_eq!(world.connections.get(client).expect("it is there").decoded.bytes(), 0);
+}
+
+#[test]
+fn requests_are_answered_alike_wherever_a_read_cuts_them() {
+    let calls = [
+        RequestWithHeader::read(2, get("/a"), false),
+        RequestWithHeader::write(3, set("/a", "two")),
+        RequestWithHeader::read(4, get("/a"), false),
+        RequestWithHeader::write(5, WriteOp::Multi(vec![create("/b", "three"), set("/a", "four")])),
+        RequestWithHeader::write(6, set("/c", "five")),
+        RequestWithHeader::read(7, get("/a"), false),
+    ];
+    let bytes = framed(&calls);
+    for piece in 1..=bytes.len() {
+        let (mut world, client) = World::with_relays();
+        world.is_relayed(client, "/a");
+        world.operations.entry(client).or_default().extend(calls.iter().map(|call| (call.xid, call.op)));
+        bytes.chunks(piece).for_each(|piece| world.send(client, piece));
+        world.turn();
+        world.turn();
+        assert_eq!(world.heard(client), ["2 one", "3 ok", "4 two", "5 ok", "6 error -101", "7 four"], "pieces of {piece}");
+    }
+}
+
+#[test]
+fn the_decoder_finds_its_way_back_after_a_cut_frame_and_takes_bounded_memory() {
+    let write = framed(&[RequestWithHeader::write(3, set("/a", "two"))]);
+    let (one, many) = (WriteDecoder::new(1000).decode(&write).bytes(), write.repeat(100_000));
+    for cut in 1..write.len() {
+        let mut decoder = WriteDecoder::new(1000);
+        assert_eq!(decoder.decode(&many[..cut]).bytes(), 0);
+        assert_eq!(decoder.decode(&many[cut..3 * write.len()]).bytes(), 2 * one);
+    }
+    assert!((128 << 10..129 << 10).contains(&WriteDecoder::new(1000).decode(&many).bytes()));
+}
+
+#[test]
+fn decoded_writes_wait_for_their_bytes_and_are_dropped_when_memory_is_short() {
+    for (others_bytes, wanted) in [(0, "decoded"), (100 << 20, "the raw")] {
+        let (mut world, client) = World::with_relays();
+        let calls = |data| framed(&[3, 4].map(|xid| RequestWithHeader::write(xid, set("/a", data))));
+        let relays = world.relays.as_mut().expect("there are relays");
+        let relay = relays.relays.entry(client).or_default();
+        relay.receive(&relays.published, world.now, &calls("the raw"), WriteDecoder::new(1000).decode(&calls("decoded")));
+        let (first, decoded, rest) = (relay.take_input(10), relay.take_writes(), relay.take_input(usize::MAX));
+        world.connections.kept_bytes += others_bytes;
+        world.connections.add_decoded(client, decoded);
+        for bytes in [first, rest] {
+            world.look(|connections, view| connections.receive(view, client, &bytes));
+        }
+        let writes = world.connections.take_requests().writes.into_iter().map(|(_, write)| write.op);
+        assert_eq!(writes.collect::<Vec<_>>(), [set("/a", wanted), set("/a", wanted)]);
+    }
 }

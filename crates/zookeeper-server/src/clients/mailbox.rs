@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker};
 use tls::VerifiedPeerCertificate;
 use tokio::io::ReadBuf;
-use zookeeper_member::{ConnectionRelay, PublishedNodes, ReadPermit, RelayedReads, SendResult};
+use zookeeper_member::{ConnectionRelay, DecodedWrites, PublishedNodes, ReadPermit, RelayedReads, SendResult};
 
 /// The result of a TLS handshake, with the client's certificate if it presented one.
 pub(super) type HandshakeOutcome = io::Result<Option<VerifiedPeerCertificate>>;
@@ -84,6 +84,10 @@ impl Mailbox {
         self.lock().relay.take_reads()
     }
 
+    pub(super) fn take_writes(&self) -> DecodedWrites {
+        self.lock().relay.take_writes()
+    }
+
     /// Says that there is no more to come.
     pub(super) fn hang_up(&self) {
         self.end(ServerSideConnectionState::HungUp);
@@ -119,12 +123,12 @@ impl Mailbox {
     }
 
     /// The client sent this.
-    pub(super) fn receive(&self, published: &RwLock<PublishedNodes>, clock: Clock, bytes: &[u8]) {
+    pub(super) fn receive(&self, published: &RwLock<PublishedNodes>, clock: Clock, bytes: &[u8], decoded: DecodedWrites) {
         let published = published.read().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
         // What a client sends after it was let go is thrown away here, so that it cannot keep the server's thread busy.
         if state.server == ServerSideConnectionState::Open {
-            state.relay.receive(&published, clock.now(), bytes);
+            state.relay.receive(&published, clock.now(), bytes, decoded);
         }
         drop(published);
         let has_input = state.relay.has_input();

@@ -1,4 +1,4 @@
-//! A connection on a client's thread: its socket, its TLS, and the reads that its [relay](zookeeper_member::ConnectionRelay) answers.
+//! A connection on a client's thread: its socket, its TLS, the decoding of its writes, and the reads that its [relay](zookeeper_member::ConnectionRelay) answers.
 
 use super::super::encryption::{ClientStream, ClientTls};
 use super::SCRATCH_BYTES;
@@ -17,7 +17,7 @@ use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use zookeeper_member::PublishedNodes;
+use zookeeper_member::{PublishedNodes, WriteDecoder};
 
 /// Memory that a connection keeps between its replies.
 const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
@@ -33,11 +33,17 @@ pub(super) struct SocketThreads {
     /// Locked before a mailbox, never after.
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
+    frame_bytes_max: usize,
 }
 
 impl SocketThreads {
-    pub(super) fn new(count: NonZeroUsize, published: Arc<RwLock<PublishedNodes>>, clock: Clock) -> SocketThreads {
-        SocketThreads { threads: ClientThreads::new("zk", count), published, clock }
+    pub(super) fn new(
+        count: NonZeroUsize,
+        published: Arc<RwLock<PublishedNodes>>,
+        clock: Clock,
+        frame_bytes_max: usize,
+    ) -> SocketThreads {
+        SocketThreads { threads: ClientThreads::new("zk", count), published, clock, frame_bytes_max }
     }
 
     /// Returns when what lay in the sockets is in the mailboxes.
@@ -49,6 +55,7 @@ impl SocketThreads {
     pub(super) fn serve(&self, socket: TcpStream, address: SocketAddr, tls: Option<(ClientTls, bool)>) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::default());
         let (end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
+        let decoder = WriteDecoder::new(self.frame_bytes_max);
         self.threads.serve(socket, move |socket| {
             Box::pin(async move {
                 let stream = match tls {
@@ -61,8 +68,16 @@ impl SocketThreads {
                         Err(error) => return end.0.admit(Err(error)),
                     },
                 };
-                let mut it =
-                    ClientThreadSocket { stream, end, published, clock, output: BytesMut::new(), sent: 0, is_shut: false };
+                let mut it = ClientThreadSocket {
+                    stream,
+                    end,
+                    published,
+                    clock,
+                    decoder,
+                    output: BytesMut::new(),
+                    sent: 0,
+                    is_shut: false,
+                };
                 poll_fn(move |context| it.poll(context)).await;
             })
         });
@@ -85,6 +100,7 @@ struct ClientThreadSocket {
     end: ClientThreadMailboxEnd,
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
+    decoder: WriteDecoder,
     /// What was taken from the mailbox, and how much of it the socket has.
     output: BytesMut,
     sent: usize,
@@ -117,7 +133,7 @@ impl ClientThreadSocket {
     fn poll_receive(&mut self, context: &mut Context<'_>, scratch: &mut [u8]) -> Poll<io::Result<()>> {
         match ready!(self.stream.poll_read(context, scratch))? {
             0 => self.end.0.end_input(),
-            read => self.end.0.receive(&self.published, self.clock, &scratch[..read]),
+            read => self.end.0.receive(&self.published, self.clock, &scratch[..read], self.decoder.decode(&scratch[..read])),
         }
         Poll::Ready(Ok(()))
     }
