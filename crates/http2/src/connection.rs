@@ -13,6 +13,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop::unconstrained;
+use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep};
 
 /// So many bytes are read at a time …
@@ -21,8 +22,10 @@ const READ_BYTES: usize = 64 << 10;
 const READS_MAX: usize = 4;
 /// So many calls run in a round. Nothing is read while as many have not begun.
 const CALLS_MAX: usize = 1024;
-/// After so many rounds other tasks have their turn.
+/// After so many rounds other tasks have their turn …
 const ROUNDS_MAX: usize = 4;
+/// … or once so many bytes were written: a long answer holds up the thread's other connections for one write only.
+const TURN_BYTES: usize = 48 << 10;
 /// Nothing is read while so many bytes wait for the socket: a client that sends and never reads is held up.
 const UNWRITTEN_MAX: usize = 1 << 20;
 /// A connection keeps a buffer of at most this size between answers. There may be ten thousand connections.
@@ -53,6 +56,8 @@ pub struct Connection {
     partial: Vec<u8>,
     /// Written, and perhaps still in a buffer of TLS.
     unflushed: bool,
+    /// Since the task was last polled.
+    written_bytes: usize,
     heard: Instant,
     pinged: bool,
     /// When to look at `heard`, or to give up `ending`.
@@ -72,6 +77,7 @@ impl Connection {
             shared,
             partial: Vec::new(),
             unflushed: false,
+            written_bytes: 0,
             heard: Instant::now(),
             pinged: false,
             timer: settings.pings.map(|pings| Box::pin(sleep(pings.interval))),
@@ -175,7 +181,7 @@ impl Connection {
         while !state.out.is_empty() {
             match ready!(Pin::new(&mut self.socket).poll_write(cx, &state.out))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
-                written => drop(state.out.drain(..written)),
+                written => self.written_bytes += state.out.drain(..written).len(),
             }
             self.unflushed = true;
         }
@@ -228,6 +234,7 @@ impl Future for Connection {
     type Output = Result<()>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        self.written_bytes = 0;
         for _ in 0..ROUNDS_MAX {
             if self.ending.is_some() {
                 return self.poll_end(cx);
@@ -235,8 +242,14 @@ impl Future for Connection {
             if !self.round(cx)? {
                 return Poll::Pending;
             }
+            if self.written_bytes >= TURN_BYTES {
+                break;
+            }
         }
-        cx.waker().wake_by_ref();
+        // This wakes the task after the runtime has looked at its sockets. A task that wakes itself runs dozens of times before that.
+        if pin!(yield_now()).poll(cx).is_ready() {
+            cx.waker().wake_by_ref();
+        }
         Poll::Pending
     }
 }

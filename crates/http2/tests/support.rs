@@ -40,7 +40,7 @@ pub(crate) struct Server {
 }
 
 /// `/echo` answers with the request's body as it comes, `/headers` with its headers, `/bytes/N` with so many bytes.
-fn service(waiting: &Arc<()>) -> Service {
+pub(crate) fn service(waiting: &Arc<()>) -> Service {
     let waiting = Arc::downgrade(waiting);
     Box::new(move |head, body, responder| {
         let waiting = waiting.clone();

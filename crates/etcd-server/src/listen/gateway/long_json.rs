@@ -70,6 +70,8 @@ pub(super) fn body(mut pieces: ResponseInPieces, port: Arc<ClientServiceContext>
                 Ok(None) => return,
                 Err(status) => return room.send(Err(status)),
             }
+            // The sockets of other clients are looked at between two pieces.
+            tokio::task::yield_now().await;
         }
     });
     Body::new(StreamBody::new(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
