@@ -2,7 +2,7 @@
 //!
 //! Each load runs against the original's servers and against ours, one after the other, and never at the same time; and that several
 //! times, because a machine is not as fast in one minute as in the next. Every figure comes from `quorate bench`, which anybody can run
-//! alone.
+//! alone. Ours is the binary that is released: a build from source is optimized less, so that it is ready sooner.
 
 mod cores;
 mod etcd;
@@ -10,11 +10,11 @@ mod page;
 mod picture;
 mod zookeeper;
 
-use crate::shell::{cargo, read, root, run};
+use crate::shell::{read, root};
 use page::Page;
 use serde_json::Value;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A load, and what follows `quorate bench etcd` or `zookeeper` to make it.
@@ -43,6 +43,10 @@ enum Better {
     Higher,
     Lower,
 }
+
+/// The last line of each page.
+const WHICH_BINARY: &str =
+    "Quorate is the released binary. A build with `cargo build --release` is optimized less, and takes more processor time.\n";
 
 /// The most rounds of any load.
 const ROUNDS: usize = 5;
@@ -84,39 +88,49 @@ impl Round {
     }
 }
 
-/// Measures what `which` names, or everything, and writes `docs/bench-*.md` and their pictures.
-pub(crate) fn bench(which: &[String]) -> Result<(), String> {
+/// Measures the page that `arguments` name, or all, and writes `docs/bench-*.md` and their pictures.
+pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
+    let (which, built) = match arguments {
+        [which @ .., flag, file] if flag == "--binary" => {
+            (which, Some(fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?))
+        }
+        which => (which, None),
+    };
     let pages = match which {
         [] => vec![&etcd::PAGE, &zookeeper::PAGE],
         [one] if one == "etcd" => vec![&etcd::PAGE],
         [one] if one == "zookeeper" => vec![&zookeeper::PAGE],
         [one] if one == "cores" => Vec::new(),
-        _ => return Err(format!("there is no bench {:?}; expected etcd, zookeeper, cores or nothing", which.join(" "))),
+        _ => {
+            let expected = "etcd, zookeeper, cores or nothing, and then perhaps --binary FILE";
+            return Err(format!("there is no bench {:?}; expected {expected}", which.join(" ")));
+        }
     };
     crate::peers::fetch()?;
-    run(cargo("build").args(["--release", "--package", "quorate"]))?;
+    let program = built.map_or_else(crate::dist::binary, Ok)?;
     for page in pages {
-        let compared = compare(page)?;
+        let compared = compare(&program, page)?;
         let docs = root().join("docs");
         write(docs.join(format!("bench-{}.md", page.name)), &page.text(&compared))?;
         write(docs.join(format!("bench-{}.svg", page.name)), &page.picture(&compared))?;
     }
-    if which.iter().all(|one| one == "cores") { cores::measure() } else { Ok(()) }
+    if which.iter().all(|one| one == "cores") { cores::measure(&program) } else { Ok(()) }
 }
 
-fn compare(page: &Page) -> Result<Vec<Compared>, String> {
+fn compare(program: &Path, page: &Page) -> Result<Vec<Compared>, String> {
     let mut compared: Vec<Compared> = page.loads.iter().map(|load| Compared { load, rounds: Vec::new() }).collect();
     for round in 1..=ROUNDS {
         for Compared { load, rounds } in compared.iter_mut().filter(|compared| round <= compared.load.rounds) {
             eprintln!("xtask: round {round} of {}: {}: {}, then ours", load.rounds, load.title, page.original);
-            rounds.push(Round { theirs: measure(page, load, page.peer)?, ours: measure(page, load, "quorate")? });
+            rounds
+                .push(Round { theirs: measure(program, page, load, page.peer)?, ours: measure(program, page, load, "quorate")? });
         }
     }
     Ok(compared)
 }
 
-fn measure(page: &Page, load: &Load, peer: &str) -> Result<Vec<f64>, String> {
-    let mut command = Command::new(program());
+fn measure(program: &Path, page: &Page, load: &Load, peer: &str) -> Result<Vec<f64>, String> {
+    let mut command = Command::new(program);
     command
         .args(["bench", page.name])
         .args(load.arguments.split(' '))
@@ -130,12 +144,6 @@ fn measure(page: &Page, load: &Load, peer: &str) -> Result<Vec<f64>, String> {
     figures
         .map(|figure| found(&object, figure.pointer).ok_or_else(|| format!("the bench does not tell {}", figure.what)))
         .collect()
-}
-
-/// Where cargo has left the binary.
-fn program() -> PathBuf {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |target| root().join(target));
-    target.join("release/quorate")
 }
 
 fn found(object: &Value, pointer: &str) -> Option<f64> {

@@ -54,6 +54,11 @@ pub(crate) fn check_package() -> Result<(), String> {
     trial::package_of_tests(&Release::of_commit()?)
 }
 
+/// Builds the binary of a release of the last commit, and says where it is.
+pub(crate) fn binary() -> Result<PathBuf, String> {
+    product::build(&Release { tree: committed()?, ..Release::of_commit()? })
+}
+
 fn make() -> Result<(), String> {
     let release = Release { tree: committed()?, ..Release::of_commit()? };
     let product = product::build(&release)?;

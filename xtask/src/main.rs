@@ -40,8 +40,9 @@ usage: cargo xtask <command>
            do to real clusters what happens to them at night, and show what `quorate why` says of it; with a seed, on
            other members, for other times, and under load
   fuzz     look for bytes that harm, with libFuzzer, for QUORATE_FUZZ_SECONDS (180)
-  bench    measure ours beside the originals and write the comparison into docs/; takes some minutes;
-           `bench etcd`, `bench zookeeper` and `bench cores` do one page
+  bench    measure ours beside the originals and write the comparison into docs/; takes an hour or two;
+           `bench etcd`, `bench zookeeper` and `bench cores` do one page; ours is the last commit, built as for a release,
+           or the file after `--binary`
   fix      format, apply what clippy can fix by itself, and write docs/reference/ and the Rust of etcd's messages
   tidy     check the arrows between crates, the state of the files, and links
   dist     make what people install, in target/dist; `dist --check` then installs it in fresh Debians in the place of

@@ -5,7 +5,7 @@
 
 mod replay;
 
-use super::{program, write};
+use super::{WHICH_BINARY, write};
 use crate::shell::root;
 use replay::{ReplayedConnection, replay};
 use std::fmt::Write as _;
@@ -64,7 +64,7 @@ struct ThreadUsage {
     sleeps: f64,
 }
 
-pub(super) fn measure() -> Result<(), String> {
+pub(super) fn measure(program: &Path) -> Result<(), String> {
     let all = std::thread::available_parallelism().map_or(1, usize::from);
     let mut rows: Vec<(usize, usize)> =
         (0..).map(|power| 1 << power).take_while(|&cores| cores <= all).map(|cores| (cores, cores)).collect();
@@ -82,7 +82,9 @@ pub(super) fn measure() -> Result<(), String> {
         for round in 1..=ROUNDS {
             eprintln!("xtask: round {round} of {ROUNDS}: {title}");
             for (&(cores, threads), rounds) in rows.iter().zip(&mut measured) {
-                rounds.push(run(product, cores, threads, all).map_err(|error| format!("cannot measure {title}: {error}"))?);
+                rounds.push(
+                    run(program, product, cores, threads, all).map_err(|error| format!("cannot measure {title}: {error}"))?,
+                );
             }
         }
         let one_core = median(&measured[0], |round| round.rate);
@@ -101,7 +103,7 @@ pub(super) fn measure() -> Result<(), String> {
         }
     }
     let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {all} cores.");
-    write(root().join("docs/bench-cores.md"), &text)
+    write(root().join("docs/bench-cores.md"), &(text + WHICH_BINARY))
 }
 
 fn median(rounds: &[Round], figure: fn(&Round) -> f64) -> f64 {
@@ -110,10 +112,10 @@ fn median(rounds: &[Round], figure: fn(&Round) -> f64) -> f64 {
     values[values.len() / 2]
 }
 
-fn run(product: Product, cores: usize, threads: usize, all: usize) -> std::io::Result<Round> {
+fn run(program: &Path, product: Product, cores: usize, threads: usize, all: usize) -> std::io::Result<Round> {
     let folder = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     fs::create_dir_all(&folder)?;
-    let (server, address) = start(product, cores, threads, &folder)?;
+    let (server, address) = start(program, product, cores, threads, &folder)?;
     let free = if cores < all { cores..all } else { 0..all };
     let serving = if threads < 3 { threads } else { threads - 1 };
     let open = |number| ReplayedConnection::open(product, &address, &format!("quorate-bench-{number}"));
@@ -147,12 +149,12 @@ fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std
 }
 
 /// Starts a server, and gives its address.
-fn start(product: Product, cores: usize, threads: usize, folder: &Path) -> std::io::Result<(Server, String)> {
+fn start(program: &Path, product: Product, cores: usize, threads: usize, folder: &Path) -> std::io::Result<(Server, String)> {
     let free = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
     drop(free);
     let mut command = Command::new("taskset");
-    command.args(["--cpu-list", &cpu_list(&(0..cores))]).arg(program());
+    command.args(["--cpu-list", &cpu_list(&(0..cores))]).arg(program);
     if product == Product::Etcd {
         command.args(["etcd", "--name=m", &format!("--threads={threads}"), &format!("--initial-cluster=m=http://{peer}")]);
         command.args(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://{client}")));

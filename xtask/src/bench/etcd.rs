@@ -59,7 +59,7 @@ const START: [Figure; 3] = [
 ];
 
 /// A client has one request under way. The puts of 100 clients come first, because the picture and the table say what is held after them.
-const LOADS: [Load; 20] = [
+const LOADS: [Load; 21] = [
     load("put, 100 clients, 100,000 keys", "put --clients 100 --total 100000", &FIGURES, ROUNDS),
     load("put, 1000 clients", "put --clients 1000 --total 60000", &FIGURES, ROUNDS),
     load("linearizable range, 100 clients", "range --clients 100 --total 80000 --keys 10000", &FIGURES, ROUNDS),
@@ -90,6 +90,12 @@ const LOADS: [Load; 20] = [
     load("leases, 100 clients", "lease --leases 20000 --total 100000", &LEASES, 1),
     load("idle", "idle --seconds 5 --watchers 10000 --streams 100", &IDLE, 1),
     load("start of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
+    load(
+        "put, one client, beside one that lists 100 MB, one member with its files in memory",
+        "lists --clients 1 --lists 1 --total 5000 --members 1 --dir /dev/shm",
+        &LISTS,
+        ROUNDS,
+    ),
 ];
 
 /// Where figures stand among them.

@@ -12,7 +12,7 @@ const FIGURES: [Figure; 5] = [
 ];
 
 /// 100 clients with ten requests under way each, as ZooKeeper's own figures are usually made; unless the title says otherwise.
-const LOADS: [Load; 8] = [
+const LOADS: [Load; 9] = [
     load("setData, 100 clients", "set --total 500000", &FIGURES, ROUNDS),
     load("getData, 100 clients", "get --total 1500000", &FIGURES, ROUNDS),
     load("setData, one client", "set --connections 1 --window 1 --total 20000", &FIGURES, 1),
@@ -21,6 +21,7 @@ const LOADS: [Load; 8] = [
     load("setData, 100 clients, TLS", "set --total 300000 --tls", &FIGURES, ROUNDS),
     load("getData, 100 clients, TLS", "get --total 600000 --tls", &FIGURES, ROUNDS),
     load("create, 200,000 nodes, TLS", "create --total 200000 --tls", &FIGURES, ROUNDS),
+    load("create, one request under way for each client, TLS", "create --window 1 --total 100000 --tls", &FIGURES, ROUNDS),
 ];
 
 /// Where figures stand among them.
