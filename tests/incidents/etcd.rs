@@ -210,7 +210,7 @@ fn a_leader_whose_disk_is_full() {
     let environment: Vec<(&str, &str)> = environment.iter().map(|(name, value)| (&name[..], &value[..])).collect();
     tells(&mut Cluster::start_with(&OURS, &[], &environment), &[Cause::FullDisk], |cluster, leader| {
         saboteur.fill_disk_of(cluster.members[leader].pid());
-        // Longer entries go to the log without the C library, where the saboteur does not see them.
+        // The saboteur replaces the C library's `pwrite64`. Entries of 4 KiB or more are written by a raw `pwritev`, which it does not see.
         let (other, value) = (cluster.members[(leader + 1) % 3].client.clone(), "x".repeat(4_000));
         wait("its disk to be too small", || {
             // One that is under way when the leader ends may fail.

@@ -45,8 +45,7 @@ enum Better {
 }
 
 /// The last line of each page.
-const WHICH_BINARY: &str =
-    "Quorate is the released binary. A build with `cargo build --release` is optimized less, and takes more processor time.\n";
+const WHICH_BINARY: &str = "Quorate was built as for a release (`cargo xtask dist`). A build with `cargo build --release` is optimized less, and takes more processor time.\n";
 
 /// The most rounds of any load.
 const ROUNDS: usize = 5;

@@ -1,9 +1,9 @@
-//! Output that refers to large entries instead of copying them. The log and the streams to peers send it with one vectored write.
+//! Output that refers to large entries instead of copying them. The log and the streams to peers send it with vectored writes.
 
 use alloc::vec::Vec;
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Shorter data is copied. A write to a socket takes 64 slices, and more writes would cost more than the copies.
+/// Shorter data is copied. hyper writes at most 64 slices at a time, and more writes would cost more than the copies.
 const SHARED_MIN: usize = 4 << 10;
 
 /// The destination of an encoder.

@@ -7,6 +7,8 @@
 //!      frame               msgapp    how messages follow each other on a connection
 //!   everything else        appends
 //!        └─────────┬─────────┘
+//!             reassembly           numbers and frames out of bytes as they arrive
+//!                  │
 //!                http              paths, headers, refusals
 //! ```
 

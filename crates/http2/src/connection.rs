@@ -56,7 +56,7 @@ pub struct Connection {
     partial: Vec<u8>,
     /// Written, and perhaps still in a buffer of TLS.
     unflushed: bool,
-    /// Since the task was last polled.
+    /// Written during this poll.
     written_bytes: usize,
     heard: Instant,
     pinged: bool,
@@ -246,7 +246,8 @@ impl Future for Connection {
                 break;
             }
         }
-        // This wakes the task after the runtime has looked at its sockets. A task that wakes itself runs dozens of times before that.
+        // Polling this once wakes the task after the runtime has looked at its sockets. With `wake_by_ref` it would run dozens of times
+        // first. The branch is in case tokio is ever ready at once.
         if pin!(yield_now()).poll(cx).is_ready() {
             cx.waker().wake_by_ref();
         }

@@ -1,4 +1,4 @@
-//! Decodes a client's writes on the client's thread, so that the server's need not.
+//! Decodes a client's writes on the client's thread, so that the server's thread does not have to.
 //!
 //! The bytes are passed on all the same, and the connection alone decides where a frame begins and whether it is taken. If a write was
 //! decoded at that very place, the connection uses it. Otherwise it decodes the frame itself, with the same result: a frame that was cut
@@ -10,16 +10,17 @@ use alloc::collections::VecDeque;
 use znodes::WriteOp;
 use zookeeper::client::{RequestBody, RequestWithHeader};
 
-/// No more writes are added to those that take so much memory.
+/// Once a queue takes this much memory, no write is added.
 const DECODED_BYTES_MAX: usize = 128 << 10;
 
 /// Follows the frames of one client.
 #[derive(Debug)]
 pub struct WriteDecoder {
     frame_bytes_max: usize,
-    /// What has come of a length, and how many bytes that are.
-    length: (u32, usize),
-    /// What is still to come of a frame that is not decoded here.
+    /// What has come of the next frame's length.
+    length: u32,
+    length_bytes: usize,
+    /// What is left of the current frame.
     skipped_bytes: usize,
 }
 
@@ -32,7 +33,7 @@ pub struct DecodedWrites {
 
 #[derive(Debug)]
 struct DecodedWrite {
-    /// Where its frame's length begins.
+    /// The offset of its frame's length: at first in the bytes that were decoded, from the relay on among all bytes passed to the server.
     at: u64,
     /// About how much memory it takes.
     bytes: usize,
@@ -42,7 +43,7 @@ struct DecodedWrite {
 impl WriteDecoder {
     /// For a new connection of a server with this [limit](crate::Settings::frame_bytes_max).
     pub fn new(frame_bytes_max: usize) -> WriteDecoder {
-        WriteDecoder { frame_bytes_max, length: (0, 0), skipped_bytes: 0 }
+        WriteDecoder { frame_bytes_max, length: 0, length_bytes: 0, skipped_bytes: 0 }
     }
 
     /// The writes that lie whole in the client's next bytes, for [`crate::ConnectionRelay::receive`].
@@ -67,10 +68,12 @@ impl WriteDecoder {
     }
 
     fn take_length(&mut self, rest: &mut &[u8]) -> Option<usize> {
-        while self.length.1 < 4 {
-            self.length = (self.length.0 << 8 | u32::from(*rest.split_off_first()?), self.length.1 + 1);
+        while self.length_bytes < 4 {
+            self.length = self.length << 8 | u32::from(*rest.split_off_first()?);
+            self.length_bytes += 1;
         }
-        Some(core::mem::take(&mut self.length).0 as usize)
+        self.length_bytes = 0;
+        Some(core::mem::take(&mut self.length) as usize)
     }
 }
 
@@ -93,7 +96,8 @@ impl DecodedWrites {
         self.bytes
     }
 
-    /// Adds those of `later` that there is room for. Their place `from` is the place `to` here.
+    /// Adds those of `later` that there is room for. Drops those before the offset `from`, and moves the rest so that `from`
+    /// becomes `to`.
     pub(crate) fn append(&mut self, later: DecodedWrites, from: u64, to: u64) {
         for write in later.writes.into_iter().filter(|write| write.at >= from) {
             if !self.has_room() {
@@ -130,7 +134,7 @@ impl DecodedWrites {
 }
 
 impl Connections {
-    /// Takes the writes that a connection's [relay](crate::ConnectionRelay::take_writes) has. Call it before their bytes are
+    /// Takes the writes that a connection's [relay](crate::ConnectionRelay::take_decoded) has. Call it before their bytes are
     /// [received](Connections::receive).
     pub fn add_decoded(&mut self, id: ConnectionId, writes: DecodedWrites) {
         match self.get_mut(id) {

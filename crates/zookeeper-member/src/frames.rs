@@ -44,8 +44,8 @@ impl Connections {
         }
     }
 
-    /// Takes whole frames off `bytes` as long as the next one may be looked at, and says how many bytes are done with. `bytes` end with
-    /// the last one that was received.
+    /// Takes whole frames off `bytes` as long as the next one may be looked at, and says how many bytes are done with. `bytes` must end at
+    /// `received_bytes`: a frame's offset is computed from that.
     fn take(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut used = 0;
         loop {

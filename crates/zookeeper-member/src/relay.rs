@@ -9,7 +9,8 @@
 //!
 //! A relay answers getData, exists and getChildren without a watch, and only if they succeed. It needs a [`ReadPermit`], which holds until it
 //! passes another byte on: so the session's earlier requests are answered. Its answers and the server's wait in one buffer, in the order in
-//! which they were made. Whatever it does not answer is passed on as it is, with all that follows it.
+//! which they were made. Whatever it does not answer is passed on as it is, with all that follows it. Writes among that may come
+//! [decoded](crate::WriteDecoder), too.
 
 use crate::read::SimpleRead;
 use crate::{DecodedWrites, PacketSizes, PublishedNodes, SendResult};
@@ -129,7 +130,7 @@ impl ConnectionRelay {
     }
 
     /// The decoded writes among its input, for [`crate::Connections::add_decoded`].
-    pub fn take_writes(&mut self) -> DecodedWrites {
+    pub fn take_decoded(&mut self) -> DecodedWrites {
         core::mem::take(&mut self.decoded)
     }
 

@@ -15,6 +15,8 @@ const EVENT_BYTES_MAX: usize = 64 << 20;
 const QUEUE_BYTES_HIGH: usize = 1 << 20;
 /// The limit on buffered input and output of all clients together. Above it, clients with more than a small buffer are disconnected.
 const KEPT_BYTES_MAX: usize = 512 << 20;
+/// Above this, decoded writes are dropped. They only save time, so they go long before memory is short.
+const KEPT_BYTES_PLENTY: usize = 64 << 20;
 /// A little.
 const KEPT_BYTES_LITTLE: usize = 64 << 10;
 /// Memory that a connection keeps between its replies.
@@ -121,8 +123,7 @@ impl Connections {
     pub(crate) fn weigh(&mut self, id: ConnectionId) {
         let kept_bytes = self.kept_bytes;
         let Some(connection) = self.get_mut(id) else { return };
-        if kept_bytes + connection.decoded.bytes() > KEPT_BYTES_MAX / 8 {
-            // They only save time, and nobody is let go for them.
+        if kept_bytes + connection.decoded.bytes() > KEPT_BYTES_PLENTY {
             connection.decoded = DecodedWrites::default();
         }
         let input = connection.input.len() + connection.decoded.bytes();

@@ -1,4 +1,4 @@
-//! Bytes for a peer that lie in several places, and leave in one write.
+//! Bytes for a peer that lie in several places, for vectored writes.
 
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;

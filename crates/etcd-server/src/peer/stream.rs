@@ -23,7 +23,7 @@ const HEARTBEAT: Duration = Duration::from_millis(5_000 / 3);
 /// About how much is handed to the socket at a time.
 const BATCH_BYTES: usize = 256 << 10;
 /// Room for a usual message.
-const MESSAGE_BYTES: usize = 2 << 10;
+const MESSAGE_BYTES_RESERVED: usize = 2 << 10;
 
 /// Messages to a peer, framed.
 pub(crate) struct StreamBody {
@@ -68,7 +68,7 @@ impl Body for StreamBody {
         while batch.written() < BATCH_BYTES {
             match this.attachment.poll_next(cx) {
                 Poll::Ready(Some(message)) => {
-                    batch.own().reserve(MESSAGE_BYTES);
+                    batch.own().reserve(MESSAGE_BYTES_RESERVED);
                     let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
                     this.encoder.encode(&envelope, &mut batch);
                 }

@@ -1,7 +1,8 @@
 //! Finds numbers and frames in a connection's bytes, however those are cut.
 //!
-//! An entry's data is copied once, out of the connection's buffer: it may live long, and would keep that whole buffer. A frame that arrives
-//! whole is decoded where it lies. One that arrives in pieces is collected in memory of its own size, which its entry then keeps.
+//! An entry needs memory of its own: it may live long, and would keep the connection's whole buffer. A frame that arrives whole is decoded
+//! where it lies, which copies its entries out. One that arrives in pieces is collected in memory of its own size. An entry that is nearly
+//! all of that frame keeps this memory; others are copied out.
 
 use super::frame::LIMIT;
 use crate::Malformed;

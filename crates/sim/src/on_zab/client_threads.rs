@@ -61,7 +61,7 @@ impl ClientThreads {
     /// The bytes that a relay has for the server. Their decoded writes go to `connections`.
     pub(super) fn take_input(&mut self, id: ConnectionId, connections: &mut Connections) -> Vec<u8> {
         let Some((_, relay)) = self.relays.get_mut(&id) else { return Vec::new() };
-        connections.add_decoded(id, relay.take_writes());
+        connections.add_decoded(id, relay.take_decoded());
         relay.take_input(usize::MAX)
     }
 }

@@ -1,4 +1,4 @@
-//! Reads that relays answer. The simulator tries the moments between the server's steps.
+//! Reads that relays answer, and writes decoded on a client's thread. The simulator tries the moments between the server's steps.
 
 use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
@@ -21,7 +21,7 @@ impl Relays {
         let decoded = self.decoders.entry(id).or_insert_with(|| WriteDecoder::new(self.published.frame_bytes_max)).decode(bytes);
         let relay = self.relays.entry(id).or_default();
         self.answered += relay.receive(&self.published, now, bytes, decoded);
-        (relay.take_input(usize::MAX), relay.take_writes())
+        (relay.take_input(usize::MAX), relay.take_decoded())
     }
 
     pub(super) fn output(&mut self, id: ConnectionId) -> BytesMut {
@@ -311,7 +311,7 @@ fn a_write_that_was_decoded_on_the_clients_thread_is_not_decoded_again() {
     let relays = world.relays.as_mut().expect("there are relays");
     let (relay, decoded) = (relays.relays.entry(client).or_default(), WriteDecoder::new(1000).decode(&calls("decoded")));
     assert_eq!(relay.receive(&relays.published, world.now, &calls("the raw"), decoded), 1);
-    let (bytes, decoded) = (relay.take_input(usize::MAX), relay.take_writes());
+    let (bytes, decoded) = (relay.take_input(usize::MAX), relay.take_decoded());
     world.connections.add_decoded(client, decoded);
     world.look(|connections, view| connections.receive(view, client, &bytes));
     assert_eq!(world.connections.take_requests().writes[0].1.op, set("/a", "decoded"));
@@ -360,7 +360,7 @@ fn decoded_writes_wait_for_their_bytes_and_are_dropped_when_memory_is_short() {
         let relays = world.relays.as_mut().expect("there are relays");
         let relay = relays.relays.entry(client).or_default();
         relay.receive(&relays.published, world.now, &calls("the raw"), WriteDecoder::new(1000).decode(&calls("decoded")));
-        let (first, decoded, rest) = (relay.take_input(10), relay.take_writes(), relay.take_input(usize::MAX));
+        let (first, decoded, rest) = (relay.take_input(10), relay.take_decoded(), relay.take_input(usize::MAX));
         world.connections.kept_bytes += others_bytes;
         world.connections.add_decoded(client, decoded);
         for bytes in [first, rest] {

@@ -84,8 +84,8 @@ impl Mailbox {
         self.lock().relay.take_reads()
     }
 
-    pub(super) fn take_writes(&self) -> DecodedWrites {
-        self.lock().relay.take_writes()
+    pub(super) fn take_decoded(&self) -> DecodedWrites {
+        self.lock().relay.take_decoded()
     }
 
     /// Says that there is no more to come.

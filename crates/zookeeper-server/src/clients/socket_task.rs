@@ -214,7 +214,7 @@ fn poll_once(
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut *reader).poll_read(context, &mut buffer))?;
             let bytes = buffer.filled();
-            clients.receive(id, bytes, line.mailbox.as_deref().map(Mailbox::take_writes).unwrap_or_default());
+            clients.receive(id, bytes, line.mailbox.as_deref().map(Mailbox::take_decoded).unwrap_or_default());
             Poll::Ready(io::Result::Ok(bytes.len()))
         });
         match ready!(read) {
