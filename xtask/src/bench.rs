@@ -2,7 +2,7 @@
 //!
 //! Each load runs against the original's servers and against ours, one after the other, and never at the same time; and that several
 //! times, because a machine is not as fast in one minute as in the next. Every figure comes from `quorate bench`, which anybody can run
-//! alone. Ours is the binary that is released: a build from source is optimized less, so that it is ready sooner.
+//! alone. Ours is built as for a release.
 
 mod cores;
 mod etcd;

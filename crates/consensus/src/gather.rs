@@ -18,20 +18,6 @@ pub trait EntrySink {
     fn written(&self) -> usize;
 }
 
-impl EntrySink for Vec<u8> {
-    fn buffer(&mut self) -> &mut impl BufMut {
-        self
-    }
-
-    fn put_data(&mut self, data: &Bytes) {
-        self.extend_from_slice(data);
-    }
-
-    fn written(&self) -> usize {
-        self.len()
-    }
-}
-
 impl EntrySink for BytesMut {
     fn buffer(&mut self) -> &mut impl BufMut {
         self
@@ -117,7 +103,7 @@ mod tests {
         let lengths = [0, 1, SHARED_MIN - 1, SHARED_MIN];
         // Three entries of each length, with and without bytes before them.
         for choice in 0..512_usize {
-            let (mut gathered, mut copied, mut starts) = (GatherBuffer::default(), Vec::new(), vec![(0, 0)]);
+            let (mut gathered, mut copied, mut starts) = (GatherBuffer::default(), BytesMut::new(), vec![(0, 0)]);
             for number in 0..3 {
                 let (has_head, length) = (choice >> (3 * number) & 4 != 0, lengths[choice >> (3 * number) & 3]);
                 if has_head {

@@ -89,7 +89,7 @@ fn any_message() -> impl Strategy<Value = Envelope> {
 proptest! {
     #[test]
     fn every_message_comes_back(envelope in any_message()) {
-        let mut out = Vec::new();
+        let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         prop_assert_eq!(out.len(), message::encoded_len(&envelope));
         prop_assert_eq!(message::decode(REMOTE, &out), Ok(ReceivedMessage::Message(envelope)));
@@ -98,7 +98,7 @@ proptest! {
     /// What we write is what a generated encoder writes if every field is set, zero or not.
     #[test]
     fn zeros_are_written_as_35_writes_them(envelope in any_message()) {
-        let mut out = Vec::new();
+        let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         let full = every_field(pb::Message::decode(&out[..]).unwrap());
         prop_assert_eq!(full.encode_to_vec(), out);
@@ -107,7 +107,7 @@ proptest! {
     /// 3.7 leaves out what is not set; 3.6 writes no empty snapshot, but always `vote`.
     #[test]
     fn the_forms_of_36_and_37_are_taken(envelope in any_message()) {
-        let mut out = Vec::new();
+        let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         let mut form = pb::Message::decode(&out[..]).unwrap();
         form.vote = Some(0);
@@ -212,7 +212,7 @@ proptest! {
         envelope in any_message(),
         damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
-        let mut out = Vec::new();
+        let mut out = BytesMut::new();
         message::encode(&envelope, &mut out);
         for (at, byte) in damage {
             let at = at.index(out.len());
@@ -303,7 +303,7 @@ fn link_heartbeats_are_known_by_their_fields() {
 #[test]
 fn a_transfer_names_the_transferee_where_others_name_the_sender() {
     let envelope = from_remote(5, Body::TransferLeadership { to: NodeId(9) });
-    let mut out = Vec::new();
+    let mut out = BytesMut::new();
     message::encode(&envelope, &mut out);
     assert_eq!(pb::Message::decode(&out[..]).unwrap().from(), 9);
     assert_eq!(message::decode(REMOTE, &out), Ok(ReceivedMessage::Message(envelope)));
@@ -315,7 +315,7 @@ fn proposals_and_reads_go_beside_the_terms() {
         Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] },
         Body::ReadIndex { context: Bytes::from_static(b"12345678") },
     ] {
-        let mut out = Vec::new();
+        let mut out = BytesMut::new();
         message::encode(&from_remote(5, body), &mut out);
         assert_eq!(pb::Message::decode(&out[..]).unwrap().term(), 0);
     }

@@ -267,6 +267,14 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
+    fn a_vectored_write_says_that_the_disk_is_full() {
+        let full = OpenOptions::new().write(true).open("/dev/full").expect("every Linux has it");
+        let refused = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"]).expect_err("it takes nothing");
+        assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
+    }
+
+    #[test]
     fn what_was_written_is_found_behind_a_hole() {
         let file = tempfile::tempfile().expect("a temporary file");
         DiskFile::write_at(&file, 0, b"head").and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end")).expect("written");
