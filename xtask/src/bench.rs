@@ -44,8 +44,10 @@ enum Better {
     Lower,
 }
 
-/// The last line of each page.
-const WHICH_BINARY: &str = "Quorate was built as for a release (`cargo xtask dist`). A build with `cargo build --release` is optimized less, and takes more processor time.\n";
+/// The end of each page.
+const WHICH_BINARY: &str = "Quorate was built as for a release (`cargo xtask dist`), with profile-guided optimization. It was trained on most of \
+    the kinds of load that are measured here, so others may gain less.\n\
+    A build with `cargo build --release` is optimized less, and takes more processor time.\n";
 
 /// The most rounds of any load.
 const ROUNDS: usize = 5;

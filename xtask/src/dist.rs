@@ -4,11 +4,13 @@
 //!   quorate-v0.1.0-linux-amd64.tar.gz      one folder: the binary, its links and its papers      archive
 //!   quorate_0.1.0_amd64.deb                the same for Debian and its like                      package
 //!   quorate-0.1.0-amd64.tar                the container image                                   crate::image
+//!   quorate-v0.1.0-linux-amd64.profdata    the profile by which the binary was optimized        training
 //!   SHA256SUMS
 //! ```
 //!
-//! The same commit gives the same bytes, whoever makes them and wherever, as long as Rust, the other tools, and Debian's packages
-//! in the image are the same.
+//! The same commit and the same profile give the same bytes, whoever makes them and wherever, as long as Rust, the other tools, and
+//! Debian's packages in the image are the same. The counts differ from run to run, so the profile is released, too:
+//! `--profdata FILE` builds a release again from its commit and its profile.
 
 mod archive;
 mod floor;
@@ -16,6 +18,7 @@ mod package;
 mod papers;
 mod product;
 mod tools;
+mod training;
 mod trial;
 
 use crate::image;
@@ -42,10 +45,11 @@ struct Release {
 /// Makes a release; with `--check` installs it in fresh Debians, in the place of etcd and ZooKeeper, and with `--quick` only what the tests try.
 pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
     match arguments {
-        [] => make(),
+        [] => make(None),
+        [word, file] if word == "--profdata" => make(Some(Path::new(file))),
         [word] if word == "--check" => trial::release(&Release::of_commit()?),
         [word] if word == "--quick" => check_package(),
-        _ => Err("dist takes nothing, --check or --quick".to_owned()),
+        _ => Err("dist takes nothing, --profdata FILE, --check or --quick".to_owned()),
     }
 }
 
@@ -56,12 +60,14 @@ pub(crate) fn check_package() -> Result<(), String> {
 
 /// Builds the binary of a release of the last commit, and says where it is.
 pub(crate) fn binary() -> Result<PathBuf, String> {
-    product::build(&Release { tree: committed()?, ..Release::of_commit()? })
+    let release = Release { tree: committed()?, ..Release::of_commit()? };
+    product::build(&release, &training::profile(&release)?)
 }
 
-fn make() -> Result<(), String> {
+fn make(profile: Option<&Path>) -> Result<(), String> {
     let release = Release { tree: committed()?, ..Release::of_commit()? };
-    let product = product::build(&release)?;
+    let profile = profile.map_or_else(|| training::profile(&release), |file| training::import(&release, file))?;
+    let product = product::build(&release, &profile)?;
     floor::check(&product)?;
     let megabytes = fs::metadata(&product).map_err(|error| error.to_string())?.len().div_ceil(1_000_000);
     if megabytes > BINARY_MEGABYTES_MAX {
@@ -75,7 +81,8 @@ fn make() -> Result<(), String> {
     archive::pack(&release, &content)?;
     package::pack(&release, &content, "xz")?;
     image::of_release(&release.commit, &product, &dist)?;
-    let sums = "sha256sum -- *.tar.gz *.deb *.tar >SHA256SUMS && cat SHA256SUMS";
+    copy(&profile, &dist)?;
+    let sums = "sha256sum -- *.tar.gz *.deb *.tar *.profdata >SHA256SUMS && cat SHA256SUMS";
     run(Command::new("sh").args(["-c", sums]).current_dir(&dist))
 }
 
@@ -104,6 +111,10 @@ impl Release {
         format!("quorate-v{}-linux-{}", self.version, self.architecture)
     }
 
+    fn profile(&self) -> String {
+        format!("{}.profdata", self.archive())
+    }
+
     fn package(&self) -> String {
         format!("quorate_{}_{}.deb", self.version, self.architecture)
     }
@@ -112,7 +123,7 @@ impl Release {
 /// What the commit has, and nothing that lies beside it. The files are new: cargo goes by their time, and would take what it compiled of another
 /// commit for this one's.
 fn committed() -> Result<PathBuf, String> {
-    let tree = bench("source")?;
+    let tree = empty_folder("source")?;
     let unpack = "git archive HEAD | tar --extract --touch --directory \"$1\"";
     run(Command::new("sh").args(["-c", unpack, "sh"]).arg(&tree).current_dir(root()))?;
     Ok(tree)
@@ -129,7 +140,7 @@ fn workshop() -> PathBuf {
 }
 
 /// An empty folder there.
-fn bench(name: &str) -> Result<PathBuf, String> {
+fn empty_folder(name: &str) -> Result<PathBuf, String> {
     let folder = workshop().join(name);
     let _ = fs::remove_dir_all(&folder);
     make_folder(&folder)?;

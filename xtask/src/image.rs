@@ -55,8 +55,8 @@ pub(crate) fn of_release(commit: &str, binary: &Path, folder: &Path) -> Result<(
 }
 
 fn make(release: &Release, binary: &Path) -> Result<PathBuf, String> {
-    let packages = root::of_debian(&bench("debian")?)?;
-    root::of_quorate(binary, &bench("quorate")?)?;
+    let packages = root::of_debian(&empty_folder("debian")?)?;
+    root::of_quorate(binary, &empty_folder("quorate")?)?;
     let layers = [root::layer(release, "debian", &[])?, root::layer(release, "quorate", &root::ZOOKEEPERS)?];
     let archive = archive(release);
     oci::write(release, &layers, &packages, &archive)?;
@@ -99,7 +99,7 @@ impl Release {
             let path = archive.display();
             return Err(format!("{path} is missing: `cargo xtask dist` makes it; or name a binary: `cargo xtask image PATH`"));
         }
-        let folder = bench("released")?;
+        let folder = empty_folder("released")?;
         run(Command::new("tar")
             .arg("--extract")
             .arg("--file")
@@ -116,7 +116,7 @@ fn archive(release: &Release) -> PathBuf {
 }
 
 /// An empty folder for a part of the image.
-fn bench(name: &str) -> Result<PathBuf, String> {
+fn empty_folder(name: &str) -> Result<PathBuf, String> {
     let folder = tree().join("target/image/parts").join(name);
     let _ = fs::remove_dir_all(&folder);
     make_folder(&folder)?;

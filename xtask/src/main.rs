@@ -40,13 +40,14 @@ usage: cargo xtask <command>
            do to real clusters what happens to them at night, and show what `quorate why` says of it; with a seed, on
            other members, for other times, and under load
   fuzz     look for bytes that harm, with libFuzzer, for QUORATE_FUZZ_SECONDS (180)
-  bench    measure ours beside the originals and write the comparison into docs/; takes an hour or two;
+  bench    measure ours beside the originals and write the comparison into docs/; takes about two hours;
            `bench etcd`, `bench zookeeper` and `bench cores` do one page; ours is the last commit, built as for a release,
            or the file after `--binary`
   fix      format, apply what clippy can fix by itself, and write docs/reference/ and the Rust of etcd's messages
   tidy     check the arrows between crates, the state of the files, and links
   dist     make what people install, in target/dist; `dist --check` then installs it in fresh Debians in the place of
-           the originals; `dist --quick` does that with the tests' binary, on a copy of this machine
+           the originals; `dist --quick` does that with the tests' binary, on a copy of this machine;
+           `dist --profdata FILE` repeats a release byte for byte, from its commit and its profile
   image    make only the container image, of the binary that `dist` made or of a named one, in target/image;
            `image --check` starts it, also as the compose files of docs/deploy say; `image --check FILE` tries others
   peers    fetch the original servers and clients that tests talk to into target/peers

@@ -1,6 +1,6 @@
 //! The archive, which is for every distribution.
 
-use super::{Release, bench, copy, folder, papers};
+use super::{Release, copy, empty_folder, folder, papers};
 use crate::shell::run;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -25,7 +25,7 @@ const PAGES: [&str; 9] = [
 
 /// Puts everything into the one folder that the archive has, but what is known of the libraries.
 pub(super) fn lay_out(release: &Release, binary: &Path) -> Result<PathBuf, String> {
-    let content = bench("archive")?.join(release.archive());
+    let content = empty_folder("archive")?.join(release.archive());
     super::make_folder(&content)?;
     copy(binary, &content.join("quorate"))?;
     for name in LINKS {

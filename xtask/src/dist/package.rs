@@ -1,6 +1,6 @@
 //! The package for Debian and its like, made by debhelper, which also writes what starts and stops units.
 
-use super::{Release, archive, bench, copy, floor, folder};
+use super::{Release, archive, copy, empty_folder, floor, folder};
 use crate::shell::{exists, is_ci, is_root, read, root, run};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::process::Command;
 /// Packs what is in the archive's folder, and puts the package beside the archive.
 pub(super) fn pack(release: &Release, content: &Path, compression: &str) -> Result<PathBuf, String> {
     install_tools()?;
-    let source = bench("package")?.join("quorate");
+    let source = empty_folder("package")?.join("quorate");
     copy(content, &source)?;
     archive::units(release, &source, "/usr/bin")?;
     copy(&release.tree.join("packaging/debian"), &source)?;

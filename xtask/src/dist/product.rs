@@ -1,9 +1,10 @@
-//! The binary that is released: optimized as a whole, for old C libraries, without a trace of the machine that built it.
+//! The binary that is released: optimized as a whole and by a profile, for old C libraries, without a trace of the machine that built it.
 
 use super::{Release, floor, tools};
 use crate::shell::{cargo, run};
 use std::env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// What is rather small than fast: the command line, the simulator and the lab, with what they draw and print with; JSON, settings, logs and
 /// metrics; files of Go etcd; and what opens Java's key stores.
@@ -45,20 +46,39 @@ pub(super) fn target() -> String {
     format!("{}-unknown-linux-gnu", env::consts::ARCH)
 }
 
-/// Builds it and says where it is.
-pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
-    let target = target();
+/// Value profiling (the targets of indirect calls) does not work with the counters in a file that `training` uses. Both builds must agree on this.
+const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
+
+/// Builds it with a `profile` of the same source, and says where it is.
+pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String> {
     let mut path = vec![tools::zig()?];
     path.extend(env::var_os("PATH").iter().flat_map(env::split_paths));
+    let mut build = cargo("zigbuild");
+    build.args(["--target", &format!("{}.{}", target(), floor::GLIBC)]);
+    build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
+    let profile_use = format!("-Cprofile-use={}", profile.display());
+    // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, what a server runs lies on few pages.
+    compile(build, release, &[&profile_use, NO_VALUE_PROFILE, "-Clink-arg=-Wl,--sort-section=name"], "build")
+}
+
+/// Builds the binary that counts how often each part of its code runs. Zig cannot link it, and need not: it runs only on this machine.
+pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
+    let mut build = cargo("build");
+    build.args(["--target", &target()]);
+    // Relocation lets the counters live in a mapped file.
+    compile(build, release, &["-Cprofile-generate", "-Cllvm-args=-runtime-counter-relocation", NO_VALUE_PROFILE], "instrumented")
+}
+
+/// Compiles with the settings of a release. Both builds must share them: they go into symbol names, by which a profile finds its functions.
+fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) -> Result<PathBuf, String> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cargo")));
     let home = home.ok_or("neither CARGO_HOME nor HOME is set")?;
     let traces = [(release.tree.clone(), "/quorate"), (home, "/cargo")];
-    let flags: Vec<String> = traces.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display())).collect();
-    let mut build = cargo("zigbuild");
-    build.current_dir(&release.tree);
-    build.args(["--release", "--locked", "--package", "quorate", "--target", &format!("{target}.{}", floor::GLIBC)]);
+    let remapped = traces.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
+    let flags: Vec<String> = remapped.chain(flags.iter().map(ToString::to_string)).collect();
+    build.current_dir(&release.tree).args(["--release", "--locked", "--package", "quorate"]);
     // Tests have the compiler called by another program.
-    build.env_remove("RUSTC_WORKSPACE_WRAPPER").env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
+    build.env_remove("RUSTC_WORKSPACE_WRAPPER");
     for package in SMALL {
         build.args(["--config", &format!("profile.release.package.{package}.opt-level='z'")]);
     }
@@ -71,6 +91,7 @@ pub(super) fn build(release: &Release) -> Result<PathBuf, String> {
     build.env("SOURCE_DATE_EPOCH", &release.time);
     // `quorate --version --verbose` says it.
     build.env("CARGO_PROFILE_RELEASE_STRIP", "symbols").env("QUORATE_COMMIT", &release.commit);
-    run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", super::workshop().join("build")))?;
-    Ok(super::workshop().join("build").join(target).join("release/quorate"))
+    let folder = super::workshop().join(folder);
+    run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", &folder))?;
+    Ok(folder.join(target()).join("release/quorate"))
 }

@@ -1,7 +1,8 @@
 //! Other people's tools that a release needs, fetched into `target/tools`. Their versions are fixed, because their output is released.
+//! `llvm-profdata` is not fetched: it has to match Rust's LLVM.
 
-use crate::shell::{quietly, root, run};
-use std::path::PathBuf;
+use crate::shell::{quietly, read, root, run};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A tool from crates.io.
@@ -44,6 +45,36 @@ pub(super) fn zig() -> Result<PathBuf, String> {
     Ok(place.join("bin"))
 }
 
+/// The program that merges profiles: rustup's, or the one on the path. Its files' format changes with LLVM, so it has to match Rust's.
+pub(super) fn llvm_profdata() -> Result<PathBuf, String> {
+    let rustc = |arguments: &[&str]| read(Command::new("rustc").args(arguments).current_dir(root()));
+    let wanted = llvm_version(&rustc(&["--version", "--verbose"])?).ok_or("rustc does not tell its version of LLVM")?;
+    let of_rustup = Path::new(rustc(&["--print", "target-libdir"])?.trim()).with_file_name("bin").join("llvm-profdata");
+    let fits =
+        |program: &PathBuf| read(Command::new(program).arg("--version")).is_ok_and(|said| llvm_version(&said) == Some(wanted));
+    [of_rustup, format!("llvm-profdata-{wanted}").into(), "llvm-profdata".into()].into_iter().find(fits).ok_or_else(|| {
+        format!("llvm-profdata of LLVM {wanted} is needed: run `rustup component add llvm-tools`, or put one on the path")
+    })
+}
+
+/// The major version of LLVM in what a program says of itself.
+fn llvm_version(said: &str) -> Option<u32> {
+    said.split_once("LLVM version")?.1.trim_start_matches([':', ' ']).split('.').next()?.parse().ok()
+}
+
 fn folder() -> PathBuf {
     root().join("target/tools")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rustc_and_llvm_tell_the_version_in_their_own_ways() {
+        assert_eq!(llvm_version("release: 1.95.0\nLLVM version: 22.1.2\n"), Some(22));
+        assert_eq!(llvm_version("LLVM (http://llvm.org/):\n  LLVM version 22.1.2-rust-1.95.0-stable\n"), Some(22));
+        assert_eq!(llvm_version("Debian LLVM version 19.1.7\n"), Some(19));
+        assert_eq!(llvm_version("USAGE: llvm-profdata <merge|show|overlap>"), None);
+    }
 }

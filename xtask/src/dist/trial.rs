@@ -3,7 +3,7 @@
 //! Each is a folder with a Debian, and a layer above it that takes all changes and vanishes. Its processes have numbers and a network of their
 //! own, so nothing here notices them, and they end with it.
 
-use super::{Release, archive, bench, copy, folder, package};
+use super::{Release, archive, copy, empty_folder, folder, package};
 use crate::peers;
 use crate::shell::{built, exists, is_ci, is_root, root, run};
 use std::fs;
@@ -68,7 +68,7 @@ pub(super) fn release(release: &Release) -> Result<(), String> {
 
 /// What the story finds in `/trial`.
 fn prepare(package: &Path) -> Result<PathBuf, String> {
-    let trial = bench("trial")?;
+    let trial = empty_folder("trial")?;
     copy(package, &trial.join("quorate.deb"))?;
     copy(&root().join("packaging/trial.sh"), &trial)?;
     super::make_folder(&trial.join("peers"))?;
@@ -80,7 +80,7 @@ fn prepare(package: &Path) -> Result<PathBuf, String> {
 fn tell(below: &Path, trial: &Path, how: &str) -> Result<(), String> {
     let mut inside = Command::new("unshare");
     inside.args(["--mount", "--net", "--pid", "--uts", "--fork", "--kill-child", "--propagation", "private"]);
-    inside.args(["sh", "-c", INSIDE, "sh"]).arg(below).arg(bench("layer")?).arg(trial).arg(how);
+    inside.args(["sh", "-c", INSIDE, "sh"]).arg(below).arg(empty_folder("layer")?).arg(trial).arg(how);
     let log = super::workshop().join("trial.log");
     let output = fs::File::create(&log).map_err(|error| format!("cannot create {}: {error}", log.display()))?;
     let errors = output.try_clone().map_err(|error| error.to_string())?;

@@ -1,7 +1,7 @@
 //! Starts the services of a compose file with our image in the place of theirs. docker-compose itself reads the file; the network that an
 //! engine would make is made here, and leads nowhere else.
 
-use super::bench;
+use super::empty_folder;
 use super::trial::{Case, Engine, PLAIN, Running};
 use crate::shell::{quietly, read, root};
 use serde_json::{Value, json};
@@ -54,7 +54,7 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
         let names = [text(&service["name"]), text(&service["hostname"])];
         format!("192.0.2.{i} {}\n", names.join(" "))
     });
-    let known = bench("trial-network")?.join("hosts");
+    let known = empty_folder("trial-network")?.join("hosts");
     super::write(&known, "127.0.0.1 localhost\n".to_owned() + &hosts.collect::<String>())?;
     let (mut spaces, mut running) = (Vec::new(), Vec::new());
     for (i, service) in (1..).zip(&services) {

@@ -5,7 +5,7 @@
 //!   manifest.json                                          the same for engines that are older than this form
 //! ```
 
-use super::{Release, bench, write as write_file};
+use super::{Release, empty_folder, write as write_file};
 use crate::shell::{read, run};
 use serde_json::{Value, json};
 use std::fs;
@@ -29,7 +29,7 @@ impl Blob {
 }
 
 pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archive: &Path) -> Result<(), String> {
-    let folder = bench("layout")?;
+    let folder = empty_folder("layout")?;
     super::make_folder(&folder.join("blobs/sha256"))?;
     let contents: Vec<String> = layers.iter().map(|layer| sum(layer)).collect::<Result<_, _>>()?;
     let layers: Vec<Blob> = layers.iter().map(|layer| compressed(&folder, layer)).collect::<Result<_, _>>()?;

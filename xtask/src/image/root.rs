@@ -1,6 +1,6 @@
 //! What is in the image.
 
-use super::{Release, bench, make_folder, write};
+use super::{Release, empty_folder, make_folder, write};
 use crate::peers;
 use crate::shell::{quietly, read, root, run};
 use std::fs;
@@ -48,13 +48,13 @@ pub(super) fn of_debian(folder: &Path) -> Result<String, String> {
     }
     fs::set_permissions(folder.join("tmp"), fs::Permissions::from_mode(0o1777)).map_err(|error| error.to_string())?;
     let names: Vec<&str> = PACKAGES.iter().map(|(name, _)| *name).collect();
-    let downloads = bench("downloads")?;
+    let downloads = empty_folder("downloads")?;
     peers::download(SUITE, &names, &downloads)?;
     let mut versions = Vec::new();
     for (package, wanted) in PACKAGES {
         let file = find(&downloads, |name| name.starts_with(&format!("{package}_")))?;
         versions.push(read(Command::new("dpkg-deb").args(["--show", "--showformat=${Package}=${Version}"]).arg(&file))?);
-        let unpacked = bench("package")?;
+        let unpacked = empty_folder("package")?;
         quietly(Command::new("dpkg").arg("-x").arg(&file).arg(&unpacked))?;
         take(&unpacked, &unpacked, wanted, folder)?;
         let doc = format!("usr/share/doc/{package}");

@@ -1,6 +1,6 @@
 //! Starts the image as an engine would: unpacked by umoci, run by runc, both from Debian. Each container has a network of its own.
 
-use super::{bench, compose};
+use super::{compose, empty_folder};
 use crate::peers;
 use crate::shell::{is_root, quietly, read, run};
 use serde_json::{Value, json};
@@ -130,7 +130,7 @@ pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
 
 impl Engine {
     fn of(archive: &Path) -> Result<Engine, String> {
-        let (downloads, folder) = (bench("trial-downloads")?, bench("trial-tools")?);
+        let (downloads, folder) = (empty_folder("trial-downloads")?, empty_folder("trial-tools")?);
         peers::download(SUITE, &["umoci", "runc"], &downloads)?;
         for file in fs::read_dir(&downloads).map_err(|error| error.to_string())?.flatten() {
             quietly(Command::new("dpkg").arg("-x").arg(file.path()).arg(&folder))?;
@@ -139,13 +139,13 @@ impl Engine {
             let places = ["usr/bin", "usr/sbin"].map(|place| folder.join(place).join(name));
             places.into_iter().find(|place| place.is_file()).ok_or_else(|| format!("Debian has no {name}"))
         };
-        let layout = bench("trial-layout")?;
+        let layout = empty_folder("trial-layout")?;
         run(Command::new("tar").arg("--extract").arg("--file").arg(archive).arg("--directory").arg(&layout))?;
         let index = fs::read_to_string(layout.join("index.json")).map_err(|error| format!("cannot read index.json: {error}"))?;
         let index: Value = serde_json::from_str(&index).map_err(|error| format!("index.json: {error}"))?;
         let name = &index["manifests"][0]["annotations"]["org.opencontainers.image.ref.name"];
         let image = format!("{}:{}", layout.display(), name.as_str().ok_or("the image has no name")?);
-        Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: bench("trial-state")?, image })
+        Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: empty_folder("trial-state")?, image })
     }
 
     fn runc(&self) -> Command {
@@ -156,7 +156,7 @@ impl Engine {
 
     /// Unpacks the image for one container.
     pub(super) fn unpack(&self, name: &str) -> Result<PathBuf, String> {
-        let bundle = bench(&format!("trial-{name}"))?.join("bundle");
+        let bundle = empty_folder(&format!("trial-{name}"))?.join("bundle");
         quietly(Command::new(&self.umoci).args(["unpack", "--image", &self.image]).arg(&bundle))?;
         Ok(bundle)
     }

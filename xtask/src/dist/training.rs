@@ -1,0 +1,79 @@
+//! Profile-guided optimization: an instrumented binary serves some loads, and the compiler is told which code ran how often.
+
+use super::{Release, empty_folder, product, tools};
+use crate::shell::{quietly, root};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// Arguments of `quorate bench`. A branch that none of them takes counts as cold, so each kind of work that has to be fast needs one.
+const LOADS: [&str; 21] = [
+    "etcd put --clients 100 --total 60000",
+    "etcd put --clients 1000 --total 40000 --tls",
+    "etcd put --clients 1 --total 3000",
+    "etcd range --clients 100 --total 60000 --keys 10000",
+    "etcd range --clients 1000 --total 40000 --keys 10000 --tls",
+    "etcd range --clients 1000 --total 40000 --keys 10000 --consistency serializable",
+    "etcd txn --clients 100 --total 15000",
+    "etcd kubernetes --total 10000 --compact-every 3000",
+    "etcd kubernetes --total 5000 --tls",
+    "etcd watch --watchers 1000 --streams 10 --clients 10 --total 4000",
+    "etcd lease --leases 5000 --total 20000",
+    "etcd lists --clients 10 --total 2000 --megabytes 30",
+    "etcd startup --keys 100000",
+    "etcd idle --seconds 2 --watchers 1000 --streams 10",
+    "zookeeper set --total 100000",
+    "zookeeper get --total 300000",
+    "zookeeper create --total 100000",
+    "zookeeper create --window 1 --total 30000",
+    "zookeeper mixed --total 100000 --tls",
+    "failover --peer quorate --kills 3",
+    "failover --peer quorate-zookeeper --kills 3",
+];
+
+/// How LLVM's indexed profiles begin.
+const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
+
+/// Makes a profile of the release's source, and says where it is.
+pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
+    let llvm_profdata = tools::llvm_profdata()?;
+    let instrumented = product::instrumented(release)?;
+    let (raw, merged) = (empty_folder("raw-profiles")?, place(release)?);
+    for load in LOADS {
+        eprintln!("xtask: training with `quorate bench {load}`");
+        run_load(&instrumented, load, &raw).map_err(|why| format!("`quorate bench {load}` failed: {why}"))?;
+    }
+    // A sparse profile leaves out the functions that never ran. They are compiled as usual then, and not for size.
+    quietly(Command::new(llvm_profdata).args(["merge", "--sparse", "--output"]).arg(&merged).arg(&raw))?;
+    Ok(merged)
+}
+
+/// Checks a released profile and copies it aside: it may lie in `target/dist`, which is emptied. The compiler would build with a wrong one, too.
+pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf, String> {
+    let refusal = |why: &str| format!("cannot use --profdata {}: {why}", file.display());
+    let bytes = fs::read(file).map_err(|error| refusal(&error.to_string()))?;
+    if !file.ends_with(release.profile()) || !bytes.starts_with(PROFDATA_MAGIC) {
+        return Err(refusal(&format!("expected the file {} that was released with this commit", release.profile())));
+    }
+    let copy = place(release)?;
+    fs::write(&copy, bytes).map_err(|error| format!("cannot write {}: {error}", copy.display()))?;
+    Ok(copy)
+}
+
+fn place(release: &Release) -> Result<PathBuf, String> {
+    Ok(empty_folder("profile")?.join(release.profile()))
+}
+
+/// Leaves the counts of the load's servers in the folder `raw`.
+fn run_load(instrumented: &Path, load: &str, raw: &Path) -> Result<(), String> {
+    let mut command = Command::new(instrumented);
+    command.arg("bench").args(load.split(' ')).current_dir(root()).stdin(Stdio::null()).stdout(Stdio::null());
+    // Continuous mode (%c) keeps the counters in a file, one for each process (%p): the bench kills its servers, so they cannot write at exit.
+    let mut generator = command.env("LLVM_PROFILE_FILE", raw.join("%p%c.profraw")).spawn().map_err(|error| error.to_string())?;
+    let status = generator.wait().map_err(|error| error.to_string())?;
+    if !status.success() {
+        return Err(status.to_string());
+    }
+    let of_generator = raw.join(format!("{}.profraw", generator.id()));
+    fs::remove_file(&of_generator).map_err(|error| format!("cannot remove {}: {error}", of_generator.display()))
+}
