@@ -8,6 +8,7 @@
 //! What is confirmed may be answered later: the machine only gets newer. An answer that takes long is made in parts, one a turn, and short ones
 //! pass it ([`StateMachine::begin_attend`]).
 
+use crate::request::BOOKKEEPING_BYTES;
 use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -19,9 +20,6 @@ const READS_MAX: usize = 65_536;
 /// After about so many bytes of answers the replica lets the driver look at its other work first: a leader that answers for longer
 /// than an election timeout is deposed.
 const ANSWER_BYTES_PER_TURN: usize = 4 << 20;
-
-/// About what it takes to keep account of a read, and to give the shortest of answers.
-const ACCOUNT: usize = 256;
 
 /// Behind so many answers that are made in parts the others wait: each holds what it found.
 const LONG_MAX: usize = 8;
@@ -140,7 +138,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
             return None;
         }
-        let bytes = M::query_bytes(&query) + ACCOUNT;
+        let bytes = M::query_bytes(&query) + BOOKKEEPING_BYTES;
         let read = PendingRead { token, query, bytes, deadline: self.now + self.options.request_timeout };
         self.reads.note_arrival(&read);
         Some(read)
@@ -195,7 +193,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     fn give(&mut self, token: RequestToken, applied: Position, response: M::Response, effects: &mut Effects<M>) {
-        self.reads.answered += M::response_weight(&response) + ACCOUNT;
+        self.reads.answered += M::response_weight(&response) + BOOKKEEPING_BYTES;
         effects.push(Effect::Answer { token, answer: Answer::Read(applied, response) });
     }
 

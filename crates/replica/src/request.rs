@@ -10,7 +10,7 @@ use consensus::{EntryKind, Instant, NodeId, Position, Role, SessionNote, SideMes
 /// How many requests a member gives back in an epoch. Members hear of another leader long before.
 const GIVEN_BACK_MAX: usize = 100_000;
 
-/// About what it costs to keep account of a request or a message.
+/// About what it costs to keep account of a request, an answer or a message.
 pub(crate) const BOOKKEEPING_BYTES: usize = 256;
 
 /// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
