@@ -44,7 +44,8 @@ pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
         run_load(&instrumented, load, &raw).map_err(|why| format!("`quorate bench {load}` failed: {why}"))?;
     }
     // A sparse profile leaves out the functions that never ran. They are compiled as usual then, and not for size.
-    quietly(Command::new(llvm_profdata).args(["merge", "--sparse", "--output"]).arg(&merged).arg(&raw))?;
+    // A server that was killed as it started leaves half a file, which is skipped.
+    quietly(Command::new(llvm_profdata).args(["merge", "--sparse", "--failure-mode=all", "--output"]).arg(&merged).arg(&raw))?;
     Ok(merged)
 }
 
