@@ -1,7 +1,7 @@
 //! The binary that is released: optimized as a whole and by a profile, for old C libraries, without a trace of the machine that built it.
 
 use super::{Release, floor, tools};
-use crate::shell::{cargo, run};
+use crate::shell::{cargo, quietly, run};
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -49,16 +49,33 @@ pub(super) fn target() -> String {
 /// Value profiling (the targets of indirect calls) does not work with the counters in a file that `training` uses. Both builds must agree on this.
 const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
 
+/// Hot code is what makes 99.9 % of all counts. With LLVM's 99 %, loops over bytes would crowd out what runs once for a batch of requests.
+const HOT_CUTOFF: &str = "-Cllvm-args=-profile-summary-cutoff-hot=999000";
+
 /// Builds it with a `profile` of the same source, and says where it is.
 pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String> {
     let mut path = vec![tools::zig()?];
     path.extend(env::var_os("PATH").iter().flat_map(env::split_paths));
     let mut build = cargo("zigbuild");
     build.args(["--target", &format!("{}.{}", target(), floor::GLIBC)]);
+    // Cargo's default. cargo-zigbuild turns it off, which would give the symbols other names than in the instrumented build.
+    build.args(["--config", "target-applies-to-host=true"]);
     build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
     let profile_use = format!("-Cprofile-use={}", profile.display());
     // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, what a server runs lies on few pages.
-    compile(build, release, &[&profile_use, NO_VALUE_PROFILE, "-Clink-arg=-Wl,--sort-section=name"], "build")
+    let sorted = "-Clink-arg=-Wl,--sort-section=name";
+    let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, HOT_CUTOFF, sorted], "build")?;
+    check_fit(profile, &product.with_file_name("deps"))?;
+    Ok(product)
+}
+
+/// The compiler ignores without a word a profile whose symbols have other names. A crate's id is in all of its names, and changes with
+/// Rust, the settings and the ids of its dependencies. So one crate near the top stands for all.
+fn check_fit(profile: &Path, libraries: &Path) -> Result<(), String> {
+    let script = r#"id=$(grep -ao 'etcd_server\.[0-9a-f]*-cgu' "$1" | head -1); test -n "$id" && grep -qaF "$id" "$2"/libetcd_server-*.rlib"#;
+    quietly(Command::new("sh").args(["-c", script, "sh"]).arg(profile).arg(libraries).env("LC_ALL", "C")).map_err(|_| {
+        format!("{} does not fit this build; expected a profile made with the same Rust and settings", profile.display())
+    })
 }
 
 /// Builds the binary that counts how often each part of its code runs. Zig cannot link it, and need not: it runs only on this machine.
@@ -94,4 +111,24 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) 
     let folder = super::workshop().join(folder);
     run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")).env("CARGO_TARGET_DIR", &folder))?;
     Ok(folder.join(target()).join("release/quorate"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn a_profile_with_other_symbols_is_refused() {
+        let folder = env::temp_dir().join(format!("quorate-profile-{}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("libetcd_server-1.rlib"), b"\xff\0etcd_server.7814-cgu.0.rcgu.o").unwrap();
+        let fits = |profile: &[u8]| {
+            fs::write(folder.join("profile"), profile).unwrap();
+            check_fit(&folder.join("profile"), &folder).is_ok()
+        };
+        let found = [fits(b"\xff\0etcd_server.7814-cgu.0;_ZN"), fits(b"\xff\0etcd_server.99ab-cgu.0;_ZN"), fits(b"\xff\0")];
+        fs::remove_dir_all(&folder).unwrap();
+        assert_eq!(found, [true, false, false]);
+    }
 }
