@@ -49,9 +49,6 @@ pub(super) fn target() -> String {
 /// Value profiling (the targets of indirect calls) does not work with the counters in a file that `training` uses. Both builds must agree on this.
 const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
 
-/// Hot code is what makes 99.9 % of all counts. With LLVM's 99 %, loops over bytes would crowd out what runs once for a batch of requests.
-const HOT_CUTOFF: &str = "-Cllvm-args=-profile-summary-cutoff-hot=999000";
-
 /// Builds it with a `profile` of the same source, and says where it is.
 pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String> {
     let mut path = vec![tools::zig()?];
@@ -64,7 +61,7 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     let profile_use = format!("-Cprofile-use={}", profile.display());
     // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, what a server runs lies on few pages.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
-    let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, HOT_CUTOFF, sorted], "build")?;
+    let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, sorted], "build")?;
     check_fit(profile, &product.with_file_name("deps"))?;
     Ok(product)
 }
