@@ -8,7 +8,7 @@
 //!   SHA256SUMS
 //! ```
 //!
-//! The same commit and the same profile give the same bytes, whoever makes them and wherever, as long as Rust, the other tools, and
+//! The same commit and the same profile should give the same bytes, whoever makes them and wherever, as long as Rust, the other tools, and
 //! Debian's packages in the image are the same. The counts differ from run to run, so the profile is released, too:
 //! `--profdata FILE` builds a release again from its commit and its profile.
 

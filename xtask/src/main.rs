@@ -47,7 +47,7 @@ usage: cargo xtask <command>
   tidy     check the arrows between crates, the state of the files, and links
   dist     make what people install, in target/dist; `dist --check` then installs it in fresh Debians in the place of
            the originals; `dist --quick` does that with the tests' binary, on a copy of this machine;
-           `dist --profdata FILE` repeats a release byte for byte, from its commit and its profile
+           `dist --profdata FILE` builds a release again, from its commit and its profile
   image    make only the container image, of the binary that `dist` made or of a named one, in target/image;
            `image --check` starts it, also as the compose files of docs/deploy say; `image --check FILE` tries others
   peers    fetch the original servers and clients that tests talk to into target/peers

@@ -59,7 +59,7 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     build.args(["--config", "target-applies-to-host=true"]);
     build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
     let profile_use = format!("-Cprofile-use={}", profile.display());
-    // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, what a server runs lies on few pages.
+    // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, the hot code lies together.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
     let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, sorted], "build")?;
     check_fit(profile, &product.with_file_name("deps"))?;
