@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
-use tracing::info;
+use tracing::{info, warn};
 
 /// Writes decisions to the log, the journal and the status. Clones write to the same.
 #[derive(Clone)]
@@ -61,6 +61,12 @@ impl DecisionLogger {
     /// Something happened that happens rarely.
     pub(crate) fn tell(&self, text: String) {
         info!("{text}");
+        self.write(text);
+    }
+
+    /// Something is wrong that an operator has to look at.
+    pub(crate) fn warn(&self, text: String) {
+        warn!("{text}");
         self.write(text);
     }
 

@@ -241,6 +241,10 @@ impl ProtocolLoop {
                         .journal
                         .tell(format!("tries to hand leadership over: its state machine has not answered for {seconds} s"));
                 }
+                ProtocolEffect::NothingApplied(waited) => self.outputs.journal.warn(format!(
+                    "falls behind: committed entries wait, and its state machine has applied none for {} s",
+                    waited.as_secs()
+                )),
                 ProtocolEffect::Explain(decision) => self.explain(&decision),
             }
         }

@@ -1,7 +1,7 @@
 //! The protocol's half of a member: log, links, heartbeats and votes. It never waits for the state machine.
 
 use crate::request::{BOOKKEEPING_BYTES, weight};
-use crate::stall::{ProbeAction, ReplicaProbes};
+use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
     EncodedRequest, Options, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolState, RequestId,
 };
@@ -38,6 +38,7 @@ pub struct ProtocolRunner<C: Consensus> {
     /// Messages that wait for a [`ProtocolCommand::BarrierPassed`] each. `None`: its link or its leadership has ended.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
     probes: ReplicaProbes,
+    apply_wait: ApplyWait,
     /// Why the protocol has refused the note or the change that it was just given.
     refusal: Option<DropReason>,
     /// A peer's snapshot is on its way into force. What the replica says of its own snapshots is out of date.
@@ -68,6 +69,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             held: VecDeque::new(),
             deferred: VecDeque::new(),
             probes: ReplicaProbes::default(),
+            apply_wait: ApplyWait::default(),
             refusal: None,
             installing: false,
             applying: None,
@@ -119,6 +121,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::TransferLeadership(to) => self.step(now, Input::TransferLeadership { to }, effects),
             ProtocolCommand::Applied(position) => {
                 self.applying = self.applying.filter(|&last| position < last);
+                self.apply_wait.restart(now);
                 self.step(now, Input::Applied { position }, effects);
             }
             ProtocolCommand::MembersChanged(configuration) => {
@@ -251,6 +254,11 @@ impl<C: Consensus> ProtocolRunner<C> {
         if !self.held.is_empty() {
             self.propose_held(now, effects);
         }
+        self.watch_replica(now, effects);
+        self.report_state(effects);
+    }
+
+    fn watch_replica(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if self.role == Role::Leader {
             match self.probes.look(now, self.options.stall_timeout) {
                 Some(ProbeAction::Send) => effects.push(ProtocolEffect::Report(ProtocolReport::Probe(now))),
@@ -261,7 +269,11 @@ impl<C: Consensus> ProtocolRunner<C> {
                 None => {}
             }
         }
-        self.report_state(effects);
+        if self.role == Role::Leader || self.applying.is_none() || self.installing {
+            self.apply_wait.restart(now);
+        } else {
+            effects.extend(self.apply_wait.look(now, self.options.stall_timeout).map(ProtocolEffect::NothingApplied));
+        }
     }
 
     fn propose_held(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {

@@ -79,6 +79,8 @@ pub enum ProtocolEffect<M, D> {
     Explain(D),
     /// This leader hands over, because its replica has taken no message for this long: for the journal.
     ReplicaHangs(Duration),
+    /// This member does not lead, and its replica has applied none of the committed entries for this long: for the journal.
+    NothingApplied(Duration),
 }
 
 /// The effects of protocol `C`.

@@ -1,9 +1,11 @@
-//! Watches whether a leader's replica still takes its messages.
+//! Watches whether a replica still takes its messages.
 //!
-//! Heartbeats go on without the replica, so nobody else would notice that it stands still. The protocol's half sends it a probe now and then.
+//! Heartbeats go on without the replica, so nobody else would notice that it stands still. A leader sends it a probe now and then.
 //!
 //! - A probe that arrives late tells the replica that it has heard no client meanwhile. Nothing expires for a moment, and leases get that time back.
 //! - If a probe has no answer for much longer, the leader hands over: no write gets past a replica that hangs.
+//!
+//! Any other member can only tell its operator. It does so if committed entries wait for that long and none is applied.
 
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
 use consensus::{Instant, StateMachine};
@@ -11,7 +13,7 @@ use core::time::Duration;
 
 /// So many probes are sent in the time that counts as a stall.
 const PROBES_PER_STALL: u32 = 2;
-/// A leader that takes no step for so many times that time was paused.
+/// A member that takes no step for so many times that time was paused.
 const STALLS_PER_PAUSE: u32 = 4;
 /// A late probe is a new stall only if none was late for so many times that time. Otherwise nothing would expire under a lasting load.
 const STALLS_APART: u32 = 2;
@@ -55,13 +57,48 @@ impl ReplicaProbes {
             Some(at) if at <= now => ProbeAction::HandOver(now.since(self.sent)),
             _ => return None,
         };
-        self.hangs_at = Some(now + (stall * STALLS_PER_HANG).max(HANG_MIN));
+        self.hangs_at = Some(now + hang_timeout(stall));
         Some(action)
     }
 
     pub(crate) fn on_answer(&mut self) {
         self.hangs_at = None;
     }
+}
+
+/// How long committed entries have waited for the replica of a member that does not lead.
+#[derive(Default)]
+pub(crate) struct ApplyWait {
+    /// When the member last took a step.
+    looked: Instant,
+    /// Since the replica last applied something. Pauses of the whole process do not count.
+    waited: Duration,
+    /// How much of that was reported.
+    reported: Duration,
+}
+
+impl ApplyWait {
+    /// Called after each step while entries wait. Returns how long they have, each time that another hang timeout has passed.
+    pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<Duration> {
+        let gap = now.since(core::mem::replace(&mut self.looked, now));
+        if gap <= stall * STALLS_PER_PAUSE {
+            self.waited += gap;
+        }
+        if self.waited - self.reported < hang_timeout(stall) {
+            return None;
+        }
+        self.reported = self.waited;
+        Some(self.waited)
+    }
+
+    /// The replica has applied something, or has nothing to apply.
+    pub(crate) fn restart(&mut self, now: Instant) {
+        *self = ApplyWait { looked: now, ..ApplyWait::default() };
+    }
+}
+
+fn hang_timeout(stall: Duration) -> Duration {
+    (stall * STALLS_PER_HANG).max(HANG_MIN)
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {

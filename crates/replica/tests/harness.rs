@@ -202,6 +202,8 @@ pub(crate) struct Member {
     /// The snapshots that it was to send.
     pub(crate) leaving: Vec<(NodeId, Message)>,
     pub(crate) stopped: Option<String>,
+    /// What it has reported of a replica that applies nothing, in seconds.
+    pub(crate) nothing_applied: Vec<u64>,
 }
 
 impl Member {
@@ -266,6 +268,7 @@ impl Cluster {
                     cut: 0,
                     leaving,
                     stopped: None,
+                    nothing_applied: Vec::new(),
                 },
             )
         });
@@ -334,6 +337,7 @@ impl Cluster {
                     ProtocolEffect::FinishSnapshot(snapshot) => member.events.push_back(Event::SnapshotSaved(snapshot)),
                     ProtocolEffect::CutLog { upto } => member.cut = upto,
                     ProtocolEffect::SendSnapshot { to, message } => member.leaving.push((to, message)),
+                    ProtocolEffect::NothingApplied(waited) => member.nothing_applied.push(waited.as_secs()),
                     ProtocolEffect::ChangeRole { .. }
                     | ProtocolEffect::Explain(_)
                     | ProtocolEffect::ReplicaHangs(_)

@@ -109,6 +109,39 @@ fn a_leader_whose_replica_hangs_hands_over_but_no_sooner_because_timeouts_are_sh
 }
 
 #[test]
+fn a_follower_whose_replica_hangs_says_so_until_it_applies_again() {
+    let mut cluster = Cluster::new(&Options::default());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.advance(Duration::from_secs(1));
+    cluster.member(follower).is_busy = true;
+    // Time in which nothing waits does not count.
+    cluster.advance(Duration::from_secs(30));
+    cluster.write(leader, "waits");
+    cluster.advance(Duration::from_secs(19));
+    assert_eq!(cluster.members[&follower].nothing_applied, []);
+    cluster.advance(Duration::from_secs(23));
+    assert_eq!(cluster.members[&follower].nothing_applied, [20, 40]);
+    cluster.member(follower).is_busy = false;
+    cluster.run(follower, VecDeque::new());
+    cluster.advance(Duration::from_secs(60));
+    assert_eq!(cluster.members.values().map(|member| member.nothing_applied.len()).sum::<usize>(), 2);
+}
+
+#[test]
+fn a_pause_of_all_is_not_reported_as_a_replica_that_hangs() {
+    let mut cluster = Cluster::new(&Options::default());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.member(follower).is_busy = true;
+    cluster.write(leader, "waits");
+    cluster.advance(Duration::from_secs(1));
+    cluster.now = cluster.now + Duration::from_secs(60);
+    cluster.advance(Duration::from_secs(18));
+    assert_eq!(cluster.members[&follower].nothing_applied, []);
+    cluster.advance(Duration::from_secs(3));
+    assert_eq!(cluster.members[&follower].nothing_applied, [20]);
+}
+
+#[test]
 fn peers_are_not_heard_while_too_much_waits_for_a_busy_machine() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
     let (leader, follower) = (cluster.leader(), cluster.follower());

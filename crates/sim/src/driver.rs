@@ -122,6 +122,9 @@ impl<P: SystemUnderTest> World<P> {
                 self.trace
                     .note(self.now, 8, || format!("m{} hands over: its replica has not answered for {silence:?}", member + 1));
             }
+            ProtocolEffect::NothingApplied(waited) => {
+                self.trace.note(self.now, 8, || format!("m{} has applied nothing for {waited:?}", member + 1));
+            }
             ProtocolEffect::Connect { peer, link } => P::connect(self, member, member_index(peer), link),
             ProtocolEffect::Disconnect { peer, link } => P::disconnect(self, member, member_index(peer), link),
         }

@@ -36,7 +36,7 @@ use std::sync::mpsc::Sender;
 use storage::zookeeper::PublishedSnapshot;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
 use zookeeper::config::{Ensemble, servers};
 use zookeeper::quorum::SenderInfo;
@@ -373,6 +373,14 @@ impl ProtocolLoop {
             ProtocolEffect::ReplicaHangs(silence) => {
                 let text = format!("tries to hand leadership over: its tree has not answered for {} s", silence.as_secs());
                 error!("{text}");
+                self.journal.write(text);
+            }
+            ProtocolEffect::NothingApplied(waited) => {
+                let text = format!(
+                    "falls behind: committed transactions wait, and its tree has applied none for {} s",
+                    waited.as_secs()
+                );
+                warn!("{text}");
                 self.journal.write(text);
             }
             ProtocolEffect::Explain(decision) => {
