@@ -3,6 +3,8 @@
 mod auth_port;
 mod client_port;
 mod cluster;
+#[cfg(target_os = "linux")]
+mod free_space;
 mod lease_port;
 mod lock_port;
 mod long_range;

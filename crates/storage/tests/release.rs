@@ -131,3 +131,35 @@ fn a_failed_write_during_a_release_is_never_taken_for_a_refused_hole() {
     }
     assert!(faults > 0);
 }
+
+#[test]
+fn free_space_at_the_end_goes_too_whenever_the_power_fails() {
+    const MARK: u8 = 0xab;
+    let marked = |disk: &MemoryDisk| disk.bytes("data/keyspace.data").chunks(4096).filter(|page| **page == [MARK; 4096]).count();
+    for operations in 0.. {
+        let (disk, mut chance) = (MemoryDisk::new(), Chance::new(operations));
+        let mut store = open(&disk.disk());
+        fill(&mut store, &mut Chance::new(5), 20);
+        for value in std::iter::repeat_n(vec![MARK; 250_000], 24).chain([Vec::new()]) {
+            apply(&mut store.machine, Command::Put(PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() }))
+                .unwrap();
+        }
+        flush(&mut store);
+        compact(&mut store);
+        // Each commit lets redb give up more of its free end.
+        (0..4).for_each(|_| flush(&mut store));
+        let (before, wanted) = (marked(&disk), everything(&store.machine));
+        disk.die_after(operations);
+        let released = store.machine.values().file().release_space(&mut || false);
+        let restarted = disk.after_power_failure(&mut chance);
+        let mut again = open(&restarted.disk());
+        assert_eq!(everything(&again.machine), wanted, "after {operations} operations");
+        fill(&mut again, &mut chance, 100);
+        let wanted = everything(&again.machine);
+        assert_eq!(everything(&open(&restarted.after_death().disk()).machine), wanted, "after {operations} operations");
+        if matches!(released, Ok(Ok(_))) {
+            assert!(before > 1_000 && marked(&disk) < before / 10, "{} of {before} pages are left", marked(&disk));
+            return;
+        }
+    }
+}

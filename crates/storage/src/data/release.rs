@@ -3,6 +3,7 @@
 //! redb does not tell which pages are free. So it is asked to fill all of them with zeros, in a transaction that is never committed. Those
 //! writes are noted instead of carried out ([`super::pages`]). redb would have overwritten these pages, so nothing that is durable or that a
 //! reader holds is in them, and after the transaction they are free again. There the holes are punched, before anything else is written.
+//! What lies behind redb's length after a durable commit is unused, too, and becomes a hole as well.
 
 use super::error::DataError;
 use super::file::DataFile;
@@ -31,7 +32,7 @@ impl DataFile {
     /// The inner error says why the file system made no hole. Nothing is lost by that, and the file can still be used.
     pub fn release_space(&self, is_late: &mut dyn FnMut() -> bool) -> Result<io::Result<u64>, DataError> {
         let (pages, zeros) = (self.pages(), vec![0; BLOCKS[0]]);
-        let mut filled_bytes = 0;
+        let (mut filled_bytes, mut end) = (0, 0);
         let filled = self.try_to(|| {
             // Pages are free only after a commit that follows their last reader.
             let mut transaction = self.database().begin_write()?;
@@ -39,7 +40,7 @@ impl DataFile {
             transaction.commit()?;
 
             let transaction = self.database().begin_write()?;
-            let end = pages.length();
+            end = pages.length();
             pages.note_filler();
             let mut table = transaction.open_table(FILLER)?;
             for block in BLOCKS {
@@ -58,7 +59,7 @@ impl DataFile {
         if !is_late() {
             self.forget_removed_bytes();
         }
-        let punched = pages.punch(free);
+        let punched = pages.punch(free, end);
         // Pages that waited were written first. A failure of that write is a fault of the file.
         pages.failure().map_or(Ok(punched), |failure| Err(DataError::of(self.describe(), failure)))
     }

@@ -60,13 +60,17 @@ impl CheckedPages {
         true
     }
 
-    /// Punches holes where blocks were noted, and returns how many bytes of the file they have.
-    pub(in super::super) fn punch(&self, filler: ElidedZeroBlocks) -> io::Result<u64> {
-        let mut blocks: Vec<u64> = filler.blocks.keys().copied().collect();
-        blocks.sort_unstable();
+    /// Punches holes where blocks were noted and behind redb's first `used_bytes`. Returns how many bytes of the file they have.
+    pub(in super::super) fn punch(&self, filler: ElidedZeroBlocks, used_bytes: u64) -> io::Result<u64> {
+        let file = &self.0.file;
+        let length = self.unless_failed(CheckedPages::write_batch).and_then(|()| file.len())?;
+        let blocks = filler.blocks.iter().map(|(&offset, &(bytes, _))| offset..used_bytes.min(offset + bytes as u64));
+        // redb gives up free pages at its end by shortening its length. The file stays as long as it was.
+        let mut free: Vec<Range<u64>> = blocks.chain(std::iter::once(used_bytes..length)).collect();
+        free.sort_unstable_by_key(|bytes| bytes.start);
         let mut holes: Vec<Range<u64>> = Vec::new();
-        for offset in blocks {
-            let (mut page, end) = (offset / PAGE as u64, (offset + filler.blocks[&offset].0 as u64) / PAGE as u64);
+        for bytes in free {
+            let (mut page, end) = (bytes.start.div_ceil(PAGE as u64), bytes.end / PAGE as u64);
             while page < end {
                 // The page of checksums between two groups stays.
                 let count = (end - page).min(GROUP - place(page).1 as u64);
@@ -78,8 +82,6 @@ impl CheckedPages {
                 page += count;
             }
         }
-        let file = &self.0.file;
-        let length = self.unless_failed(CheckedPages::write_batch).and_then(|()| file.len())?;
         let within = holes.into_iter().map(|hole| hole.start..hole.end.min(length)).filter(|hole| !hole.is_empty());
         within.map(|hole| file.punch(hole.clone()).map(|()| hole.end - hole.start)).sum()
     }

@@ -1,0 +1,33 @@
+//! A member gives the space that a compaction frees back to the file system.
+
+use crate::support::Cluster;
+use etcd::pb::etcdserverpb::CompactionRequest;
+use etcd::pb::etcdserverpb::kv_client::KvClient;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, Instant};
+
+#[tokio::test]
+async fn a_large_compaction_leaves_holes_without_being_asked_to() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0);
+    let file = cluster.configs[0].data_dir.join("data/keyspace.data");
+    let wait_until = async |holds: fn(u64) -> bool| {
+        let (begun, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
+        while !holds(megabytes()) {
+            assert!(begun.elapsed() < Duration::from_secs(60), "the data file takes {} MiB", megabytes());
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    // A file system that compresses leaves at least half of it.
+    let noise: String =
+        (0..62_500_u32).map(|number| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(number))).collect();
+    for _ in 0..64 {
+        client.put("key", &noise).await.unwrap();
+    }
+    let revision = client.put("key", "last").await.unwrap().header.unwrap().revision;
+    wait_until(|megabytes| megabytes >= 30).await;
+    KvClient::new(client.channel.clone()).compact(CompactionRequest { revision, physical: true }).await.unwrap();
+    wait_until(|megabytes| megabytes < 15).await;
+    assert_eq!(client.value("key").await, "last");
+}
