@@ -239,12 +239,12 @@ impl ProtocolLoop {
                     let seconds = silence.as_secs();
                     self.outputs
                         .journal
-                        .tell(format!("tries to hand leadership over: its state machine has not answered for {seconds} s"));
+                        .warn(format!("tries to hand leadership over: its state machine has not answered for {seconds} s"));
                 }
-                ProtocolEffect::NothingApplied(waited) => self.outputs.journal.warn(format!(
-                    "falls behind: committed entries wait, and its state machine has applied none for {} s",
-                    waited.as_secs()
-                )),
+                ProtocolEffect::NothingApplied(waited) => self
+                    .outputs
+                    .journal
+                    .warn(format!("its state machine has applied nothing for {} s, although entries wait", waited.as_secs())),
                 ProtocolEffect::Explain(decision) => self.explain(&decision),
             }
         }

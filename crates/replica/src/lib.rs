@@ -68,7 +68,7 @@ pub struct Options {
     /// Bytes of entries and peers' messages that may wait for the replica; above, peers' messages are not read.
     pub backlog_bytes_max: usize,
     /// A leader probes its replica twice in this time. After a probe that is half this late, nothing expires for this long. After 20 times
-    /// this without an answer, and at least 20 s, the leader hands over. Any other member then reports that nothing is applied.
+    /// this without an answer, and at least 20 s, the leader hands over. A member that does not lead warns if its replica applies nothing for as long.
     pub stall_timeout: Duration,
     /// Bytes of commands that go into one proposal or one forwarded message.
     pub batch_bytes_max: usize,

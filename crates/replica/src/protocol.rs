@@ -155,7 +155,9 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     /// When to handle [`Input::Timeout`].
     pub fn deadline(&self) -> Instant {
-        self.consensus.deadline()
+        // A member that reads no peers steps so rarely that `ApplyWait` would take each gap for a pause.
+        let look_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
+        self.consensus.deadline().min(look_at)
     }
 
     /// Whether so much waits for the replica that peers' messages are not to be read: what they send would end up in memory.
@@ -269,7 +271,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                 None => {}
             }
         }
-        if self.role == Role::Leader || self.applying.is_none() || self.installing {
+        if self.role == Role::Leader || self.applying.is_none() {
             self.apply_wait.restart(now);
         } else {
             effects.extend(self.apply_wait.look(now, self.options.stall_timeout).map(ProtocolEffect::NothingApplied));

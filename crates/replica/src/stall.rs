@@ -5,7 +5,7 @@
 //! - A probe that arrives late tells the replica that it has heard no client meanwhile. Nothing expires for a moment, and leases get that time back.
 //! - If a probe has no answer for much longer, the leader hands over: no write gets past a replica that hangs.
 //!
-//! Any other member can only tell its operator. It does so if committed entries wait for that long and none is applied.
+//! Any other member can only tell its operator. It does so if its replica has entries, and applies none for the same [`hang_timeout`].
 
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
 use consensus::{Instant, StateMachine};
@@ -66,37 +66,43 @@ impl ReplicaProbes {
     }
 }
 
-/// How long committed entries have waited for the replica of a member that does not lead.
+/// How long the replica of a member that does not lead has left its entries unapplied.
 #[derive(Default)]
 pub(crate) struct ApplyWait {
     /// When the member last took a step.
     looked: Instant,
-    /// Since the replica last applied something. Pauses of the whole process do not count.
+    /// The time since the replica last applied something. Pauses of the whole process do not count.
     waited: Duration,
     /// How much of that was reported.
     reported: Duration,
 }
 
 impl ApplyWait {
-    /// Called after each step while entries wait. Returns how long they have, each time that another hang timeout has passed.
+    /// Called after each step while entries wait. Returns how long they have waited: first at the hang timeout, then whenever the wait has doubled.
     pub(crate) fn look(&mut self, now: Instant, stall: Duration) -> Option<Duration> {
         let gap = now.since(core::mem::replace(&mut self.looked, now));
         if gap <= stall * STALLS_PER_PAUSE {
             self.waited += gap;
         }
-        if self.waited - self.reported < hang_timeout(stall) {
+        if self.waited < hang_timeout(stall).max(2 * self.reported) {
             return None;
         }
         self.reported = self.waited;
         Some(self.waited)
     }
 
-    /// The replica has applied something, or has nothing to apply.
+    /// When to look again, so that the gap is not taken for a pause.
+    pub(crate) fn deadline(&self, stall: Duration) -> Instant {
+        self.looked + stall
+    }
+
+    /// The replica has applied something, has nothing to apply, or is a leader's and gets probes.
     pub(crate) fn restart(&mut self, now: Instant) {
         *self = ApplyWait { looked: now, ..ApplyWait::default() };
     }
 }
 
+/// A replica that stands still for this long hangs.
 fn hang_timeout(stall: Duration) -> Duration {
     (stall * STALLS_PER_HANG).max(HANG_MIN)
 }

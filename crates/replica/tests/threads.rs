@@ -119,12 +119,29 @@ fn a_follower_whose_replica_hangs_says_so_until_it_applies_again() {
     cluster.write(leader, "waits");
     cluster.advance(Duration::from_secs(19));
     assert_eq!(cluster.members[&follower].nothing_applied, []);
-    cluster.advance(Duration::from_secs(23));
-    assert_eq!(cluster.members[&follower].nothing_applied, [20, 40]);
+    cluster.advance(Duration::from_secs(63));
+    assert_eq!(cluster.members[&follower].nothing_applied, [20, 40, 80]);
     cluster.member(follower).is_busy = false;
     cluster.run(follower, VecDeque::new());
     cluster.advance(Duration::from_secs(60));
-    assert_eq!(cluster.members.values().map(|member| member.nothing_applied.len()).sum::<usize>(), 2);
+    assert_eq!(cluster.members.values().map(|member| member.nothing_applied.len()).sum::<usize>(), 3);
+}
+
+#[test]
+fn a_follower_that_reads_no_peers_any_more_still_looks_at_its_replica() {
+    let stall_timeout = Duration::from_millis(50);
+    let mut cluster = Cluster::new(&Options { backlog_bytes_max: 1 << 20, stall_timeout, ..Options::default() });
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.member(follower).is_busy = true;
+    for _ in 0..4 {
+        cluster.write(leader, vec![0; 900 << 10]);
+        cluster.advance(Duration::from_millis(200));
+    }
+    assert!(cluster.members[&follower].protocol.is_full());
+    // Its election timer alone fires so rarely that each gap would count as a pause.
+    cluster.silent.extend(cluster.members.keys().map(|&other| (other, follower)));
+    cluster.advance(Duration::from_secs(25));
+    assert_eq!(cluster.members[&follower].nothing_applied, [20]);
 }
 
 #[test]

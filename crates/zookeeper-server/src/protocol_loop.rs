@@ -376,10 +376,7 @@ impl ProtocolLoop {
                 self.journal.write(text);
             }
             ProtocolEffect::NothingApplied(waited) => {
-                let text = format!(
-                    "falls behind: committed transactions wait, and its tree has applied none for {} s",
-                    waited.as_secs()
-                );
+                let text = format!("its tree has applied nothing for {} s, although transactions wait", waited.as_secs());
                 warn!("{text}");
                 self.journal.write(text);
             }

@@ -114,6 +114,10 @@ impl LeadershipEndEvidence<'_> {
             return None;
         }
         let leader = &self.ended.leader;
+        if let Some((_, hung)) = self.own("tries to hand leadership over: ") {
+            let advice = format!("see {leader}'s log, and restart it if it has not recovered");
+            return Some(self.cause(format!("{leader} handed leadership over: {hung}"), Some(advice)));
+        }
         let sentence = match self.own("was asked to hand leadership to ") {
             Some((_, to)) => format!("somebody moved leadership from {leader} to {to}, as with `etcdctl move-leader`"),
             None if self.journals.has(leader) => {

@@ -71,6 +71,11 @@ fn what_a_leader_wrote_down_says_more_than_its_decisions() {
         (&[LED, busy, gave_up(18)][..], SILENT, "m1 was cut off"),
         (&[LED, (19, "was told to stop"), hands], ASKED, "m1 was told to stop, and handed leadership over"),
         (&[LED, (19, "was asked to hand leadership to m2"), hands], ASKED, "somebody moved leadership from m1 to m2"),
+        (
+            &[LED, (19, "tries to hand leadership over: its state machine has not answered for 20 s"), hands],
+            ASKED,
+            "m1 handed leadership over: its state machine has not answered for 20 s",
+        ),
         (&[LED, (18, "stopped by itself: no space left on device")], REFUSED, "could not go on, and ended: no space left"),
         (&[LED, gave_up(18), (19, "would vote for m2 in term 3")], SILENT, "what it sent did not reach the others"),
         (&[LED, gave_up(17)], SILENT, "what the others sent did not reach it"),
