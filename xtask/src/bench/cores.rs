@@ -25,7 +25,8 @@ const CONNECTIONS: usize = 4;
 const HEAD: &str = "# One server on more cores\n\n\
     Reads of one Quorate server alone, pinned to the first cores. `cargo xtask bench cores` writes this page anew, with a row for 1, 2, 4, … cores.\n\n\
     The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
-    run on the cores that the server leaves. In the rows with all cores they share the server's, so the speed-up there is less than the server could do.\n\n\
+    run on the cores that the server leaves. In the rows with all cores they share the server's.\n\
+    Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\n\
     With three threads or more the server's own thread has no clients. Its share of the server's processor time is then the serial part: by Amdahl's\n\
     law the server can use at most 100 % divided by that share of cores. A thread sleeps when it has no work or waits long for a lock. Shorter waits,\n\
     also for shared cache lines, show as more CPU for a request.\n";

@@ -64,13 +64,13 @@ const LOADS: [Load; 21] = [
     load("put, 1000 clients", "put --clients 1000 --total 60000", &FIGURES, ROUNDS),
     load("linearizable range, 100 clients", "range --clients 100 --total 80000 --keys 10000", &FIGURES, ROUNDS),
     load("linearizable range, 1000 clients", "range --clients 1000 --total 80000 --keys 10000", &FIGURES, ROUNDS),
-    load("Kubernetes' load, three apiservers", "kubernetes --total 12000", &FIGURES, ROUNDS),
+    load("Kubernetes' load, three apiservers", "kubernetes --total 12000 --compact-every 3000", &FIGURES, ROUNDS),
     load("put, 10 clients, beside four that list 100 MB", "lists --clients 10 --total 2000", &LISTS, ROUNDS),
     load("put, 100 clients, 100,000 keys, TLS", "put --clients 100 --total 100000 --tls", &FIGURES, ROUNDS),
     load("put, 1000 clients, TLS", "put --clients 1000 --total 60000 --tls", &FIGURES, ROUNDS),
     load("linearizable range, 100 clients, TLS", "range --clients 100 --total 80000 --keys 10000 --tls", &FIGURES, ROUNDS),
     load("linearizable range, 1000 clients, TLS", "range --clients 1000 --total 80000 --keys 10000 --tls", &FIGURES, ROUNDS),
-    load("Kubernetes' load, three apiservers, TLS", "kubernetes --total 12000 --tls", &FIGURES, ROUNDS),
+    load("Kubernetes' load, three apiservers, TLS", "kubernetes --total 12000 --compact-every 3000 --tls", &FIGURES, ROUNDS),
     load("put, 10 clients, beside four that list 100 MB, TLS", "lists --clients 10 --total 2000 --tls", &LISTS, ROUNDS),
     load("put, one client", "put --clients 1 --total 3000", &FIGURES, 3),
     load("linearizable range, one client", "range --clients 1 --total 10000 --keys 10000", &FIGURES, 3),
@@ -112,7 +112,8 @@ pub(super) const PAGE: Page = Page {
         Go etcd 3.5.16 and Quorate, three members of each on loopback, in turn in one run, the load generator beside them;\n\
         values of 256 bytes; each client has one request under way, over a connection of its own or, where they are a thousand, over one\n\
         that ten share. A request leaves in one write, as from Go's client. `cargo xtask bench etcd` writes this page anew; `quorate bench etcd --help` runs one\n\
-        load alone, also against members that run already (`--endpoints`).\n\n\
+        load alone, also against members that run already (`--endpoints`).\n\
+        Quorate has its default number of threads: on two cores, one. Kubernetes' load compacts after every 3000 requests.\n\n\
         ![CPU of the members and memory, Go and Quorate](bench-etcd.svg)\n",
     bars: &[
         (0, CPU, "µs of CPU a put"),
