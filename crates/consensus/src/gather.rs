@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Shorter data is copied. hyper writes at most 64 slices at a time, and more writes would cost more than the copies.
+/// Shorter data is copied. Sharing it saves no measurable time, and hyper writes at most 64 slices at a time.
 const SHARED_MIN: usize = 4 << 10;
 
 /// The destination of an encoder.

@@ -1,6 +1,7 @@
 //! Worker threads for jobs that would block a serving thread too long: large reads, large answers, checksums.
 
 use super::priority::give_way;
+use keyspace::Query;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,8 +15,10 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// The workers of a member. They start when there is work, and end when there has been none for a while.
 pub(crate) struct Workers {
-    /// For reads that are not quick.
+    /// For reads that are not quick, such as pages.
     pub(crate) readers: WorkerThreadPool,
+    /// For reads that sort, filter or compare a whole span. Pages must not wait behind those.
+    pub(crate) scanners: WorkerThreadPool,
     /// For checksums and the rest of long ranges. They have a lower priority.
     pub(crate) background: WorkerThreadPool,
 }
@@ -31,7 +34,16 @@ impl Workers {
             builder.thread_name(format!("{name}-{kind}")).max_blocking_threads(threads).on_thread_start(begin);
             builder.build().map(|runtime| WorkerThreadPool(Some(runtime)))
         };
-        Ok(Workers { readers: pool("reader", || ())?, background: pool("background", give_way)? })
+        Ok(Workers {
+            readers: pool("reader", || ())?,
+            scanners: pool("scanner", || ())?,
+            background: pool("background", give_way)?,
+        })
+    }
+
+    /// The workers that read the answer to a query, or its beginning.
+    pub(crate) fn for_query(&self, query: &Query) -> &WorkerThreadPool {
+        if query.is_scan() { &self.scanners } else { &self.readers }
     }
 }
 

@@ -186,6 +186,37 @@ async fn a_client_that_stands_still_holds_no_compaction_back_and_is_told_of_it()
 }
 
 #[tokio::test]
+async fn a_key_a_count_and_a_page_do_not_wait_behind_sorts() {
+    const SORTS: usize = 64;
+    let cluster = filled().await;
+    let kv = KvClient::new(cluster.client(0).channel);
+    let read = |request| {
+        let mut kv = kv.clone();
+        tokio::spawn(async move { kv.range(RangeRequest { serializable: true, ..request }).await })
+    };
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let mut sorts_before = Vec::new();
+    // With one queue, the page would finish last in every round. A round can also fail because this test was paused, so one good round is enough.
+    for _ in 0..5 {
+        let sort = || read(RangeRequest { sort_order: 2, sort_target: 4, limit: 1, ..all() });
+        let mut sorts: Vec<_> = std::iter::repeat_with(sort).take(SORTS * threads).collect();
+        sorts.remove(0).await.unwrap().unwrap();
+        let key = RangeRequest { key: "k/0007".into(), ..RangeRequest::default() };
+        let page = RangeRequest { limit: 100, keys_only: true, ..all() };
+        for (request, keys) in [(key, 1), (RangeRequest { count_only: true, ..all() }, 0), (page, 100)] {
+            assert_eq!(read(request).await.unwrap().unwrap().into_inner().kvs.len(), keys);
+        }
+        let finished = sorts.iter().filter(|sort| sort.is_finished()).count();
+        if finished < sorts.len() / 2 {
+            return;
+        }
+        sorts_before.push(finished);
+        futures_util::future::join_all(sorts).await;
+    }
+    panic!("so many sorts were answered first: {sorts_before:?}");
+}
+
+#[tokio::test]
 async fn whatever_a_member_has_answered_is_found_by_a_serializable_read_on_another_thread() {
     let cluster = Cluster::start(1, |_| {}).await;
     let pairs = (0..4).map(|pair| {

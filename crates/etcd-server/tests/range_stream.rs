@@ -54,6 +54,19 @@ async fn the_pieces_together_are_the_range() {
 }
 
 #[tokio::test]
+async fn large_values_after_many_small_ones_make_no_large_piece() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0);
+    fill(&client, 60, 1).await;
+    for key in 60..70 {
+        client.put(&format!("k/{key:03}"), &"v".repeat(300_000)).await.unwrap();
+    }
+    let (whole, largest) = merged(KvClient::new(client.channel).range_stream(all()).await.unwrap().into_inner()).await.unwrap();
+    assert_eq!(whole.kvs.len(), 70);
+    assert!(largest < 310_000, "a piece of {largest} bytes");
+}
+
+#[tokio::test]
 async fn all_pieces_are_of_one_revision_until_that_is_compacted() {
     let cluster = Cluster::start(1, |_| {}).await;
     fill(&cluster.client(0), 40, 100_000).await;

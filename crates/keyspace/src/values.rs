@@ -54,6 +54,11 @@ pub trait ReadValues {
         ats.iter().map(|at| self.get(*at)).collect()
     }
 
+    /// Returns a function that gets one change at a time. A store may be faster when the revisions ascend and lie close together.
+    fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
+        |at| self.get(at)
+    }
+
     /// All changes from `from` on, in order.
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
 

@@ -1,7 +1,7 @@
-//! Which reads of a view are quick. What a view answers is compared with the model in `random`.
+//! Which reads of a view are quick, and how large a piece is. What a view answers is compared with the model in `random`.
 
 use crate::kit::{Machine, delete, put, range, txn};
-use keyspace::{Op, Query, RangeRequest, SortOrder};
+use keyspace::{Answer, Op, Query, RangeRequest, SortOrder};
 
 #[test]
 fn a_read_is_quick_if_it_looks_at_few_keys_however_many_there_are() {
@@ -24,8 +24,57 @@ fn a_read_is_quick_if_it_looks_at_few_keys_however_many_there_are() {
         (deleted(), false),
         (RangeRequest { count_only: true, revision: 9_000, ..deleted() }, false),
     ] {
-        assert_eq!(view.is_quick(&Query::Range(request.clone())), is_quick, "{request:?}");
+        assert_eq!(view.read_quickly(&Query::Range(request.clone())).is_some(), is_quick, "{request:?}");
     }
     let reading = |request| Query::Txn(txn(Vec::new(), vec![Op::Range(request)], Vec::new()));
-    assert!(view.is_quick(&reading(range("k/10000", ""))) && !view.is_quick(&reading(live())));
+    assert!(view.read_quickly(&reading(range("k/10000", ""))).is_some() && view.read_quickly(&reading(live())).is_none());
+}
+
+/// Twenty small values, and then twenty of 300 KB.
+fn small_then_large() -> Machine {
+    let mut machine = Machine::default();
+    for number in 0..40 {
+        machine.put(put(&format!("k/{number:02}"), &"v".repeat(if number < 20 { 1 } else { 300_000 }))).unwrap();
+    }
+    machine
+}
+
+#[test]
+fn a_read_of_several_large_values_is_not_quick() {
+    let view = small_then_large().keyspace.read_view();
+    let gets = |keys: [&str; 2]| Query::Txn(txn(Vec::new(), keys.map(|key| Op::Range(range(key, ""))).into(), Vec::new()));
+    for (query, is_quick) in [
+        (Query::Range(range("k/39", "")), true),
+        (Query::Range(range("k/00", "k/21")), true),
+        (Query::Range(RangeRequest { keys_only: true, ..range("k/", "k0") }), true),
+        (gets(["k/00", "k/39"]), true),
+        (Query::Range(range("k/00", "k/22")), false),
+        (gets(["k/38", "k/39"]), false),
+    ] {
+        assert!(view.read_quickly(&query) == is_quick.then(|| view.read(&query)), "{query:?}");
+    }
+}
+
+#[test]
+fn a_piece_ends_with_the_value_that_fills_it() {
+    let view = small_then_large().keyspace.read_view();
+    let (answer, mut cursors) = view.begin_in_pieces(&Query::Range(range("k/", "k0")), 500_000).unwrap();
+    let Answer::Range(first) = answer else { panic!("no range") };
+    let mut lengths = vec![first.kvs.len()];
+    while !cursors[0].is_done() {
+        lengths.push(view.next_piece(&mut cursors[0], 1_000_000).unwrap().len());
+    }
+    assert_eq!(lengths, [22, 4, 4, 4, 4, 2]);
+}
+
+#[test]
+fn values_that_are_read_only_for_their_leases_count_too() {
+    let mut machine = small_then_large();
+    let revision = machine.keyspace.read_view().revision();
+    machine.delete(delete("k/", "k0"));
+    let query = Query::Range(RangeRequest { keys_only: true, revision, ..range("k/", "k0") });
+    let (Answer::Range(first), _) = machine.keyspace.read_view().begin_in_pieces(&query, 500_000).unwrap() else {
+        panic!("no range")
+    };
+    assert_eq!((first.kvs.len(), first.kvs.iter().map(|kv| kv.value.len()).sum()), (22, 0));
 }

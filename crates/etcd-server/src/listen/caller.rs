@@ -156,6 +156,16 @@ impl ContextWithCredentials {
         Ok(answer)
     }
 
+    /// Answers a query about keys on this thread, from the state here. `None`: it is not quick.
+    pub(super) async fn read_quickly(&self, query: &Query) -> Result<Option<(Answer, AnswerReservation)>, Status> {
+        if let Some(CallerIdentity { user, revision }) = self.identify().await? {
+            return self.port.read_quickly(&Query::By { user, revision, query: Box::new(query.clone()) }).await;
+        }
+        let answer = self.port.read_quickly(query).await?;
+        self.refuse_if_judged().await?;
+        Ok(answer)
+    }
+
     /// A query with who asks, if that matters.
     pub(super) async fn signed_query(&self, query: Query) -> Result<Query, Status> {
         Ok(match self.identify().await? {

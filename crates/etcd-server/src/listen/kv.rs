@@ -15,7 +15,7 @@ use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::kv_server::Kv;
 use keyspace::{
-    Answer, Command, CompactRequest, DeleteRangeRequest, Op, PermissionQuery, PutRequest, Query, RangeRequest, TxnRequest,
+    Answer, Command, CompactRequest, DeleteRangeRequest, PermissionQuery, PutRequest, Query, RangeRequest, TxnRequest,
     check_delete_range, check_put, check_range, check_txn,
 };
 use prost::Message;
@@ -35,6 +35,12 @@ pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 pub(super) enum KvReply<T> {
     Whole(Response<T>),
     /// An answer with its first keys, and the rest of them.
+    Long(Box<(Answer, UnreadKeys)>),
+}
+
+/// What was read for a [`KvReply`].
+enum WholeOrLongAnswer {
+    Whole(Answer, AnswerPermit, AnswerReservation),
     Long(Box<(Answer, UnreadKeys)>),
 }
 
@@ -62,17 +68,31 @@ pub(super) async fn range(
     if !here {
         port.confirm(request.bytes()).await?;
     }
-    let is_quick = request.range_end.is_empty() || port.view().await?.is_quick_range(&request);
-    let turn = port.meter.turn(!is_quick && is_large(&request)).await?;
-    let (answer, held) = if in_pieces && !is_quick {
-        match Box::pin(long_range::begin(port, Query::Range(request))).await? {
-            (answer, held, None) => (answer, held),
-            (answer, _, Some(rest)) => return Ok(KvReply::Long(Box::new((answer, rest)))),
-        }
-    } else {
-        port.read_much(Query::Range(request), true).await?
-    };
-    range_response(port, answer, turn, held).await.map(KvReply::Whole)
+    let large = is_large(&request);
+    match read_here(port, Query::Range(request), large, in_pieces).await? {
+        WholeOrLongAnswer::Whole(answer, turn, held) => range_response(port, answer, turn, held).await.map(KvReply::Whole),
+        WholeOrLongAnswer::Long(long) => Ok(KvReply::Long(long)),
+    }
+}
+
+/// Reads keys from this member's state. A query that is not quick and may be `large` first waits for a permit.
+async fn read_here(
+    port: &ContextWithCredentials,
+    query: Query,
+    large: bool,
+    in_pieces: bool,
+) -> Result<WholeOrLongAnswer, Status> {
+    if let Some((answer, held)) = port.read_quickly(&query).await? {
+        return Ok(WholeOrLongAnswer::Whole(answer, AnswerPermit::none(), held));
+    }
+    let turn = port.meter.turn(large).await?;
+    if !in_pieces {
+        return Box::pin(port.read_much(query, true)).await.map(|(answer, held)| WholeOrLongAnswer::Whole(answer, turn, held));
+    }
+    Ok(match Box::pin(long_range::begin(port, query, long_range::FIRST_BYTES)).await? {
+        (answer, held, None) => WholeOrLongAnswer::Whole(answer, turn, held),
+        (answer, _, Some(rest)) => WholeOrLongAnswer::Long(Box::new((answer, rest))),
+    })
 }
 
 async fn range_response(
@@ -106,24 +126,19 @@ pub(super) async fn txn(
         check_size(port, size)?;
     }
     let (large, here) = (is_large_txn(&request), reads && request.is_serializable());
-    let is_span = |op: &Op| matches!(op, Op::Range(range) if !range.range_end.is_empty());
-    let in_pieces = in_pieces && reads && request.success.iter().chain(&request.failure).any(is_span);
     // Confirm with the quorum first. That can take long, and a request that holds the permit blocks others.
-    if (large || in_pieces) && !here {
+    if (large || reads) && !here {
         port.confirm(size).await?;
     }
-    let turn = port.meter.turn(large).await?;
-    let (answer, held) = if in_pieces {
-        match Box::pin(long_range::begin(port, Query::Txn(request))).await? {
-            (answer, held, None) => (answer, held),
-            (answer, _, Some(rest)) => return Ok(KvReply::Long(Box::new((answer, rest)))),
-        }
-    } else if reads {
-        port.read_much(Query::Txn(request), here || large).await?
-    } else {
-        port.write_txn(request).await.map(|(answer, held)| (Answer::Txn(answer), held))?
-    };
-    txn_response(port, answer, turn, held).map(KvReply::Whole)
+    if !reads {
+        let turn = port.meter.turn(large).await?;
+        let (answer, held) = port.write_txn(request).await?;
+        return txn_response(port, Answer::Txn(answer), turn, held).map(KvReply::Whole);
+    }
+    match read_here(port, Query::Txn(request), large, in_pieces).await? {
+        WholeOrLongAnswer::Whole(answer, turn, held) => txn_response(port, answer, turn, held).map(KvReply::Whole),
+        WholeOrLongAnswer::Long(long) => Ok(KvReply::Long(long)),
+    }
 }
 
 fn txn_response(

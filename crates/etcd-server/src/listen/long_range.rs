@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// An answer of up to about so many bytes is read at once.
-const FIRST_BYTES: usize = 8 << 20;
+pub(super) const FIRST_BYTES: usize = 8 << 20;
 const PIECE_BYTES: usize = 512 << 10;
 /// If a client needs longer than this to take a piece, its view is released. The call then fails if its revision is compacted
 /// before the client reads on.
@@ -59,16 +59,18 @@ pub(super) struct ResponseInPieces {
     piece_held: AnswerReservation,
 }
 
-/// Reads the first keys of an answer from this member's state. Returns `UnreadKeys` if more remain; they then hold the reservation.
+/// Reads about `first_bytes` of an answer's keys from this member's state. Returns `UnreadKeys` if more remain; they then hold the reservation.
 pub(super) async fn begin(
     port: &ContextWithCredentials,
     query: Query,
+    first_bytes: usize,
 ) -> Result<(Answer, AnswerReservation, Option<UnreadKeys>), Status> {
     let bytes = <Keyspace>::query_bytes(&query);
     let query = port.signed_query(query).await?;
     let is_signed = matches!(query, Query::By { .. });
-    let first = port.read_on_worker(port.view().await?.keep(), bytes, move |view, unsent| {
-        let (answer, cursors) = checked(&view, view.begin_in_pieces(&query, FIRST_BYTES))?;
+    let pool = port.workers.for_query(&query);
+    let first = port.read_on_worker(pool, port.view().await?.keep(), bytes, move |view, unsent| {
+        let (answer, cursors) = checked(&view, view.begin_in_pieces(&query, first_bytes))?;
         if cursors.iter().all(RangeCursor::is_done) {
             let held = AnswerReservation::of(unsent, answer.bytes());
             return Ok((answer, held, None));

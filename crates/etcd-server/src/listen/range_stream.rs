@@ -1,10 +1,11 @@
 //! `KV.RangeStream`: a range in pieces, all of one revision.
 //!
-//! Each piece is a range with a limit, and is read when the client has taken the one before. Merged, the pieces are the answer of `KV.Range`:
+//! Each piece is a new read that starts after the last key sent. It is read when the client has taken the one before. Merged, the pieces are the answer of `KV.Range`:
 //! the last one has the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
 use super::caller::ContextWithCredentials;
 use super::context::{mixed_up, refused};
+use super::long_range;
 use crate::unread::AnswerReservation;
 use etcd::kv;
 use etcd::pb::etcdserverpb as pb;
@@ -13,12 +14,8 @@ use keyspace::{Answer, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget, 
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
-/// A piece should have about so many bytes. The sizes of values are not known before they are read, so the last piece says how many keys
-/// that is …
+/// A piece ends with the key that brings it to so many bytes.
 const PIECE_BYTES: usize = 256 << 10;
-/// … but the first has so many keys, and none more than so many.
-const FIRST_KEYS: i64 = 8;
-const KEYS_MAX: i64 = 512;
 
 /// Begins a stream. What is wrong with the request is the call's own error.
 pub(super) async fn begin(
@@ -27,8 +24,12 @@ pub(super) async fn begin(
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
     port.metrics.range();
+    // Only the first piece needs a quorum: it fixes the revision.
+    if !request.serializable {
+        port.confirm(request.bytes()).await?;
+    }
     let left = if request.limit > 0 { request.limit } else { i64::MAX };
-    let mut pieces = RangeStream { port, request, left, keys: FIRST_KEYS, whole: None, held: AnswerReservation::default() };
+    let mut pieces = RangeStream { port, request, left, whole: None, held: AnswerReservation::default() };
     let first = pieces.next().await?;
     let rest = stream::try_unfold(pieces, async |mut pieces: RangeStream| Ok(pieces.next().await?.map(|piece| (piece, pieces))));
     Ok(Box::pin(stream::iter(first.map(Ok)).chain(rest)))
@@ -51,10 +52,8 @@ struct RangeStream {
     port: ContextWithCredentials,
     /// From the next key on.
     request: RangeRequest,
-    /// So many keys more are wanted …
+    /// So many keys more are wanted.
     left: i64,
-    /// … and so many in the next piece.
-    keys: i64,
     /// What the first piece said of the whole range.
     whole: Option<RangeRevisionAndCount>,
     /// The last piece counts until the next is asked for.
@@ -74,16 +73,14 @@ impl RangeStream {
             return Ok(None);
         }
         self.port.meter.turn(false).await?;
-        // With an order, the machine would find all keys before it heeds the limit.
-        let page = RangeRequest { limit: self.keys.min(self.left), sort_order: SortOrder::None, ..self.request.clone() };
-        // Only the first piece needs a quorum: it fixes the revision.
-        let (answer, held) = self.port.read_much(Query::Range(page), self.request.serializable || self.whole.is_some()).await?;
-        self.held = held;
-        let bytes = answer.bytes();
+        let query = Query::Range(RangeRequest { limit: self.left, ..self.request.clone() });
+        let (answer, held, rest) = long_range::begin(&self.port, query, PIECE_BYTES).await?;
+        let is_last = rest.is_none();
+        self.held = rest.map_or(held, |rest| rest.held);
         let Answer::Range(RangeAnswer { revision, kvs, more, count }) = answer else { return Err(mixed_up(&answer)) };
         let whole = *self.whole.get_or_insert(RangeRevisionAndCount { revision, count });
         self.left -= kvs.len() as i64;
-        let Some(last) = kvs.last().filter(|_| more && self.left > 0) else {
+        let Some(last) = kvs.last().filter(|_| !is_last) else {
             let answer = RangeAnswer { revision: whole.revision, kvs, more, count: whole.count };
             self.left = 0;
             return Ok(Some(piece(kv::range_response(self.port.header(), answer))));
@@ -92,8 +89,6 @@ impl RangeStream {
         if self.request.revision <= 0 {
             self.request.revision = whole.revision;
         }
-        let fitting = (PIECE_BYTES * kvs.len() / bytes.max(1)) as i64;
-        self.keys = fitting.clamp(1, KEYS_MAX.min(2 * self.keys));
         Ok(Some(piece(pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() })))
     }
 }

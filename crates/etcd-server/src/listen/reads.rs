@@ -8,9 +8,10 @@ use super::metered::too_many;
 use crate::handle::Operation;
 use crate::unread::{AnswerReservation, UnreadAnswers};
 use crate::views::{BorrowedView, ReadView};
+use crate::workers::WorkerThreadPool;
 use consensus::StateMachine;
 use etcd::error::KnownError;
-use keyspace::{Answer, Keyspace, KeyspaceError, Query};
+use keyspace::{Answer, AnswerOrError, Keyspace, KeyspaceError, Query};
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
@@ -28,16 +29,29 @@ impl ClientServiceContext {
         if !here {
             self.confirm(bytes).await?;
         }
-        let view = self.view().await?;
-        if view.is_quick(&query) {
-            return if self.meter.unsent.is_full() { Err(too_many()) } else { answer(&view, &query, &self.meter.unsent) };
+        if let Some(answer) = self.read_quickly(&query).await? {
+            return Ok(answer);
         }
-        Box::pin(self.read_on_worker(view.keep(), bytes, move |view, unsent| answer(&view, &query, unsent))).await
+        let (pool, view) = (self.workers.for_query(&query), self.view().await?.keep());
+        Box::pin(
+            self.read_on_worker(pool, view, bytes, move |view, unsent| checked_and_reserved(&view, view.read(&query), unsent)),
+        )
+        .await
+    }
+
+    /// Answers a query about keys on this thread, from this member's state. `None`: it is not quick.
+    pub(super) async fn read_quickly(&self, query: &Query) -> Result<Option<(Answer, AnswerReservation)>, Status> {
+        let view = self.view().await?;
+        if self.meter.unsent.is_full() {
+            return Err(too_many());
+        }
+        view.read_quickly(query).map(|read| checked_and_reserved(&view, read, &self.meter.unsent)).transpose()
     }
 
     /// Has a worker read a view, for a query of so many bytes: unless too many wait, it has waited too long, or clients leave too much unread.
     pub(super) async fn read_on_worker<T: Send + 'static>(
         &self,
+        pool: &WorkerThreadPool,
         view: Arc<ReadView>,
         bytes: usize,
         read: impl FnOnce(Arc<ReadView>, &UnreadAnswers) -> Result<T, Status> + Send + 'static,
@@ -51,7 +65,7 @@ impl ClientServiceContext {
             }
             if unsent.is_full() { Err(too_many()) } else { read(view, &unsent) }
         };
-        self.workers.readers.run(job).await
+        pool.run(job).await
     }
 
     /// The keys as they are here: no older than anything that this member has told.
@@ -66,8 +80,12 @@ impl ClientServiceContext {
     }
 }
 
-fn answer(view: &ReadView, query: &Query, unsent: &UnreadAnswers) -> Result<(Answer, AnswerReservation), Status> {
-    let answer = checked(view, view.read(query))?;
+fn checked_and_reserved(
+    view: &ReadView,
+    read: AnswerOrError,
+    unsent: &UnreadAnswers,
+) -> Result<(Answer, AnswerReservation), Status> {
+    let answer = checked(view, read)?;
     let bytes = answer.bytes();
     Ok((answer, if bytes < COUNTED_BYTES { AnswerReservation::none() } else { AnswerReservation::of(unsent, bytes) }))
 }

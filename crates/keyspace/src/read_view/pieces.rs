@@ -2,19 +2,16 @@
 
 use super::ReadView;
 use super::value_order::{RUN_BYTES, sorted_by_value};
-use crate::history::KeyHistory;
-use crate::long_query::FETCHED_AT_ONCE;
+use crate::history::{KeyHistory, KeyRevision};
 use crate::view::fetched;
 use crate::{
-    Answer, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder,
-    SortTarget, TxnAnswer,
+    Answer, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues, SortOrder, SortTarget,
+    TxnAnswer,
 };
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A piece of a range grows by so many values at a time: their sizes are not known before.
-const PIECE_STEP: usize = 32;
 /// So many keys are measured together, in the order in which they were written: a file's pages are read once for all of them.
 const MEASURED_AT_ONCE: usize = 1 << 17;
 
@@ -108,13 +105,19 @@ impl<V: ReadValues> ReadView<V> {
         self.view().revision_to_read(cursor.at).is_ok()
     }
 
-    /// The next keys of a range: about so many bytes of them.
+    /// The next keys of a range. The piece ends with the key that brings what was read to so many bytes.
     pub fn next_piece(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
-        let (mut piece, mut size) = (Vec::new(), 0);
-        while !cursor.is_done() && size < bytes {
-            self.advance(cursor, PIECE_STEP, false, &mut |kv| {
+        let (mut piece, mut size, mut read, keys_only) = (Vec::new(), 0, self.values.reader(), cursor.keys_only);
+        if bytes > 0 && !cursor.is_done() {
+            self.advance(cursor, &mut |key, history, mark| {
+                let kv = match history.lease_at(mark).filter(|_| keys_only) {
+                    Some(lease) => mark.without_value(key, lease),
+                    None => fetched(mark.at, read(mark.at)),
+                };
                 size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
-                piece.push(kv);
+                // A fetched key shares its memory with the value, and would keep it.
+                piece.push(if keys_only { mark.without_value(key, kv.lease) } else { kv });
+                size < bytes
             })?;
         }
         Ok(piece)
@@ -122,15 +125,29 @@ impl<V: ReadValues> ReadView<V> {
 
     /// Passes the next batch of keys to `measure`, in any order, and keeps none. Call it again until the cursor is done.
     pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue)) -> Result<(), KeyspaceError> {
-        self.advance(cursor, MEASURED_AT_ONCE, true, measure)
+        let (mut wanted, mut read, keys_only) = (Vec::new(), self.values.reader(), cursor.keys_only);
+        let mut keys = 0;
+        self.advance(cursor, &mut |key, history, mark| {
+            match history.lease_at(mark).filter(|_| keys_only) {
+                Some(lease) => measure(mark.without_value(key, lease)),
+                None => wanted.push(mark.at),
+            }
+            keys += 1;
+            keys < MEASURED_AT_ONCE
+        })?;
+        wanted.sort_unstable();
+        for at in wanted {
+            let kv = fetched(at, read(at));
+            measure(if keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv });
+        }
+        Ok(())
     }
 
+    /// Moves the cursor past its next keys. `take` gets each, and says whether it wants another.
     fn advance(
         &self,
         cursor: &mut RangeCursor,
-        keys: usize,
-        any_order: bool,
-        take: &mut dyn FnMut(KeyValue),
+        take: &mut dyn FnMut(&Bytes, &KeyHistory, KeyRevision) -> bool,
     ) -> Result<(), KeyspaceError> {
         let at = self.view().revision_to_read(cursor.at)?;
         let remaining = cursor.keys.clone();
@@ -143,36 +160,16 @@ impl<V: ReadValues> ReadView<V> {
             }
         };
         let found = histories.filter_map(|(key, history)| Some((key, history, history.get(at)?)));
-        let (keys, mut wanted, mut last) = (keys.min(cursor.left), Vec::new(), None);
-        let fetch = |wanted: &mut Vec<Revision>, take: &mut dyn FnMut(KeyValue)| {
-            if any_order {
-                wanted.sort_unstable();
-            }
-            for ats in wanted.chunks(FETCHED_AT_ONCE) {
-                for (&at, change) in ats.iter().zip(self.values.get_all(ats)) {
-                    let kv = fetched(at, change);
-                    take(if cursor.keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv });
+        for (key, history, mark) in found.take(cursor.left) {
+            cursor.left -= 1;
+            if !take(key, history, mark) {
+                if let RemainingKeys::Span { next, .. } = &mut cursor.keys {
+                    *next = [&key[..], &[0]].concat().into();
                 }
-            }
-            wanted.clear();
-        };
-        for (key, history, mark) in found.take(keys) {
-            last = Some(key);
-            match history.lease_at(mark).filter(|_| cursor.keys_only) {
-                Some(lease) => {
-                    fetch(&mut wanted, take);
-                    take(mark.without_value(key, lease));
-                }
-                None => wanted.push(mark.at),
+                return Ok(());
             }
         }
-        fetch(&mut wanted, take);
-        if let Some(last) = last
-            && let RemainingKeys::Span { next, .. } = &mut cursor.keys
-        {
-            *next = [&last[..], &[0]].concat().into();
-        }
-        cursor.left -= keys;
+        assert!(cursor.is_done(), "{} keys that were counted at revision {at} are missing", cursor.left);
         Ok(())
     }
 }

@@ -61,21 +61,25 @@ impl ReadValues for FrozenValues {
         // Keys' order is none to the file: read in its own, so that each page is read once and not once for each row.
         let mut order: Vec<usize> = (0..ats.len()).collect();
         order.sort_unstable_by_key(|number| ats[*number]);
-        let mut reader = SequentialFileReader { view: &self.view, upto: self.memory.floor(), rows: None };
+        let mut read = self.reader();
         let mut found: Vec<Option<KeyChange>> = ats.iter().map(|_| None).collect();
         for number in order {
-            let at = ats[number];
-            found[number] = if at > self.memory.floor() {
-                self.memory.get(at).cloned()
-            } else {
-                let change = reader.get(at);
-                Some(change.unwrap_or_else(|error| {
-                    self.note(error);
-                    KeyChange::Put(KeyValue::default())
-                }))
-            };
+            found[number] = read(ats[number]);
         }
         found
+    }
+
+    fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
+        let mut file = SequentialFileReader { view: &self.view, upto: self.memory.floor(), last: None, rows: None };
+        move |at| {
+            if at > self.memory.floor() {
+                return self.memory.get(at).cloned();
+            }
+            Some(file.get(at).unwrap_or_else(|error| {
+                self.note(error);
+                KeyChange::Put(KeyValue::default())
+            }))
+        }
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
@@ -121,25 +125,26 @@ const MANY: usize = 16;
 /// So many rows are passed over at most, before the next is looked for anew.
 const PASSED: i64 = 32;
 
-/// Reads changes in order, going on from one to the next where they are near each other.
+/// Reads changes, going on from one to the next where that follows closely.
 struct SequentialFileReader<'a> {
     view: &'a FileView,
     upto: Revision,
-    /// Where the last one was, and what follows it.
-    rows: Option<(Revision, Rows)>,
+    last: Option<Revision>,
+    /// What follows `last`, if that was read this way.
+    rows: Option<Rows>,
 }
 
 impl SequentialFileReader<'_> {
     fn get(&mut self, at: Revision) -> Result<KeyChange, DataError> {
+        let (last, rows) = (self.last.replace(at), self.rows.take());
         // Few numbers between two revisions are few rows.
-        if let Some((last, mut rows)) = self.rows.take()
-            && at.main - last.main <= PASSED
-        {
+        if last.is_some_and(|last| last < at && at.main - last.main <= PASSED) {
+            let mut rows = rows.map_or_else(|| self.view.rows(at, self.upto), Ok)?;
             for _ in 0..PASSED {
                 match self.view.next(&mut rows).transpose()? {
                     Some((found, row)) if found == at => {
                         let change = self.view.decode(at, row.value());
-                        self.rows = Some((at, rows));
+                        self.rows = Some(rows);
                         return change;
                     }
                     Some((found, _)) if found < at => {}
@@ -147,13 +152,7 @@ impl SequentialFileReader<'_> {
                 }
             }
         }
-        let mut rows = self.view.rows(at, self.upto)?;
-        let change = match self.view.next(&mut rows).transpose()? {
-            Some((found, row)) if found == at => self.view.decode(at, row.value()),
-            // It says what is missing.
-            _ => self.view.get(at),
-        };
-        self.rows = Some((at, rows));
-        change
+        // If the change is missing, this says so.
+        self.view.get(at)
     }
 }

@@ -1,0 +1,101 @@
+//! Tells reads apart by their cost. Quick ones run on a connection's thread. Scans look at a whole span first. All others, such as pages, lie between.
+
+use super::ReadView;
+use crate::{AnswerOrError, KeyChange, KeyRange, KeyValue, Op, Query, RangeRequest, ReadValues, Revision};
+use alloc::vec::Vec;
+use core::cell::Cell;
+
+/// A quick read fetches at most so many values, looks at so many keys, and counts in so many leaves of the index.
+const QUICK_VALUES: usize = 64;
+const QUICK_KEYS: usize = 512;
+const QUICK_LEAVES: usize = 64;
+/// It fetches no further value once it has so many bytes. So one key is always quick.
+const QUICK_BYTES: u64 = 256 << 10;
+
+/// Fetches values until it has [`QUICK_BYTES`]. After that it returns empty ones, and the answer must be discarded.
+struct LimitedValues<'a, V> {
+    values: &'a V,
+    bytes: Cell<u64>,
+    is_over_limit: Cell<bool>,
+}
+
+impl Query {
+    /// Whether it has to look at all keys of a span before it can answer with the first: it sorts, filters or compares them.
+    pub fn is_scan(&self) -> bool {
+        let scans = |range: &RangeRequest| !range.range_end.is_empty() && !range.count_only && !range.is_in_key_order();
+        match self.asked() {
+            Query::Range(request) => scans(request),
+            Query::Txn(request) => {
+                request.compare.iter().any(|compare| !compare.range_end.is_empty())
+                    || request.success.iter().chain(&request.failure).any(|op| matches!(op, Op::Range(range) if scans(range)))
+            }
+            _ => false,
+        }
+    }
+}
+
+impl<V: ReadValues> ReadView<V> {
+    /// Answers a query if that is cheap enough for a connection's thread.
+    pub fn read_quickly(&self, query: &Query) -> Option<AnswerOrError> {
+        if !self.looks_at_few_keys(query) {
+            return None;
+        }
+        let values = LimitedValues { values: &self.values, bytes: Cell::new(0), is_over_limit: Cell::new(false) };
+        let answer = self.read_from(&values, query);
+        (!values.is_over_limit.get()).then_some(answer)
+    }
+
+    /// Whether the index says that a query is cheap. The check is cheap, too. The index does not know the sizes of values.
+    fn looks_at_few_keys(&self, query: &Query) -> bool {
+        match query.asked() {
+            Query::Range(request) => self.is_short_range(request),
+            Query::Txn(request) => {
+                let ops = || request.success.iter().chain(&request.failure);
+                request.compare.len() + ops().count() <= QUICK_VALUES
+                    && request.compare.iter().all(|compare| compare.range_end.is_empty())
+                    && ops().all(|op| matches!(op, Op::Range(range) if range.range_end.is_empty()))
+            }
+            _ => true,
+        }
+    }
+
+    /// The same for a range.
+    fn is_short_range(&self, request: &RangeRequest) -> bool {
+        let range @ KeyRange::Span(..) = KeyRange::new(&request.key, &request.range_end) else { return true };
+        let Ok(at) = self.view().revision_to_read(request.revision) else { return true };
+        let Some(count) = self.index.count_within(range, at, QUICK_LEAVES) else { return false };
+        let (count, enough) = (count as usize, request.keys_to_find());
+        let finds_them = || {
+            // Deleted keys are looked at, too, until they are compacted away.
+            let mut keys = self.index.range(range);
+            let found = keys.by_ref().take(QUICK_KEYS).filter(|(_, history)| history.get(at).is_some()).take(enough).count();
+            found == enough || keys.next().is_none()
+        };
+        request.count_only || (count.min(enough) <= QUICK_VALUES && finds_them())
+    }
+}
+
+impl<V: ReadValues> ReadValues for LimitedValues<'_, V> {
+    fn get(&self, at: Revision) -> Option<KeyChange> {
+        self.within_limit(|| self.values.get(at))
+    }
+
+    fn get_all(&self, ats: &[Revision]) -> Vec<Option<KeyChange>> {
+        let mut read = self.values.reader();
+        ats.iter().map(|&at| self.within_limit(|| read(at))).collect()
+    }
+
+    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+        self.values.scan(from)
+    }
+}
+
+impl<V> LimitedValues<'_, V> {
+    fn within_limit(&self, get: impl FnOnce() -> Option<KeyChange>) -> Option<KeyChange> {
+        if self.bytes.get() >= QUICK_BYTES {
+            self.is_over_limit.set(true);
+            return Some(KeyChange::Put(KeyValue::default()));
+        }
+        get().inspect(|change| self.bytes.update(|bytes| bytes + change.bytes()))
+    }
+}
