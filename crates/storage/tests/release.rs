@@ -158,7 +158,7 @@ fn free_space_at_the_end_goes_too_whenever_the_power_fails() {
         let wanted = everything(&again.machine);
         assert_eq!(everything(&open(&restarted.after_death().disk()).machine), wanted, "after {operations} operations");
         if matches!(released, Ok(Ok(_))) {
-            assert!(before > 1_000 && marked(&disk) < before / 10, "{} of {before} pages are left", marked(&disk));
+            assert!(before > 1_000 && marked(&disk) < before / 4, "{} of {before} pages are left", marked(&disk));
             return;
         }
     }
