@@ -13,6 +13,7 @@
 //! `messages` has what the halves say to each other, and `protocol` runs the protocol. For a write, `request` asks it to propose or forward,
 //! `apply` turns the committed entry into a response, and `respond` knows whose it is. `read` does the same for reads. `due` holds commands
 //! from timers, such as expiries. `snapshot` takes snapshots in pieces. `stall` notices a replica that stands still.
+//! `batching` lets proposals share a round of replication.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -20,6 +21,7 @@
 extern crate alloc;
 
 mod apply;
+mod batching;
 mod change;
 mod codec;
 mod due;
@@ -72,6 +74,8 @@ pub struct Options {
     pub stall_timeout: Duration,
     /// Bytes of commands that go into one proposal or one forwarded message.
     pub batch_bytes_max: usize,
+    /// The longest that a leader's proposals wait for the commit of those before them, to go together. Zero: they never wait.
+    pub batch_delay_max: Duration,
     /// A snapshot is taken after this many entries …
     pub snapshot_entries: u64,
     /// … or after this many bytes of entries, whichever comes first.
@@ -94,6 +98,7 @@ impl Default for Options {
             backlog_bytes_max: 256 << 20,
             stall_timeout: Duration::from_secs(1),
             batch_bytes_max: 1 << 20,
+            batch_delay_max: Duration::ZERO,
             snapshot_entries: 100_000,
             snapshot_bytes: 256 << 20,
             snapshot_chunk_bytes: 64 << 10,

@@ -1,5 +1,6 @@
 //! The protocol's half of a member: log, links, heartbeats and votes. It never waits for the state machine.
 
+use crate::batching::ReplicationRound;
 use crate::request::{BOOKKEEPING_BYTES, weight};
 use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
@@ -13,7 +14,7 @@ use consensus::{
     SmallSet,
 };
 
-/// A command of the replica that waits for room in the log, or behind one that does.
+/// A command of the replica that waits for room in the log, for the [round](crate::batching) before it, or behind one that does.
 enum HeldCommand {
     Propose(Vec<Bytes>, Vec<EncodedRequest>),
     Barrier,
@@ -35,6 +36,7 @@ pub struct ProtocolRunner<C: Consensus> {
     /// What the replica was told last.
     reported: ProtocolState,
     held: VecDeque<HeldCommand>,
+    round: ReplicationRound,
     /// Messages that wait for a [`ProtocolCommand::BarrierPassed`] each. `None`: its link or its leadership has ended.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
     probes: ReplicaProbes,
@@ -67,6 +69,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             linked: SmallSet::new(),
             reported: ProtocolState { accepts_from: None, epoch, committed, serving: false, is_sure: true },
             held: VecDeque::new(),
+            round: ReplicationRound::NONE,
             deferred: VecDeque::new(),
             probes: ReplicaProbes::default(),
             apply_wait: ApplyWait::default(),
@@ -118,7 +121,10 @@ impl<C: Consensus> ProtocolRunner<C> {
             }
             ProtocolCommand::TellOfSessions { .. } => {}
             ProtocolCommand::Read(id) => self.step(now, Input::Read { id }, effects),
-            ProtocolCommand::TransferLeadership(to) => self.step(now, Input::TransferLeadership { to }, effects),
+            ProtocolCommand::TransferLeadership(to) => {
+                self.propose_without_delay(now, effects);
+                self.step(now, Input::TransferLeadership { to }, effects);
+            }
             ProtocolCommand::Applied(position) => {
                 self.applying = self.applying.filter(|&last| position < last);
                 self.apply_wait.restart(now);
@@ -157,7 +163,8 @@ impl<C: Consensus> ProtocolRunner<C> {
     pub fn deadline(&self) -> Instant {
         // A member that reads no peers steps so rarely that `ApplyWait` would take each gap for a pause.
         let look_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
-        self.consensus.deadline().min(look_at)
+        let waits_for_round = !self.held.is_empty() && self.consensus.next().is_some();
+        self.consensus.deadline().min(look_at).min(if waits_for_round { self.round.deadline } else { Instant::NEVER })
     }
 
     /// Whether so much waits for the replica that peers' messages are not to be read: what they send would end up in memory.
@@ -227,7 +234,8 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     fn reconfigure(&mut self, now: Instant, leadership: u64, change: Bytes, effects: &mut ProtocolEffects<C>) {
-        self.settle(now, effects);
+        // The replica has counted the positions of its earlier proposals: the change must not overtake them.
+        self.propose_without_delay(now, effects);
         let judged = if self.is_current(leadership) && self.reported.accepts_from.is_some() {
             self.offer(now, Input::Reconfigure { change }, effects)
         } else {
@@ -251,13 +259,18 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// Proposes what the log has room for, and tells the replica what has changed.
+    /// Proposes what need not wait any longer, and tells the replica what has changed.
     fn settle(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if !self.held.is_empty() {
             self.propose_held(now, effects);
         }
         self.watch_replica(now, effects);
         self.report_state(effects);
+    }
+
+    fn propose_without_delay(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
+        self.round = ReplicationRound::NONE;
+        self.settle(now, effects);
     }
 
     fn watch_replica(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
@@ -280,16 +293,38 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     fn propose_held(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         self.look_at_timers(now, effects);
+        // Barriers wait, too.
+        if self.round.delays_next(now, self.consensus.committed()) {
+            return;
+        }
         while let Some(command) = self.held.pop_front() {
-            match command {
-                HeldCommand::Propose(..) if self.consensus.next().is_none() => return self.held.push_front(command),
-                HeldCommand::Propose(commands, _) => self.step(now, Input::Propose { commands }, effects),
-                HeldCommand::Barrier => {
+            match (command, self.consensus.next()) {
+                (command @ HeldCommand::Propose(..), None) => return self.held.push_front(command),
+                (HeldCommand::Propose(mut commands, _), Some(first)) => {
+                    self.join_held(&mut commands);
+                    self.round = ReplicationRound::begin(first, commands.len(), now, self.options.batch_delay_max);
+                    self.step(now, Input::Propose { commands }, effects);
+                }
+                (HeldCommand::Barrier, _) => {
                     if let Some(Some((from, message))) = self.deferred.pop_front() {
                         self.step(now, Input::Receive { from, message }, effects);
                     }
                 }
             }
+        }
+    }
+
+    /// Adds the proposals that wait right behind `commands`, as far as one proposal has room.
+    fn join_held(&mut self, commands: &mut Vec<Bytes>) {
+        let size = |commands: &[Bytes]| commands.iter().map(Bytes::len).sum::<usize>();
+        let mut bytes = size(commands);
+        while let Some(HeldCommand::Propose(more, _)) = self.held.front_mut() {
+            bytes += size(more);
+            if bytes > self.options.batch_bytes_max {
+                return;
+            }
+            commands.append(more);
+            self.held.pop_front();
         }
     }
 
@@ -379,6 +414,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         if is_new {
             // The replica forgets it, too.
             self.reported.accepts_from = None;
+            self.round = ReplicationRound::NONE;
             self.deferred.iter_mut().for_each(|message| *message = None);
             for command in self.held.drain(..) {
                 match command {

@@ -1,5 +1,6 @@
 //! A replica among its kind: three members over Raft, a disk that syncs at once, and a network that the test holds in its hands.
 
+mod batching;
 mod harness;
 mod reads;
 mod threads;

@@ -2,7 +2,7 @@
 
 use crate::fault::Fault;
 use crate::network::PathConditions;
-use crate::options::SimOptions;
+use crate::options::{SimOptions, SimTarget};
 use crate::registers::RegisterMachine;
 use crate::system_under_test::SystemUnderTest;
 use crate::world::id;
@@ -161,8 +161,14 @@ fn swarm<P: SystemUnderTest>(config: &P::Config, chance: &mut Chance) -> Vec<Fau
 }
 
 fn replica_options(options: &SimOptions, chance: &mut Chance) -> replica::Options {
-    let _ = options;
     replica::Options {
+        batch_delay_max: Duration::from_millis(match options.protocol {
+            // As in an etcd member.
+            SimTarget::Etcd => 3,
+            // So long that faults often find proposals waiting. It is not drawn: that would change what every other seed means.
+            SimTarget::Raft if options.seed % 4 == 3 => 30,
+            _ => 0,
+        }),
         waiting_bytes_max: [64 << 20, 16 << 10][chance.below(2) as usize],
         batch_bytes_max: [1 << 20, 1 << 10][chance.below(2) as usize],
         snapshot_entries: [50, 200, 1_000][chance.below(3) as usize],

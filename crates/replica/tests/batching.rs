@@ -1,0 +1,91 @@
+//! Under load a leader's proposals wait for the round before them, and go together.
+
+use crate::harness::{Cluster, ids, is_applied};
+use consensus::{EntryKind, Input, NodeId};
+use raft::{Body, Message};
+use replica::{Event, Options, ProtocolCommand, ProtocolEffect, RequestToken};
+use std::time::Duration;
+
+const DELAY: Duration = Duration::from_millis(3);
+const ITEMS: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+/// A leader that has got five writes, one after the other, and no answer from its followers yet.
+fn with_five_writes(options: Options) -> (Cluster, NodeId, [RequestToken; 5]) {
+    let mut cluster = Cluster::new(&Options { batch_delay_max: DELAY, ..options });
+    let leader = cluster.leader();
+    cluster.advance(Duration::from_millis(500));
+    let tokens = ITEMS.map(|item| cluster.write(leader, item));
+    (cluster, leader, tokens)
+}
+
+/// How many entries each append has that is on its way to a follower.
+fn appends(cluster: &mut Cluster) -> Vec<usize> {
+    let follower = cluster.follower();
+    let count = |(_, to, message): &(NodeId, NodeId, Message)| match &message.body {
+        Body::Append { entries, .. } if *to == follower => Some(entries.len()),
+        _ => None,
+    };
+    cluster.mail.iter().filter_map(count).collect()
+}
+
+#[test]
+fn two_writes_leave_at_once_and_the_others_with_the_commit() {
+    let (mut cluster, leader, tokens) = with_five_writes(Options::default());
+    assert_eq!(appends(&mut cluster), [1, 1]);
+    // No time passes.
+    cluster.deliver();
+    assert!(tokens.iter().all(|&token| is_applied(cluster.answer(leader, token))));
+    assert_eq!(cluster.items(leader), ITEMS);
+}
+
+#[test]
+fn without_a_commit_they_leave_after_the_delay_in_proposals_of_the_usual_size() {
+    // A command has 17 bytes.
+    for (batch_bytes_max, wanted) in [(1 << 20, &[1, 1, 3][..]), (34, &[1, 1, 2, 1])] {
+        let (mut cluster, leader, _) = with_five_writes(Options { batch_bytes_max, ..Options::default() });
+        cluster.now = cluster.now + DELAY;
+        assert_eq!(cluster.members[&leader].protocol.deadline(), cluster.now);
+        cluster.step(leader, Input::Timeout);
+        assert_eq!(appends(&mut cluster), wanted);
+        assert!(cluster.members[&leader].protocol.deadline() > cluster.now);
+    }
+}
+
+#[test]
+fn a_change_of_members_does_not_overtake_writes_that_wait() {
+    let (mut cluster, leader, _) = with_five_writes(Options::default());
+    let (now, mut effects) = (cluster.now, Vec::new());
+    let member = cluster.member(leader);
+    member.run_replica(now, Event::Requests(vec![(RequestToken(99), "f".into())]));
+    let Some(write @ ProtocolCommand::Propose { leadership, .. }) = member.commands.pop_back() else { panic!("no proposal") };
+    member.protocol.on_command(now, write, &mut effects);
+    member.protocol.on_command(now, ProtocolCommand::Reconfigure { leadership, change: "change".into() }, &mut effects);
+    let logged = effects
+        .into_iter()
+        .filter_map(|effect| if let ProtocolEffect::Persist(persist) = effect { persist.append } else { None });
+    let is_change: Vec<bool> =
+        logged.flat_map(|append| append.entries).map(|entry| entry.kind == EntryKind::Configuration).collect();
+    assert_eq!(is_change, [false, false, false, false, true]);
+}
+
+#[test]
+fn a_transfer_does_not_overtake_writes_that_wait() {
+    let (mut cluster, leader, tokens) = with_five_writes(Options::default());
+    let successor = cluster.follower();
+    cluster.tell(leader, Event::TransferLeadership { token: RequestToken(99), to: Some(successor) });
+    assert_eq!(appends(&mut cluster)[..3], [1, 1, 3]);
+    cluster.advance(Duration::from_millis(500));
+    assert_eq!(cluster.leader(), successor);
+    assert!(tokens.iter().all(|&token| is_applied(cluster.answer(leader, token))));
+}
+
+#[test]
+fn writes_that_wait_when_the_leader_is_deposed_go_to_the_next_one() {
+    let (mut cluster, leader, _) = with_five_writes(Options::default());
+    let (from, term) = (cluster.follower(), cluster.members[&leader].protocol.state().epoch + 1);
+    cluster.step(leader, Input::Receive { from, message: Message { term, body: Body::Appended { upto: 0 } } });
+    cluster.advance(Duration::from_secs(5));
+    for id in ids() {
+        assert_eq!(cluster.items(id), ITEMS);
+    }
+}
