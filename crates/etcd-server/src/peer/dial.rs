@@ -201,6 +201,7 @@ async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>
 /// Reads frames until the stream ends.
 async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answer: Response<Incoming>) {
     let standing = peer.link.stand(incarnation(answer.headers()));
+    peer.outbox(StreamType::Message).expect_probe();
     info!(peer = %peer.id, stream = ?kind, "reading from peer");
     let received = shared.metrics.peer_received(peer.id);
     let mut body = answer.into_body();

@@ -1,4 +1,8 @@
 //! The queue of messages for a stream that a peer opened to us.
+//!
+//! A leader tells of a commit with an empty append, and its follower answers with what it has said before. Neither is always worth a write and a
+//! wake-up. Raft allows for messages that are lost or late (§5.1), so the queue drops an empty append if another append follows at once.
+//! A repeated acknowledgement waits for the next message: the answer to the next heartbeat at the latest.
 
 use bytes::Bytes;
 use raft::{Body, Message};
@@ -26,6 +30,8 @@ struct State {
     queue: VecDeque<Message>,
     bytes: usize,
     waker: Option<Waker>,
+    /// Term and index of the last [`Body::Appended`] for this connection.
+    acknowledged: Option<(u64, u64)>,
 }
 
 /// The result of queueing a message.
@@ -54,6 +60,7 @@ impl Outbox {
         state.attached = true;
         state.queue.clear();
         state.bytes = 0;
+        state.acknowledged = None;
         if let Some(waker) = state.waker.take() {
             waker.wake();
         }
@@ -69,12 +76,29 @@ impl Outbox {
         if state.queue.len() >= MESSAGES_MAX || state.bytes >= BYTES_MAX {
             return PushResult::Full;
         }
+        if state.queue.back().is_some_and(|last| supersedes(&message, last)) {
+            state.bytes -= state.queue.pop_back().as_ref().map_or(0, weight);
+        }
+        let is_repeated = match message.body {
+            // With 0 it tells a former leader of our term, and is itself the answer to a heartbeat.
+            Body::Appended { upto: upto @ 1.. } => state.acknowledged.replace((message.term, upto)) == Some((message.term, upto)),
+            _ => false,
+        };
         state.bytes += weight(&message);
         state.queue.push_back(message);
-        if let Some(waker) = state.waker.take() {
+        if !is_repeated && let Some(waker) = state.waker.take() {
             waker.wake();
         }
         PushResult::Queued
+    }
+
+    /// A stream from the peer was opened anew. A leader then probes, and sends nothing more until it has an answer, repeated or not.
+    pub(crate) fn expect_probe(&self) {
+        let mut state = self.state();
+        state.acknowledged = None;
+        if let Some(waker) = state.waker.take() {
+            waker.wake();
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -104,6 +128,16 @@ impl Drop for QueueReader {
         if state.attachment == self.number {
             *state = State { attachment: self.number, ..State::default() };
         }
+    }
+}
+
+/// Whether `older` is an empty append, and `newer` says all that it does.
+fn supersedes(newer: &Message, older: &Message) -> bool {
+    match (&newer.body, &older.body) {
+        (Body::Append { previous, commit, .. }, Body::Append { previous: old_previous, commit: old_commit, entries }) => {
+            entries.is_empty() && newer.term == older.term && previous == old_previous && commit >= old_commit
+        }
+        _ => false,
     }
 }
 
@@ -149,6 +183,57 @@ mod tests {
         assert_eq!(next(&newer), Poll::Ready(Some(3)));
         drop(newer);
         assert_eq!(outbox.push(message(4)), PushResult::Detached(message(4)));
+    }
+
+    #[test]
+    fn an_empty_append_is_dropped_only_for_one_that_says_the_same() {
+        let append = |term, after, count, commit| {
+            let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::new() };
+            let entries = (after + 1..=after + count).map(entry).collect();
+            Message { term, body: Body::Append { previous: Position::new(1, after), entries, commit } }
+        };
+        for (older, newer, dropped) in [
+            (append(1, 5, 0, 5), append(1, 5, 2, 5), 1),
+            (append(1, 5, 0, 4), append(1, 5, 0, 5), 1),
+            (append(1, 5, 1, 5), append(1, 5, 0, 5), 0),
+            (append(1, 5, 0, 5), append(1, 3, 1, 5), 0),
+            (append(1, 5, 0, 5), append(1, 5, 1, 4), 0),
+            (append(1, 5, 0, 5), append(2, 5, 1, 5), 0),
+        ] {
+            let outbox = Arc::new(Outbox::default());
+            let _attachment = outbox.attach();
+            outbox.push(older.clone());
+            outbox.push(newer.clone());
+            let state = outbox.state();
+            assert_eq!(state.queue, &[older, newer][dropped..]);
+            assert_eq!(state.bytes, state.queue.iter().map(weight).sum::<usize>());
+        }
+    }
+
+    #[test]
+    fn a_repeated_acknowledgement_leaves_with_the_next_message() {
+        let outbox = Arc::new(Outbox::default());
+        // How many messages the connection writes, if it runs only when it is woken.
+        let written = |attachment: &QueueReader, term, body| {
+            outbox.push(Message { term, body });
+            let is_woken = outbox.state().waker.is_none();
+            (0..).take_while(|_| is_woken && next(attachment).is_ready()).count()
+        };
+        let first = outbox.attach();
+        assert_eq!(written(&first, 1, Body::Appended { upto: 5 }), 1);
+        assert_eq!(written(&first, 1, Body::Appended { upto: 5 }), 0);
+        assert_eq!(written(&first, 1, Body::HeartbeatAck { context: Bytes::new() }), 2);
+        assert_eq!(written(&first, 1, Body::Appended { upto: 6 }), 1);
+        assert_eq!(written(&first, 2, Body::Appended { upto: 6 }), 1, "a new leader has not heard it");
+        let second = outbox.attach();
+        assert_eq!(next(&second), Poll::Pending);
+        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "it may have been lost with the connection");
+        outbox.expect_probe();
+        assert_eq!(next(&second), Poll::Pending);
+        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "it answers a probe");
+        for _ in 0..2 {
+            assert_eq!(written(&second, 3, Body::Appended { upto: 0 }), 1, "no other message follows it");
+        }
     }
 
     #[test]
