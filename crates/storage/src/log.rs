@@ -52,6 +52,10 @@ use std::sync::{Arc, Mutex};
 /// Room kept behind the last record for a mark.
 const MARK_ROOM: u64 = 2 * SECTOR as u64;
 
+/// Zeros are written in pieces of this size. Linux may cache all of one write as one folio, and then looks at each of its blocks in
+/// every later write and sync.
+static ZEROS: [u8; 32 << 10] = [0; _];
+
 /// A buffer that grew above this for one batch is not kept.
 const BUFFER_KEPT: usize = 4 << 20;
 
@@ -378,14 +382,21 @@ impl Log {
             return Ok(());
         }
         let (from, end) = (self.pending.offset, self.pending.end());
+        // The first zeros, up to here, go in the same write as the records.
+        let mut zeroed = self.allocated;
         if end + MARK_ROOM > self.allocated {
             self.allocated = (end + MARK_ROOM).next_multiple_of(self.options.step_bytes);
-            self.pending.bytes.own().put_bytes(0, (self.allocated - end) as usize);
+            zeroed = (end + MARK_ROOM).next_multiple_of(ZEROS.len() as u64).min(self.allocated);
+            self.pending.bytes.own().put_bytes(0, (zeroed - end) as usize);
         }
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;
         let slices: Vec<&[u8]> = self.pending.bytes.slices(0).collect();
         file.write_vectored_at(from, &slices).map_err(self.fault_in(DiskOperation::Write, number))?;
+        for offset in (zeroed..self.allocated).step_by(ZEROS.len()) {
+            let zeros = &ZEROS[..ZEROS.len().min((self.allocated - offset) as usize)];
+            file.write_at(offset, zeros).map_err(self.fault_in(DiskOperation::Write, number))?;
+        }
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
         }

@@ -89,3 +89,20 @@ fn a_member_on_the_lossy_disk_keeps_what_was_synced_and_no_more() {
     let folder = Folder::new("lossy-member");
     live(|| Disk::lossy(&folder.0), true);
 }
+
+#[test]
+fn a_log_goes_on_after_a_kill_between_two_pieces_of_zeros() {
+    let folder = Folder::new("zeros");
+    let (disk, options) = (Disk::real(&folder.0), LogOptions { step_bytes: 100 << 10, ..LogOptions::default() });
+    let mut log = Log::create(&disk, options, IDENTITY, Position::ZERO, Promise::default()).unwrap();
+    write(&mut log, 1..=10);
+    log.close().unwrap();
+    let segment = std::fs::File::options().write(true).open(folder.0.join("log/0000000000000001.log")).unwrap();
+    assert_eq!(segment.metadata().unwrap().len(), options.step_bytes);
+    segment.set_len(32 << 10).unwrap();
+    let mut log = Log::open(&disk, options, IDENTITY).unwrap();
+    write(&mut log, 11..=1000);
+    log.close().unwrap();
+    assert_eq!(segment.metadata().unwrap().len() % options.step_bytes, 0);
+    assert_eq!(Log::open(&disk, options, IDENTITY).unwrap().last(), Position::new(1, 1000));
+}

@@ -42,18 +42,10 @@ impl CheckedPages {
         let mut batch = self.batch();
         let pages: Vec<(u64, usize)> = self.state().batched.iter().map(|(&page, &place)| (offset_of(page), place)).collect();
         let adjacent = pages.chunk_by(|(one, _), (next, _)| one + PAGE as u64 == *next);
-        let mut gathered = Vec::new();
         for run in adjacent.flat_map(|run| run.chunks(WRITE_BYTES / PAGE)) {
-            let (offset, first) = run[0];
-            let bytes = if run.windows(2).all(|pair| pair[0].1 + PAGE == pair[1].1) {
-                &batch[first..first + run.len() * PAGE]
-            } else {
-                gathered.clear();
-                gathered.reserve(WRITE_BYTES.min(batch.len()));
-                run.iter().for_each(|&(_, place)| gathered.extend_from_slice(&batch[place..place + PAGE]));
-                &gathered
-            };
-            self.0.file.write_at(offset, bytes).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
+            let in_one_place = run.chunk_by(|(_, one), (_, next)| one + PAGE == *next);
+            let slices: Vec<&[u8]> = in_one_place.map(|pages| &batch[pages[0].1..][..pages.len() * PAGE]).collect();
+            self.0.file.write_vectored_at(run[0].0, &slices).map_err(|error| Failure::of(DiskOperation::Write, &error))?;
         }
         let mut state = self.state();
         state.batched.clear();
