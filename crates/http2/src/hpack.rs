@@ -15,6 +15,11 @@ const OK: u8 = 0x80 | 8;
 /// Tells a reader that its table stays empty (§6.3).
 pub(crate) const EMPTY_TABLE: u8 = 0x20;
 
+/// How a `:path` begins that is not to enter the table (§6.2.2). Rust's h2 sends every path so.
+const UNINDEXED_PATH: u8 = 4;
+/// A longer path is decoded each time.
+const PATH_BYTES_KEPT: usize = 64;
+
 /// Headers that only HTTP/1.1 has (RFC 9113 §8.2.2).
 const OF_CONNECTION: [&str; 5] = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
 
@@ -92,11 +97,13 @@ pub(crate) struct DynamicTable {
     headers: VecDeque<Header>,
     bytes: usize,
     bytes_max: usize,
+    /// The last [`UNINDEXED_PATH`], as it was sent and as it was read.
+    last_path: Option<(Vec<u8>, Header)>,
 }
 
 impl Default for DynamicTable {
     fn default() -> DynamicTable {
-        DynamicTable { headers: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES }
+        DynamicTable { headers: VecDeque::new(), bytes: 0, bytes_max: TABLE_BYTES, last_path: None }
     }
 }
 
@@ -117,9 +124,27 @@ impl DynamicTable {
                     self.bytes_max = Some(rest.integer(5)?).filter(|&size| size <= TABLE_BYTES)?;
                     self.shrink();
                 }
+                UNINDEXED_PATH => self.unindexed_path(&mut rest, &mut found)?,
                 0x00..=0x1f => found(&self.literal(&mut rest, 4)?),
             }
         }
+        Some(())
+    }
+
+    /// Decodes a path only if it differs from the last one. The bytes include its length, so a longer path does not match.
+    fn unindexed_path(&mut self, rest: &mut Reader<'_>, found: &mut impl FnMut(&Header)) -> Option<()> {
+        if let Some((sent, header)) = &self.last_path
+            && let Some(behind) = rest.0.strip_prefix(&sent[..])
+        {
+            rest.0 = behind;
+            found(header);
+            return Some(());
+        }
+        let before = rest.0;
+        let header = self.literal(rest, 4)?;
+        found(&header);
+        let sent = &before[..before.len() - rest.0.len()];
+        self.last_path = (sent.len() <= PATH_BYTES_KEPT).then(|| (sent.to_vec(), header));
         Some(())
     }
 
@@ -255,6 +280,18 @@ mod tests {
         let mut head = HeadBuilder::new(usize::MAX);
         table.read(block, |header| head.add(header)).unwrap();
         head.finish().unwrap().into_request().unwrap()
+    }
+
+    #[test]
+    fn a_path_is_read_alike_whatever_came_before_it() {
+        let (mut table, long) = (DynamicTable::default(), "/".repeat(100));
+        for path in ["/a", "/a", "/ab", "/ac", "/a", &long, &long, "/a"] {
+            let block = [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83]].concat();
+            let mut head = crate::head::HeadBuilder::new(TABLE_BYTES);
+            table.read(&block, |header| head.add(header)).unwrap();
+            assert_eq!(head.finish().unwrap().path(), path.as_bytes());
+            assert_eq!(table.read(&block[..3], |_| {}), None);
+        }
     }
 
     #[test]

@@ -68,15 +68,16 @@ impl EntryCache {
     pub(crate) fn run(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
         let skip = usize::try_from(first.checked_sub(self.first)?).ok()?;
         let mut left = budget;
-        let mut run = Vec::new();
-        for entry in self.entries.range(skip.min(self.entries.len())..) {
-            if entry.position.index > last || (!run.is_empty() && entry.data.len() > left) {
+        // They are counted first, so that the run takes one allocation.
+        let (kept, mut count) = (self.entries.range(skip.min(self.entries.len())..), 0);
+        for entry in kept.clone() {
+            if entry.position.index > last || (count > 0 && entry.data.len() > left) {
                 break;
             }
             left = left.saturating_sub(entry.data.len());
-            run.push(entry.clone());
+            count += 1;
         }
-        Some(run)
+        Some(kept.take(count).cloned().collect())
     }
 
     fn pop(&mut self) -> bool {

@@ -6,6 +6,8 @@
 //! ```
 //!
 //! While rights are not judged (`auth disable`), none of this is looked at.
+//!
+//! Rare branches are boxed: a future is as large as its largest branch, and every call moves and keeps all of it.
 
 use super::super::auth::TokenLookup;
 use super::super::handle::Operation;
@@ -87,7 +89,7 @@ impl ContextWithCredentials {
             && after >= self.board.status().applied.index
         {
             // Another member gave the token, and was ahead of this one.
-            self.port.confirm(0).await?;
+            Box::pin(self.port.confirm(0)).await?;
         }
         self.look().map_err(|_| known(KnownError::InvalidAuthToken))
     }
@@ -117,24 +119,24 @@ impl ContextWithCredentials {
     /// The same; the answer counts for as long as what comes with it is held.
     pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
         match what {
-            Operation::Write(command) => {
-                if self.logins.are_needed() && (self.logins.is_alarmed() || command.is_judged_differently()) {
-                    self.require(PermissionQuery::Write(Box::new(command.clone()))).await?;
-                }
-                let command = self.sign(command).await?;
-                self.port.ask_for_much(Operation::Write(command)).await
-            }
+            Operation::Write(command) => self.write(command).await,
             Operation::Read(query) => self.read_much(query, false).await,
             Operation::ReadHere(query) => self.read_much(query, true).await,
             other => self.port.ask_for_much(other).await,
         }
     }
 
+    /// Has a command carried out, in the caller's name.
+    pub(super) async fn write(&self, command: Command) -> Result<(Answer, AnswerReservation), Status> {
+        let command = if self.logins.are_needed() { Box::pin(self.check_and_sign(command)).await? } else { command };
+        self.port.ask_for_much(Operation::Write(command)).await
+    }
+
     /// Has a transaction that writes carried out as all members read it alike.
     pub(super) async fn write_txn(&self, request: TxnRequest) -> Result<(TxnAnswer, AnswerReservation), Status> {
         let wrapped = request.is_read_differently(self.logins.are_needed());
         let request = if wrapped { request.wrapped() } else { request };
-        match self.ask_for_much(Operation::Write(Command::Txn(request))).await? {
+        match self.write(Command::Txn(request)).await? {
             (Answer::Txn(answer), held) => Ok((if wrapped { answer.unwrapped() } else { answer }, held)),
             (other, _) => Err(mixed_up(&other)),
         }
@@ -183,8 +185,11 @@ impl ContextWithCredentials {
         }
     }
 
-    /// A command with who wants it.
-    async fn sign(&self, command: Command) -> Result<Command, Status> {
+    /// Adds the caller to a command. If members might disagree about its permissions, they are checked here first.
+    async fn check_and_sign(&self, command: Command) -> Result<Command, Status> {
+        if self.logins.is_alarmed() || command.is_judged_differently() {
+            self.require(PermissionQuery::Write(Box::new(command.clone()))).await?;
+        }
         Ok(match self.identify().await? {
             Some(CallerIdentity { user, revision }) if revision != Some(0) => {
                 let revision = revision.unwrap_or_else(|| self.logins.revision());

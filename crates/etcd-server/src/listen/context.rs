@@ -123,7 +123,7 @@ impl ClientServiceContext {
         if self.quota.affords(bytes) {
             return Ok(());
         }
-        quota::raise(&self.handle, &self.quota, self.me).await;
+        Box::pin(quota::raise(&self.handle, &self.quota, self.me)).await;
         Err(refused(KeyspaceError::NoSpace))
     }
 

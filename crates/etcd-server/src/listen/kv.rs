@@ -108,6 +108,24 @@ async fn range_response(
     Ok(port.meter.answer(turn, held, response))
 }
 
+/// `KV.Put`.
+pub(super) async fn put(
+    port: &Arc<ClientServiceContext>,
+    request: Request<pb::PutRequest>,
+) -> Result<Response<pb::PutResponse>, Status> {
+    let port = &ContextWithCredentials::of(port, &request);
+    port.admit(request.metadata(), VoterRequirement::Voter)?;
+    let size = request.get_ref().encoded_len();
+    let request = PutRequest::from(request.into_inner());
+    port.afford(quota::of_put(&request)).await?;
+    check_put(&request).map_err(refused)?;
+    check_size(port, size)?;
+    match port.write(Command::Put(request)).await?.0 {
+        Answer::Put(answer) => Ok(Response::new(kv::put_response(port.header(), answer))),
+        other => Err(mixed_up(&other)),
+    }
+}
+
 /// `KV.Txn`. `in_pieces` as for a range; it counts only if the transaction writes nothing.
 pub(super) async fn txn(
     port: &Arc<ClientServiceContext>,
@@ -179,17 +197,7 @@ impl Kv for KvService {
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        let size = request.get_ref().encoded_len();
-        let request = PutRequest::from(request.into_inner());
-        port.afford(quota::of_put(&request)).await?;
-        check_put(&request).map_err(refused)?;
-        check_size(port, size)?;
-        match port.ask(Operation::Write(Command::Put(request))).await? {
-            Answer::Put(answer) => Ok(Response::new(kv::put_response(port.header(), answer))),
-            other => Err(mixed_up(&other)),
-        }
+        put(&self.0, request).await
     }
 
     async fn delete_range(&self, request: Request<pb::DeleteRangeRequest>) -> Result<Response<pb::DeleteRangeResponse>, Status> {

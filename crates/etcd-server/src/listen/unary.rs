@@ -116,6 +116,7 @@ impl FastPathCall<'_> {
         let port = self.router.own_port(self.services);
         let reply = match (self.rpc.name.grpc_service, self.rpc.name.grpc_method) {
             ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(outgoing),
+            ("etcdserverpb.KV", "Put") => KvReply::Whole(Box::pin(kv::put(port, typed(request)?)).await?.map(outgoing)),
             ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(outgoing),
             _ => KvReply::Whole(self.method()?(request).await?),
         };
