@@ -5,6 +5,7 @@
 //!   quorate_0.1.0_amd64.deb                the same for Debian and its like                      package
 //!   quorate-0.1.0-amd64.tar                the container image                                   crate::image
 //!   quorate-v0.1.0-linux-amd64.profdata    the profile by which the binary was optimized        training
+//!   quorate-v0.1.0-linux-amd64.ld          the order of its functions, part of the profile      layout
 //!   SHA256SUMS
 //! ```
 //!
@@ -14,6 +15,7 @@
 
 mod archive;
 mod floor;
+mod layout;
 mod package;
 mod papers;
 mod product;
@@ -82,7 +84,8 @@ fn make(profile: Option<&Path>) -> Result<(), String> {
     package::pack(&release, &content, "xz")?;
     image::of_release(&release.commit, &product, &dist)?;
     copy(&profile, &dist)?;
-    let sums = "sha256sum -- *.tar.gz *.deb *.tar *.profdata >SHA256SUMS && cat SHA256SUMS";
+    copy(&layout::beside(&profile), &dist)?;
+    let sums = "sha256sum -- *.tar.gz *.deb *.tar *.profdata *.ld >SHA256SUMS && cat SHA256SUMS";
     run(Command::new("sh").args(["-c", sums]).current_dir(&dist))
 }
 

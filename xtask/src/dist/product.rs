@@ -1,6 +1,6 @@
 //! The binary that is released: optimized as a whole and by a profile, for old C libraries, without a trace of the machine that built it.
 
-use super::{Release, floor, tools};
+use super::{Release, floor, layout, tools};
 use crate::shell::{cargo, quietly, run};
 use std::env;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,8 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     let profile_use = format!("-Cprofile-use={}", profile.display());
     // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, the hot code lies together.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
-    let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, sorted], "build")?;
+    let script = format!("-Clink-arg=-Wl,-T,{}", layout::beside(profile).display());
+    let product = compile(build, release, &[&profile_use, NO_VALUE_PROFILE, sorted, &script], "build")?;
     check_fit(profile, &product.with_file_name("deps"))?;
     Ok(product)
 }

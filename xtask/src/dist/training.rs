@@ -1,6 +1,6 @@
 //! Profile-guided optimization: an instrumented binary serves some loads, and the compiler is told which code ran how often.
 
-use super::{Release, empty_folder, product, tools};
+use super::{Release, empty_folder, layout, product, tools};
 use crate::shell::{quietly, root};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,6 +31,9 @@ const LOADS: [&str; 21] = [
     "failover --peer quorate-zookeeper --kills 3",
 ];
 
+/// Members start, elect a leader and wait. See [`layout`].
+const IDLE: &str = "etcd idle --seconds 5 --watchers 0";
+
 /// How LLVM's indexed profiles begin.
 const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
 
@@ -38,15 +41,24 @@ const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
 pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
     let llvm_profdata = tools::llvm_profdata()?;
     let instrumented = product::instrumented(release)?;
-    let (raw, merged) = (empty_folder("raw-profiles")?, place(release)?);
-    for load in LOADS {
+    let merged = place(release)?;
+    let idle = merged.with_file_name("idle.profdata");
+    train(&instrumented, &[IDLE], &llvm_profdata, &idle)?;
+    layout::write(&llvm_profdata, &idle, &layout::beside(&merged))?;
+    train(&instrumented, &LOADS, &llvm_profdata, &merged)?;
+    Ok(merged)
+}
+
+/// Runs `loads`, and writes their counts to `merged`.
+fn train(instrumented: &Path, loads: &[&str], llvm_profdata: &Path, merged: &Path) -> Result<(), String> {
+    let raw = empty_folder("raw-profiles")?;
+    for load in loads {
         eprintln!("xtask: training with `quorate bench {load}`");
-        run_load(&instrumented, load, &raw).map_err(|why| format!("`quorate bench {load}` failed: {why}"))?;
+        run_load(instrumented, load, &raw).map_err(|why| format!("`quorate bench {load}` failed: {why}"))?;
     }
     // A sparse profile leaves out the functions that never ran. They are compiled as usual then, and not for size.
     // A server that was killed as it started leaves half a file, which is skipped.
-    quietly(Command::new(llvm_profdata).args(["merge", "--sparse", "--failure-mode=all", "--output"]).arg(&merged).arg(&raw))?;
-    Ok(merged)
+    quietly(Command::new(llvm_profdata).args(["merge", "--sparse", "--failure-mode=all", "--output"]).arg(merged).arg(&raw))
 }
 
 /// Checks a released profile and copies it aside: it may lie in `target/dist`, which is emptied. The compiler would build with a wrong one, too.
@@ -56,8 +68,12 @@ pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf, String> 
     if !file.ends_with(release.profile()) || !bytes.starts_with(PROFDATA_MAGIC) {
         return Err(refusal(&format!("expected the file {} that was released with this commit", release.profile())));
     }
+    let script = fs::read(layout::beside(file)).ok().filter(|script| script.starts_with(layout::SCRIPT_HEAD.as_bytes()));
+    let script = script.ok_or_else(|| refusal(&format!("expected the released {} beside it", layout::beside(file).display())))?;
     let copy = place(release)?;
-    fs::write(&copy, bytes).map_err(|error| format!("cannot write {}: {error}", copy.display()))?;
+    for (to, bytes) in [(&copy, bytes), (&layout::beside(&copy), script)] {
+        fs::write(to, bytes).map_err(|error| format!("cannot write {}: {error}", to.display()))?;
+    }
     Ok(copy)
 }
 
