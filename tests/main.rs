@@ -14,6 +14,7 @@ mod deploy;
 mod dev;
 mod dev_page;
 mod durability;
+mod etcd_threads;
 mod failover;
 mod incidents;
 mod lab;

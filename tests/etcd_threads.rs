@@ -1,0 +1,43 @@
+//! An etcd member serves Kubernetes' load with any number of threads.
+
+use crate::support::{Cluster, Kind, said};
+use serde_json::Value;
+use std::fs;
+use std::process::Command;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
+
+/// The load itself fails if a guard does not hold, or if a watcher misses a change.
+fn serves_kubernetes(total: u64, arguments: &[&str]) {
+    let mut bench = Command::new(QUORATE);
+    bench.args(["bench", "etcd", "kubernetes", "--json", "--clients=12", &format!("--total={total}")]).args(arguments);
+    let output = bench.output().expect("the binary runs");
+    assert!(output.status.success(), "{}", said(&output));
+    let measured: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert!(measured["requests"] == total && measured["failed"] == 0, "{measured}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_flag_says_which_threads_there_are() {
+    for (threads, replicas, for_clients) in [(1, 0, 0), (2, 1, 1), (4, 1, 3)] {
+        let cluster = Cluster::start_with(&[Kind::Quorate], &[&format!("--threads={threads}")], &[]);
+        serves_kubernetes(200, &["--objects=24", "--endpoints", &cluster.endpoints()[0]]);
+        let tasks = fs::read_dir(format!("/proc/{}/task", cluster.members[0].pid())).expect("it runs").flatten();
+        let names: std::collections::BTreeSet<String> =
+            tasks.filter_map(|task| fs::read_to_string(task.path().join("comm")).ok()).collect();
+        let count = |part| names.iter().filter(|name| name.contains(part)).count();
+        assert_eq!((count("-replica"), count("-clients-")), (replicas, for_clients), "{names:?}");
+    }
+}
+
+#[test]
+fn lists_of_two_pages_and_a_compaction_are_served_over_tls_on_several_threads() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let program = folder.path().join("quorate");
+    // Another process writes it: a file that a fork of this one has open for writing cannot be run.
+    let write = r#"printf '#!/bin/sh\nexec "%s" "$@" --threads=4\n' "$0" >"$1" && chmod +x "$1""#;
+    assert!(Command::new("sh").args(["-c", write, QUORATE]).arg(&program).status().expect("a shell").success());
+    let binary = format!("--binary={}", program.display());
+    serves_kubernetes(1100, &["--objects=1200", "--compact-every=1000", "--members=1", "--tls", &binary]);
+}
