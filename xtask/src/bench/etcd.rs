@@ -88,7 +88,7 @@ const LOADS: [Load; 21] = [
         1,
     ),
     load("leases, 100 clients", "lease --leases 20000 --total 100000", &LEASES, 1),
-    load("idle", "idle --seconds 5 --watchers 10000 --streams 100", &IDLE, 1),
+    load("idle", "idle --seconds 5 --watchers 10000 --streams 100", &IDLE, ROUNDS),
     load("start of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
     load(
         "put, one client, beside one that lists 100 MB, one member with its files in memory",

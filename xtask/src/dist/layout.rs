@@ -1,44 +1,60 @@
 //! Puts the code that an idle member has run into one place of the binary.
 //!
-//! Linux maps a file's pages 64 KiB at a time. Functions that lie scattered make most of the binary resident, although they are a small part of it.
+//! Linux maps a file's pages 64 KiB at a time. Functions that lie scattered make half of the binary resident, although they are a small part of it.
 
-use crate::shell::read;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// How a script begins.
 pub(super) const SCRIPT_HEAD: &str = "SECTIONS { .text.idle : {\n";
+
+/// How the names of the functions begin that no profile counts: those of Rust's own library, and of the allocator.
+const UNCOUNTED: [&str; 3] = ["_R", "mi_", "_mi_"];
+/// The part of Rust's library that prints backtraces. It goes first, so that it does not lie among the rest.
+const BACKTRACES: &str = "*(.text._R*gimli* .text._R*addr2line* .text._R*backtrace_rs* .text._R*miniz_oxide*)\n";
+/// How the names of all `drop_in_place` begin.
+const DROP: &str = "_ZN4core3ptr";
+
+/// A function in a listing of `llvm-profdata`.
+struct ProfiledFunction<'a> {
+    symbol: &'a str,
+    /// A hash of its control flow.
+    shape: &'a str,
+}
 
 /// Where the linker script is that belongs to a profile.
 pub(super) fn beside(profile: &Path) -> PathBuf {
     profile.with_extension("ld")
 }
 
-/// Writes a linker script for the functions of a sparse `profile`.
-pub(super) fn write(llvm_profdata: &Path, profile: &Path, to: &Path) -> Result<(), String> {
-    let listing = read(Command::new(llvm_profdata).args(["show", "--all-functions"]).arg(profile))?;
-    let script = script(&listing).ok_or_else(|| format!("llvm-profdata lists no functions in {}", profile.display()))?;
-    fs::write(to, script).map_err(|error| format!("cannot write {}: {error}", to.display()))
+/// A linker script, from `llvm-profdata show --all-functions` of the functions that `ran` and of `all`. `None` if it lists none.
+pub(super) fn script(ran: &str, all: &str) -> Option<String> {
+    let ran: BTreeSet<_> = functions(ran).map(|function| function.family()).collect();
+    let wanted = functions(all).filter(|function| ran.contains(&function.family()));
+    let symbols: BTreeSet<&str> = wanted.map(|function| function.symbol).collect();
+    let mut script = format!("{SCRIPT_HEAD}{BACKTRACES}*(\n");
+    // Each function has a section, whose name says whether it is hot. Link-time optimization may add a number to it.
+    for symbol in symbols.iter().chain(&UNCOUNTED) {
+        let _ = writeln!(script, ".text.{symbol}* .text.hot.{symbol}* .text.unlikely.{symbol}*");
+    }
+    (!symbols.is_empty()).then(|| script + ")\n} } INSERT BEFORE .text;\n")
 }
 
-/// Each function has a section, whose name says whether it is hot. Link-time optimization may add a number to it.
-fn script(listing: &str) -> Option<String> {
-    let names = listing.lines().filter_map(|line| line.strip_prefix("  ")?.strip_suffix(':'));
-    // A private function has its crate before its name.
-    let functions: BTreeSet<&str> = names.filter_map(|name| name.rsplit(';').next()).filter(|name| !name.contains(' ')).collect();
-    let mut script = SCRIPT_HEAD.to_owned();
-    // The hot ones come last, next to the other hot code.
-    for prefix in [".text.unlikely.", ".text.", ".text.hot."] {
-        script += "*(\n";
-        for function in &functions {
-            let _ = writeln!(script, "{prefix}{function}*");
-        }
-        script += ")\n";
+fn functions(listing: &str) -> impl Iterator<Item = ProfiledFunction<'_>> {
+    listing.lines().zip(listing.lines().skip(1)).filter_map(|(name, next)| {
+        // A private function has its crate before its name.
+        let symbol = name.trim().strip_suffix(':')?.rsplit(';').next()?;
+        Some(ProfiledFunction { symbol, shape: next.trim().strip_prefix("Hash: ")? })
+    })
+}
+
+impl<'a> ProfiledFunction<'a> {
+    /// What the instances of a generic function share if they may be equal. LLVM merges those, and keeps the name of any one.
+    fn family(&self) -> (&'a str, &'a str) {
+        let without_hash = self.symbol.rsplit_once("17h").map_or(self.symbol, |(name, _)| name);
+        (if self.symbol.starts_with(DROP) { DROP } else { without_hash }, self.shape)
     }
-    (!functions.is_empty()).then(|| script + "*(.text.hot.*)\n} } INSERT BEFORE .text;\n")
 }
 
 #[cfg(test)]
@@ -46,10 +62,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn functions_are_named_without_their_crates() {
-        let listing = "Counters:\n  raft.1f-cgu.0;_ZN4vote:\n    Hash: 0x1\n    Indirect Target Results:\n  zab.2e-cgu.0;_ZN4vote:\n  main:\n";
-        let written = script(listing).unwrap();
-        assert!(written.contains("*(\n.text._ZN4vote*\n.text.main*\n)"), "{written}");
-        assert_eq!(script("Counters:\nFunctions shown: 0\n"), None);
+    fn a_function_that_ran_brings_along_those_that_it_may_be_merged_with() {
+        let listed = |symbol, shape| format!("  raft.1f-cgu.0;{symbol}:\n    Hash: {shape}\n    Counters: 1\n");
+        let ran = listed("_ZN4push17h01E", 1) + &listed("_ZN4core3ptr2u817h02E", 2);
+        for (symbol, shape, is_named) in [
+            ("_ZN4push17h03E", 1, true),
+            ("_ZN4push17h03E", 2, false),
+            ("_ZN3pop17h03E", 1, false),
+            ("_ZN4core3ptr3u1617h03E", 2, true),
+        ] {
+            let written = script(&ran, &(listed(symbol, shape) + &ran)).unwrap();
+            assert_eq!(written.contains(&format!(".text.{symbol}*")), is_named, "{written}");
+        }
+        assert_eq!(script("Counters:\nFunctions shown: 0\n", &ran), None);
     }
 }

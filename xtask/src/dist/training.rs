@@ -1,7 +1,7 @@
 //! Profile-guided optimization: an instrumented binary serves some loads, and the compiler is told which code ran how often.
 
 use super::{Release, empty_folder, layout, product, tools};
-use crate::shell::{quietly, root};
+use crate::shell::{quietly, read, root};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -42,23 +42,35 @@ pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
     let llvm_profdata = tools::llvm_profdata()?;
     let instrumented = product::instrumented(release)?;
     let merged = place(release)?;
-    let idle = merged.with_file_name("idle.profdata");
-    train(&instrumented, &[IDLE], &llvm_profdata, &idle)?;
-    layout::write(&llvm_profdata, &idle, &layout::beside(&merged))?;
-    train(&instrumented, &LOADS, &llvm_profdata, &merged)?;
+    write_layout(&instrumented, &llvm_profdata, &layout::beside(&merged))?;
+    // A sparse profile leaves out the functions that never ran. They are compiled as usual then, and not for size.
+    merge(&llvm_profdata, &train(&instrumented, &LOADS)?, &["--sparse"], &merged)?;
     Ok(merged)
 }
 
-/// Runs `loads`, and writes their counts to `merged`.
-fn train(instrumented: &Path, loads: &[&str], llvm_profdata: &Path, merged: &Path) -> Result<(), String> {
+fn write_layout(instrumented: &Path, llvm_profdata: &Path, to: &Path) -> Result<(), String> {
+    let (raw, merged) = (train(instrumented, &[IDLE])?, to.with_file_name("idle.profdata"));
+    let list = |flags: &[&str]| {
+        merge(llvm_profdata, &raw, flags, &merged)?;
+        read(Command::new(llvm_profdata).args(["show", "--all-functions"]).arg(&merged))
+    };
+    let script = layout::script(&list(&["--sparse"])?, &list(&[])?).ok_or("llvm-profdata lists no function of an idle member")?;
+    fs::write(to, script).map_err(|error| format!("cannot write {}: {error}", to.display()))
+}
+
+/// Runs `loads`, and says in which folder their counts are.
+fn train(instrumented: &Path, loads: &[&str]) -> Result<PathBuf, String> {
     let raw = empty_folder("raw-profiles")?;
     for load in loads {
         eprintln!("xtask: training with `quorate bench {load}`");
         run_load(instrumented, load, &raw).map_err(|why| format!("`quorate bench {load}` failed: {why}"))?;
     }
-    // A sparse profile leaves out the functions that never ran. They are compiled as usual then, and not for size.
-    // A server that was killed as it started leaves half a file, which is skipped.
-    quietly(Command::new(llvm_profdata).args(["merge", "--sparse", "--failure-mode=all", "--output"]).arg(merged).arg(&raw))
+    Ok(raw)
+}
+
+/// A server that was killed as it started leaves half a file, which is skipped.
+fn merge(llvm_profdata: &Path, raw: &Path, flags: &[&str], to: &Path) -> Result<(), String> {
+    quietly(Command::new(llvm_profdata).args(["merge", "--failure-mode=all"]).args(flags).arg("--output").arg(to).arg(raw))
 }
 
 /// Checks a released profile and copies it aside: it may lie in `target/dist`, which is emptied. The compiler would build with a wrong one, too.
