@@ -134,7 +134,7 @@ pub(crate) fn member(
         request_timeout: config.request_timeout(),
         lost_link_timeout: config.election_timeout,
         stall_timeout: config.election_timeout,
-        // About a round on a busy local network.
+        // About a round of three busy members on one machine.
         batch_delay_max: Duration::from_millis(3),
         // The machine's data file is all the snapshot there is.
         snapshot_entries: u64::MAX,

@@ -1,6 +1,8 @@
 //! Puts the code that an idle member has run into one place of the binary.
 //!
 //! Linux maps a file's pages 64 KiB at a time. Functions that lie scattered make half of the binary resident, although they are a small part of it.
+//!
+//! This relies on Rust's legacy symbol names (`_ZN…`) for all but its own library. With v0 names (`_R…`) the script would gain nothing.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
