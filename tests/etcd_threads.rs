@@ -8,13 +8,14 @@ use std::process::Command;
 const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
 /// The load itself fails if a guard does not hold, or if a watcher misses a change.
-fn serves_kubernetes(total: u64, arguments: &[&str]) {
+fn serves_kubernetes(total: u64, arguments: &[&str]) -> Value {
     let mut bench = Command::new(QUORATE);
     bench.args(["bench", "etcd", "kubernetes", "--json", "--clients=12", &format!("--total={total}")]).args(arguments);
     let output = bench.output().expect("the binary runs");
     assert!(output.status.success(), "{}", said(&output));
     let measured: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert!(measured["requests"] == total && measured["failed"] == 0, "{measured}");
+    measured
 }
 
 #[test]
@@ -39,5 +40,13 @@ fn lists_of_two_pages_and_a_compaction_are_served_over_tls_on_several_threads() 
     let write = r#"printf '#!/bin/sh\nexec "%s" "$@" --threads=4\n' "$0" >"$1" && chmod +x "$1""#;
     assert!(Command::new("sh").args(["-c", write, QUORATE]).arg(&program).status().expect("a shell").success());
     let binary = format!("--binary={}", program.display());
-    serves_kubernetes(1100, &["--objects=1200", "--compact-every=1000", "--members=1", "--tls", &binary]);
+    let measured = serves_kubernetes(1100, &["--objects=1200", "--compact-every=1000", "--members=1", "--tls", &binary]);
+    assert_eq!(measured["compactions"], 1);
+}
+
+#[test]
+fn with_a_rate_the_load_compacts_by_the_clock() {
+    let measured = serves_kubernetes(150, &["--objects=24", "--members=1", "--rate=50", "--compact-seconds=1"]);
+    assert!(measured["compactions"].as_u64() >= Some(1), "{measured}");
+    assert!(measured["requests_per_second"].as_f64().expect("a rate") <= 51.0, "{measured}");
 }

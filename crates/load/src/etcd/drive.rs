@@ -10,6 +10,11 @@ use tonic::Status;
 pub trait LoadClient: 'static {
     /// Makes the load's request number `number`, and waits for its answer.
     fn ask(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;
+
+    /// When that request is to be made, if the load has a rate. If no client is free by then, the delay is part of its latency.
+    fn due(&self, _number: u64) -> Option<Instant> {
+        None
+    }
 }
 
 /// Makes `total` requests, each by whichever client is free.
@@ -43,7 +48,13 @@ async fn go_on<A: LoadClient>(
             return;
         }
         next.set(number + 1);
-        let asked = Instant::now();
+        let asked = match client.due(number) {
+            Some(due) if due > Instant::now() => {
+                tokio::time::sleep_until(due.into()).await;
+                Instant::now()
+            }
+            late => late.unwrap_or_else(Instant::now),
+        };
         let answer = client.ask(number).await;
         let took = asked.elapsed();
         match answer {

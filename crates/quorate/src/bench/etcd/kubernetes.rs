@@ -26,7 +26,7 @@ use load::etcd::Connection;
 use load::etcd::keys::{self, PREFIX, clean};
 use load::etcd::{LoadClient, drive};
 use serde_json::{Value, json};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tonic::Status;
@@ -49,10 +49,11 @@ pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> 
     let servers = Servers::find(&options.servers, 3, &[]).await?;
     let measured = with(options, &servers).await;
     servers.end().await;
-    let measured = measured?;
+    let (measured, compactions) = measured?;
     if options.servers.json {
         let mut object = measured.json();
         object.extend([("load".to_owned(), json!("kubernetes")), ("peer".to_owned(), json!(whose(&options.servers)))]);
+        object.insert("compactions".to_owned(), json!(compactions));
         return Ok(format!("{}\n", Value::Object(object)));
     }
     let KubernetesArgs { apiservers, clients, objects, .. } = options;
@@ -63,12 +64,14 @@ pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> 
     ))
 }
 
-async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<LoadResult, String> {
+/// Also returns the number of compactions.
+async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult, u64), String> {
     let connections = connect_all(&servers.members, options.apiservers as usize).await?;
     let shared = Rc::new(SharedLoadState {
         value: vec![b'x'; 30 << 10].into(),
         // The history of members that run already is not ours to compact.
-        compact_every: servers.cluster.is_some().then_some(options.compact_every),
+        compaction: servers.cluster.is_some().then(|| CompactionInterval::of(options)),
+        rate: options.rate,
         ..SharedLoadState::default()
     });
     let mut controllers = Vec::new();
@@ -112,22 +115,68 @@ async fn with(options: &KubernetesArgs, servers: &Servers) -> Result<LoadResult,
             let _ = leases(&connections[0]).lease_revoke(LeaseRevokeRequest { id }).await;
         }
     }
-    Ok(measured)
+    Ok((measured, shared.compactions.get()))
+}
+
+/// How often the history is compacted.
+#[derive(Clone, Copy)]
+enum CompactionInterval {
+    Seconds(u64),
+    Requests(u64),
+}
+
+impl CompactionInterval {
+    fn of(options: &KubernetesArgs) -> CompactionInterval {
+        match (options.compact_seconds, options.compact_every, options.rate) {
+            (Some(seconds), ..) => CompactionInterval::Seconds(seconds),
+            (_, Some(requests), _) => CompactionInterval::Requests(requests),
+            // kube-apiserver's --etcd-compaction-interval.
+            (.., Some(_)) => CompactionInterval::Seconds(300),
+            // At full speed, five minutes of history would exceed the members' quota.
+            (.., None) => CompactionInterval::Requests(10_000),
+        }
+    }
 }
 
 /// State shared by all clients.
 #[derive(Default)]
 struct SharedLoadState {
     value: Bytes,
-    compact_every: Option<u64>,
+    compaction: Option<CompactionInterval>,
+    rate: Option<u32>,
+    /// When the first request was made.
+    begun: OnceCell<Instant>,
+    /// How many intervals between compactions have begun, and how many compactions were made.
+    intervals: Cell<u64>,
+    compactions: Cell<u64>,
     /// The newest revision, and which that was at the last compaction.
     revision: Cell<i64>,
     compact_to: Cell<i64>,
+    /// Up to where that compaction went.
+    compacted: Cell<i64>,
     /// The number of object changes, and the number of events that all watchers together received.
     changes: Cell<u64>,
     heard: Cell<u64>,
     events: Cell<u64>,
     leases: RefCell<Vec<i64>>,
+}
+
+impl SharedLoadState {
+    fn begun(&self) -> Instant {
+        *self.begun.get_or_init(Instant::now)
+    }
+
+    /// Whether this request is the first of an interval between compactions.
+    fn begins_interval(&self, number: u64) -> bool {
+        match self.compaction {
+            None => false,
+            Some(CompactionInterval::Requests(every)) => number.is_multiple_of(every),
+            Some(CompactionInterval::Seconds(every)) => {
+                let intervals = 1 + self.begun().elapsed().as_secs() / every;
+                self.intervals.replace(intervals) < intervals
+            }
+        }
+    }
 }
 
 struct Object {
@@ -155,8 +204,12 @@ struct Controller {
 }
 
 impl LoadClient for Controller {
+    fn due(&self, number: u64) -> Option<Instant> {
+        self.shared.rate.map(|rate| self.shared.begun() + Duration::from_secs(number) / rate)
+    }
+
     async fn ask(&mut self, number: u64) -> Result<(), Status> {
-        if self.shared.compact_every.is_some_and(|every| number.is_multiple_of(every)) {
+        if self.shared.begins_interval(number) {
             return self.compact().await;
         }
         self.next = (self.next + 1) % self.objects.len();
@@ -248,8 +301,13 @@ impl Controller {
     /// Up to the revision that was the newest at the last compaction.
     async fn compact(&mut self) -> Result<(), Status> {
         match self.shared.compact_to.replace(self.shared.revision.get()) {
-            0 => self.kv.range(get(PREFIX.into())).await.map(drop),
-            revision => self.kv.compact(CompactionRequest { revision, physical: false }).await.map(drop),
+            // At the start, or after an interval without writes.
+            revision if revision == self.shared.compacted.replace(revision) => self.kv.range(get(PREFIX.into())).await.map(drop),
+            revision => {
+                self.kv.compact(CompactionRequest { revision, physical: false }).await?;
+                self.shared.compactions.update(|compactions| compactions + 1);
+                Ok(())
+            }
         }
     }
 }

@@ -196,9 +196,15 @@ pub(crate) struct KubernetesArgs {
     /// How many requests in all
     #[arg(long, default_value_t = 30_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,
-    /// After how many requests the history is compacted; they stand for Kubernetes' five minutes. Never with --endpoints
-    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1000..))]
-    pub(crate) compact_every: u64,
+    /// Requests a second; late ones catch up, and their delay counts as latency [default: as many as the members take]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rate: Option<u32>,
+    /// Seconds between compactions; two intervals of history must fit into the quota. Ignored with --endpoints [default with --rate: 300, as in Kubernetes]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "compact_every")]
+    pub(crate) compact_seconds: Option<u64>,
+    /// Requests between compactions, instead. Ignored with --endpoints [default without --rate: 10000]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1000..))]
+    pub(crate) compact_every: Option<u64>,
     #[command(flatten)]
     pub(crate) servers: ServerArgs,
 }
