@@ -1,7 +1,7 @@
 //! Reads of one server alone, on one core and on more: `docs/bench-cores.md`.
 //!
-//! The server is pinned to the first cores and has a thread for each. The load generators have the other cores, or share the server's if there
-//! are no others. What the server's own thread does, no other can: its share of the processor time is the serial part of Amdahl's law.
+//! The server is pinned to the first cores and has a thread for each. The load generators have the other cores, or share the
+//! server's. What the server's own thread does, no other can: its share of the processor time is the serial part of Amdahl's law.
 
 mod replay;
 
@@ -25,7 +25,7 @@ const CONNECTIONS: usize = 4;
 const HEAD: &str = "# One server on more cores\n\n\
     Reads of one Quorate server alone, pinned to the first cores. `cargo xtask bench cores` writes this page anew, with a row for 1, 2, 4, … cores.\n\n\
     The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
-    run on the cores that the server leaves. In the rows with all cores they share the server's.\n\
+    run on the cores that the server leaves, or share the server's. A server on all cores has to share, so one core is measured both ways.\n\
     Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\n\
     With three threads or more the server's own thread has no clients. Its share of the server's processor time is then the serial part: by Amdahl's\n\
     law the server can use at most 100 % divided by that share of cores. A thread sleeps when it has no work or waits long for a lock. Shorter waits,\n\
@@ -35,6 +35,15 @@ const HEAD: &str = "# One server on more cores\n\n\
 enum Product {
     Etcd,
     ZooKeeper,
+}
+
+/// A row of a table.
+#[derive(Clone, Copy)]
+struct Placement {
+    cores: usize,
+    threads: usize,
+    /// Whether the generators run on the server's cores.
+    is_shared: bool,
 }
 
 /// A server that ends when this is dropped.
@@ -67,35 +76,37 @@ struct ThreadUsage {
 
 pub(super) fn measure(program: &Path) -> Result<(), String> {
     let all = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut rows: Vec<(usize, usize)> =
-        (0..).map(|power| 1 << power).take_while(|&cores| cores <= all).map(|cores| (cores, cores)).collect();
+    let place = |cores| Placement { cores, threads: cores, is_shared: cores == all };
+    let mut rows: Vec<Placement> = (0..).map(|power| 1 << power).take_while(|&cores| cores <= all).map(place).collect();
+    rows.insert(1, Placement { is_shared: true, ..place(1) });
     if all < 4 {
-        rows.push((all, 3));
+        rows.push(Placement { threads: 3, ..place(all) });
     }
     let mut text = HEAD.to_owned();
     for (product, title) in [(Product::Etcd, "serializable range"), (Product::ZooKeeper, "getData")] {
         let _ = write!(
             text,
-            "\n## {title}\n\n| cores | threads | requests a second | speed-up | server's CPU a request, µs | of that its own thread, % | \
-             sleeps in 1000 requests | generators' CPU a request, µs |\n|---:|---:|---:|---:|---:|---:|---:|---:|\n"
+            "\n## {title}\n\n| cores | threads | generators | requests a second | speed-up over one core | over one shared core | \
+             server's CPU a request, µs | of that its own thread, % | \
+             sleeps in 1000 requests | generators' CPU a request, µs |\n|---:|---:|---|---:|---:|---:|---:|---:|---:|---:|\n"
         );
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {
             eprintln!("xtask: round {round} of {ROUNDS}: {title}");
-            for (&(cores, threads), rounds) in rows.iter().zip(&mut measured) {
-                rounds.push(
-                    run(program, product, cores, threads, all).map_err(|error| format!("cannot measure {title}: {error}"))?,
-                );
+            for (&placement, rounds) in rows.iter().zip(&mut measured) {
+                rounds.push(run(program, product, placement, all).map_err(|error| format!("cannot measure {title}: {error}"))?);
             }
         }
-        let one_core = median(&measured[0], |round| round.rate);
-        for ((cores, threads), rounds) in rows.iter().zip(&measured) {
+        let [alone, sharing] = [0, 1].map(|row| median(&measured[row], |round| round.rate));
+        for (&Placement { cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
             let rate = median(rounds, |round| round.rate);
             let _ = writeln!(
                 text,
-                "| {cores} | {threads} | {:.0} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
+                "| {cores} | {threads} | {} | {:.0} | {:.2} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
+                if is_shared { "same cores" } else { "other cores" },
                 rate,
-                rate / one_core,
+                rate / alone,
+                rate / sharing,
                 median(rounds, |round| round.server.nanoseconds / 1e3 / round.requests),
                 median(rounds, |round| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
                 median(rounds, |round| 1e3 * round.server.sleeps / round.requests),
@@ -113,11 +124,12 @@ fn median(rounds: &[Round], figure: fn(&Round) -> f64) -> f64 {
     values[values.len() / 2]
 }
 
-fn run(program: &Path, product: Product, cores: usize, threads: usize, all: usize) -> std::io::Result<Round> {
+fn run(program: &Path, product: Product, placement: Placement, all: usize) -> std::io::Result<Round> {
+    let Placement { cores, threads, is_shared } = placement;
     let folder = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     fs::create_dir_all(&folder)?;
     let (server, address) = start(program, product, cores, threads, &folder)?;
-    let free = if cores < all { cores..all } else { 0..all };
+    let free = if is_shared { 0..cores } else { cores..all };
     let serving = if threads < 3 { threads } else { threads - 1 };
     let open = |number| ReplayedConnection::open(product, &address, &format!("quorate-bench-{number}"));
     let mut connections = (0..CONNECTIONS * serving).map(open).collect::<Result<Vec<_>, _>>()?;
