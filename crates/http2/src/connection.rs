@@ -4,7 +4,7 @@ use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::ConnectionError;
 use crate::state::{ConnectionPhase, ConnectionState, Event};
 use crate::{CallFuture, ConnectionSettings, Head, RequestBody, Responder};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
 use std::pin::{Pin, pin};
@@ -30,12 +30,16 @@ const TURN_BYTES: usize = 48 << 10;
 const UNWRITTEN_MAX: usize = 1 << 20;
 /// A connection keeps a buffer of at most this size between answers. There may be ten thousand connections.
 const KEPT_BYTES: usize = 4 << 10;
+/// A larger one is not kept for the thread either.
+const LENT_BYTES_MAX: usize = 128 << 10;
 /// How long a client has to take the last frames.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 thread_local! {
     /// What all connections of a thread read into.
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
+    /// An empty buffer for answers, which the thread's connections borrow in turn. One of their own would grow, and be copied, in each round.
+    static WRITE_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// The byte stream under a connection.
@@ -104,6 +108,7 @@ impl Connection {
             return Ok(true);
         }
         self.keep_alive(cx)?;
+        self.borrow_write_buffer();
         self.calls.run(CALLS_MAX);
         // Answers leave even if the calls have used up the task's share.
         let is_written = pin!(unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?.is_ready();
@@ -118,6 +123,14 @@ impl Connection {
         let is_idle = (!is_written || state.out.is_empty()) && self.calls.sleep(cx.waker());
         drop(state);
         Ok(!is_idle || !done_reading || (held_up && self.may_read()))
+    }
+
+    /// For a connection without a buffer: it gave its own up after a long write.
+    fn borrow_write_buffer(&self) {
+        let out = &mut self.shared.state().out;
+        if out.capacity() == 0 {
+            *out = WRITE_BUFFER.take();
+        }
     }
 
     fn may_read(&self) -> bool {
@@ -186,7 +199,10 @@ impl Connection {
             self.unflushed = true;
         }
         if state.out.capacity() > KEPT_BYTES && state.blocked.is_empty() {
-            state.out = Vec::new();
+            let buffer = std::mem::take(&mut state.out);
+            if buffer.capacity() <= LENT_BYTES_MAX {
+                WRITE_BUFFER.set(buffer);
+            }
         }
         if self.unflushed {
             ready!(Pin::new(&mut self.socket).poll_flush(cx))?;

@@ -1,4 +1,4 @@
-//! A long answer leaves room for the other connections of its thread.
+//! A long answer leaves room for the other connections of its thread, and short ones share a write.
 
 use crate::support::*;
 use std::io::Write;
@@ -17,6 +17,7 @@ const MEANWHILE_BYTES: usize = 1 << 20;
 struct QuickClient {
     unsent: Vec<u8>,
     taken: Arc<AtomicUsize>,
+    writes: Arc<AtomicUsize>,
     other: Option<UnixStream>,
 }
 
@@ -32,6 +33,7 @@ impl AsyncRead for QuickClient {
 
 impl AsyncWrite for QuickClient {
     fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
+        self.writes.fetch_add(1, Ordering::Relaxed);
         let taken = self.taken.fetch_add(bytes.len(), Ordering::Relaxed);
         if let Some(mut other) = self.other.take_if(|_| taken >= MEANWHILE_BYTES) {
             other.write_all(b"x")?;
@@ -60,9 +62,22 @@ async fn another_socket_is_read_within_a_few_writes_of_a_long_answer() {
         ask(1, &format!("/bytes/{ANSWER_BYTES}")),
     ];
     let taken = Arc::new(AtomicUsize::new(0));
-    let client = QuickClient { unsent: unsent.concat(), taken: taken.clone(), other: Some(other) };
+    let client = QuickClient { unsent: unsent.concat(), taken: taken.clone(), writes: Arc::default(), other: Some(other) };
     tokio::spawn(http2::Connection::new(Box::new(client), USUAL, service(&Arc::default())));
     let heard = tokio::spawn(async move { socket.read_u8().await.map(|_| taken.load(Ordering::Relaxed)) });
     let waited = heard.await.unwrap().unwrap() - MEANWHILE_BYTES;
     assert!(waited <= 300 << 10, "{waited} bytes were written first");
+}
+
+#[tokio::test]
+async fn calls_that_arrive_together_are_answered_in_one_write() {
+    let calls = (0..20).flat_map(|call| ask(1 + 2 * call, "/bytes/1000"));
+    let unsent = frame(SETTINGS, 0, 0, &[]).into_iter().chain(calls).collect();
+    let (taken, writes) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+    let client = QuickClient { unsent, taken: taken.clone(), writes: writes.clone(), other: None };
+    tokio::spawn(http2::Connection::new(Box::new(client), USUAL, service(&Arc::default())));
+    while taken.load(Ordering::Relaxed) < 20_000 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(writes.load(Ordering::Relaxed), 1);
 }

@@ -27,7 +27,7 @@ use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
 /// At most so often is one stream dialled, as in etcd.
@@ -158,8 +158,9 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
     // The connection is driven from here, so that a frame's way from the socket to the protocol wakes one task, not two. When it
     // ends, what it has read is still to be taken.
     tokio::select! {
-        done = &mut reading => done,
+        biased;
         _ = connection => reading.await,
+        done = &mut reading => done,
     }
 }
 
@@ -207,11 +208,17 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
     let mut body = answer.into_body();
     let mut decoder = Decoder::new(kind, shared.identity.me, peer.id);
     let mut refused = RefusedMessageLog::default();
+    // To put a timer off is cheaper than to make one for each frame.
+    let mut silence = pin!(sleep(SILENCE_MAX));
     let end = loop {
-        let data = match timeout(SILENCE_MAX, body.frame()).await {
-            Err(_) => break StreamEnd::Abandoned,
-            Ok(None | Some(Err(_))) => break StreamEnd::Closed,
-            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+        silence.as_mut().reset(Instant::now() + SILENCE_MAX);
+        let data = tokio::select! {
+            biased;
+            frame = body.frame() => match frame {
+                None | Some(Err(_)) => break StreamEnd::Closed,
+                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+            },
+            () = &mut silence => break StreamEnd::Abandoned,
         };
         received.inc_by(data.len() as u64);
         match deliver(shared, &standing, &mut decoder, &data, &mut refused).await {

@@ -16,6 +16,7 @@
 
 use super::DataFileCacheSizes;
 use super::error::DataError;
+use super::frozen::after;
 use super::marks;
 use super::pages::{CheckedPages, FORMAT, PagesOpenError};
 use crate::disk::{Disk, fault};
@@ -323,13 +324,27 @@ impl<'t> Tables<'t> {
             }
         }
         self.put_marks(&mut marks)?;
-        for at in removed {
-            if let Some(gone) = self.changes.remove(number(*at))? {
-                sums.changes -= 1;
-                sums.bytes -= row::change_frame_bytes(gone.value());
+        self.remove_changes(removed, sums)?;
+        self.remove_marks(removed)
+    }
+
+    /// A compaction removes most revisions in runs. One pass over a run rebuilds each page once, and not once for each row.
+    fn remove_changes(&mut self, removed: &[Revision], sums: &mut DataTotals) -> Result<(), redb::Error> {
+        let mut count = |row: &[u8]| {
+            sums.changes -= 1;
+            sums.bytes -= row::change_frame_bytes(row);
+        };
+        for run in removed.chunk_by(|one, next| *next == after(*one) || *next == Revision::new(one.main + 1, 0)) {
+            if let [first, .., last] = run {
+                self.changes.retain_in(number(*first)..=number(*last), |at, row| {
+                    // The later changes of a transaction may lie within a run, and stay.
+                    run.binary_search(&revision(at)).map(|_| count(row)).is_err()
+                })?;
+            } else if let Some(gone) = self.changes.remove(number(run[0]))? {
+                count(gone.value());
             }
         }
-        self.remove_marks(removed)
+        Ok(())
     }
 
     /// New revisions belong at the table's end. A cursor there rebuilds each page once, and not once for each row.
