@@ -7,6 +7,7 @@ mod gateway;
 mod incidents;
 mod leases;
 mod locks;
+mod long_answers;
 mod maintenance;
 mod manifests;
 mod mixed;

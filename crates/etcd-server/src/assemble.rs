@@ -15,6 +15,8 @@ use storage::{OpenedMemberFolder, RecoveredLogMetadata};
 
 /// How many bytes of the log's beginning are read at a time.
 pub(crate) const READ_BYTES: usize = 1 << 20;
+/// The state machine itself reads spans of up to so many keys for a command. A span beyond that is left entirely to a worker.
+const UNDEFERRED_KEYS_MAX: usize = 16;
 
 /// The cluster's members as stored on disk.
 #[derive(Clone)]
@@ -115,6 +117,7 @@ pub(crate) fn member(
     let configuration = cluster.configuration();
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
     machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
+    machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
     let recovered = raft::Recovered {
         promise: log.promise,
         base: log.base,

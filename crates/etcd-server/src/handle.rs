@@ -5,6 +5,7 @@
 
 use super::budget::{BudgetShare, ByteBudget};
 use super::unread::AnswerReservation;
+use super::views::ViewSender;
 use consensus::{NodeId, StateMachine};
 use etcd_member::ChecksumScope;
 use futures_util::FutureExt;
@@ -41,6 +42,8 @@ pub(crate) struct ReplicaRequest {
 pub(crate) enum Operation {
     /// For the log.
     Write(Command),
+    /// The same for a command that may read spans. If its answer is deferred, the view for it is sent first.
+    DeferrableWrite(Command, ViewSender),
     /// Of the state that all agree on.
     Read(Query),
     /// A read of nothing, for all who wait for a quorum. The replica sets the flag before it asks the quorum: later reads need another.
@@ -204,7 +207,7 @@ impl ReplicaHandle {
 
     async fn held_outcome(&self, what: Operation, held: AnswerReservation) -> Result<RequestOutcome, NoAnswer> {
         let place = match &what {
-            Operation::Write(command) => self.place(command.bytes())?,
+            Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.place(command.bytes())?,
             Operation::Read(query) | Operation::ReadHere(query) => self.place(<Keyspace>::query_bytes(query))?,
             Operation::Confirm(_) | Operation::Transfer(_) | Operation::Settle | Operation::Swept | Operation::Checksum(_) => {
                 self.queued.overdraw(0)

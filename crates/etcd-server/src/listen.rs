@@ -30,6 +30,7 @@ mod lease;
 mod lock;
 mod long_grpc;
 mod long_range;
+mod long_write;
 mod maintenance;
 mod messages;
 mod metered;

@@ -280,6 +280,7 @@ impl ReplicaLoop {
             DataEvent::Installed { snapshot, mut machine } => {
                 // The machine that goes may have answered something in this very turn.
                 self.look_for_fault()?;
+                self.send_views();
                 info!(index = snapshot.position.index, "a peer's snapshot is in force");
                 self.housekeeping.on_installed(snapshot.position);
                 self.outputs.snapshotting.set_file(machine.values().file().clone());
@@ -298,13 +299,19 @@ impl ReplicaLoop {
         let refusing = self.housekeeping.refuses_writes(self.replica.machine());
         for ReplicaRequest { what, answer, held, place } in asks.drain(..) {
             drop(place);
-            let wait = |by| self.waiting.add(answer, held, by);
+            let (what, view) = match what {
+                Operation::DeferrableWrite(command, view) => (Operation::Write(command), Some(view)),
+                other => (other, None),
+            };
+            let wait = |by| self.waiting.add(answer, held, by, view);
             match what {
                 Operation::Write(_) if refusing => {
                     let token = wait(RequestKindForMetrics::Log);
                     self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
                 }
-                Operation::Write(command) => writes.push((wait(RequestKindForMetrics::Log), command)),
+                Operation::Write(command) | Operation::DeferrableWrite(command, _) => {
+                    writes.push((wait(RequestKindForMetrics::Log), command))
+                }
                 Operation::Read(query) => reads.push((wait(RequestKindForMetrics::Quorum), query)),
                 Operation::Confirm(is_taken) => {
                     is_taken.store(true, Ordering::SeqCst);
@@ -343,6 +350,7 @@ impl ReplicaLoop {
     }
 
     fn carry_out(&mut self) -> Result<(), FatalError> {
+        self.send_views();
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
@@ -357,6 +365,15 @@ impl ReplicaLoop {
         }
         self.effects = effects;
         Ok(())
+    }
+
+    /// Sends the views for this turn's deferred answers. It is called before a sweep, and before the machine is replaced.
+    fn send_views(&mut self) {
+        for effect in &self.effects {
+            if let Effect::Answer { token, answer: replica::Answer::Applied(_, Ok(Answer::Deferred(_))) } = effect {
+                self.waiting.send_view(*token, self.replica.machine().unswept_view());
+            }
+        }
     }
 
     /// Tells the transport who the members are by now.

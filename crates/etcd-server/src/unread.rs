@@ -5,6 +5,7 @@ use super::budget::{BudgetShare, ByteBudget};
 use std::sync::{Arc, OnceLock};
 
 /// With so many bytes of answers on their way, no more large ones are made; with twice as many, none.
+/// The answer to an applied write goes on regardless: it is too late to refuse it.
 pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
 /// The total size of the unread answers. Clones share it.

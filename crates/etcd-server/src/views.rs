@@ -10,6 +10,9 @@ use storage::FrozenValues;
 /// The keys at one moment.
 pub(crate) type ReadView = keyspace::ReadView<FrozenValues>;
 
+/// Carries the view for a deferred answer from the replica to the client's call.
+pub(crate) type ViewSender = tokio::sync::oneshot::Sender<Arc<ReadView>>;
+
 thread_local! {
     /// A reader on the replica's own thread never comes during a turn.
     static PUBLISHES: Cell<bool> = const { Cell::new(false) };

@@ -3,6 +3,7 @@
 use super::handle::RequestOutcome;
 use super::metrics::Metrics;
 use super::unread::{AnswerReservation, UnreadAnswers};
+use super::views::{ReadView, ViewSender};
 use keyspace::Answer;
 use replica::{Refusal, RequestToken};
 use std::collections::HashMap;
@@ -24,6 +25,7 @@ struct PendingRequest {
     answer: oneshot::Sender<RequestOutcome>,
     held: AnswerReservation,
     by: RequestKindForMetrics,
+    view: Option<ViewSender>,
 }
 
 /// The source of an answer, for metrics.
@@ -50,10 +52,11 @@ impl PendingRequests {
         answer: oneshot::Sender<RequestOutcome>,
         held: AnswerReservation,
         by: RequestKindForMetrics,
+        view: Option<ViewSender>,
     ) -> RequestToken {
         self.last += 1;
         let token = RequestToken(self.last);
-        self.requests.insert(token, PendingRequest { answer, held, by });
+        self.requests.insert(token, PendingRequest { answer, held, by, view });
         token
     }
 
@@ -62,9 +65,16 @@ impl PendingRequests {
         self.requests.get(&token).is_some_and(|request| !request.answer.is_closed())
     }
 
+    /// Sends the view for a deferred answer, unless one was sent.
+    pub(crate) fn send_view(&mut self, token: RequestToken, view: ReadView) {
+        if let Some(sender) = self.requests.get_mut(&token).and_then(|request| request.view.take()) {
+            let _ = sender.send(Arc::new(view));
+        }
+    }
+
     /// The answer waits for [`PendingRequests::release`].
     pub(crate) fn answer(&mut self, token: RequestToken, outcome: RequestOutcome) {
-        let Some(PendingRequest { answer, held, by }) = self.requests.remove(&token) else { return };
+        let Some(PendingRequest { answer, held, by, .. }) = self.requests.remove(&token) else { return };
         match (&outcome, by) {
             (RequestOutcome::Refused(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
             (RequestOutcome::Refused(refusal), RequestKindForMetrics::Quorum) => {

@@ -1,12 +1,14 @@
 //! A range whose answer is too long to be held at once, and reads on other threads than the replica's.
 
 use crate::support::Cluster;
+use consensus::{Position, StateMachine};
 use etcd::grpc::outgoing;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::request_op::Request;
 use etcd::pb::etcdserverpb::response_op::Response;
 use etcd::pb::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    TxnResponse,
 };
 use flate2::Compression;
 use flate2::bufread::GzEncoder;
@@ -14,6 +16,7 @@ use futures_util::{SinkExt, StreamExt};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
+use keyspace::{Answer, Command, Keyspace};
 use prost::Message;
 use serde_json::{Value, json};
 use std::io::Read;
@@ -38,24 +41,31 @@ fn txn(requests: impl IntoIterator<Item = Request>) -> TxnRequest {
 }
 
 /// 12 MB, written in another order than that of the keys, in 12 revisions.
+fn filling() -> impl Iterator<Item = TxnRequest> {
+    let put = |number: usize| {
+        let (key, value) = (format!("k/{:04}", number * 7 % KEYS), vec![number as u8; 9_400 + number]);
+        Request::RequestPut(PutRequest { key: key.into(), value: value.into(), ..Default::default() })
+    };
+    (0..KEYS).step_by(100).map(move |first| txn((first..first + 100).map(put)))
+}
+
 async fn filled() -> Cluster {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut kv = KvClient::new(cluster.client(0).channel);
-    for first in (0..KEYS).step_by(100) {
-        let put = |number: usize| {
-            let (key, value) = (format!("k/{:04}", number * 7 % KEYS), vec![number as u8; 9_400 + number]);
-            Request::RequestPut(PutRequest { key: key.into(), value: value.into(), ..Default::default() })
-        };
-        kv.txn(txn((first..first + 100).map(put))).await.unwrap();
+    for request in filling() {
+        kv.txn(request).await.unwrap();
     }
     cluster
 }
 
 /// Begins a range whose client takes next to nothing until it reads on.
 async fn begin_slowly(cluster: &Cluster, is_compressed: bool) -> Body {
+    call_slowly(cluster, "/etcdserverpb.KV/Range", outgoing(all()).framed(), is_compressed).await
+}
+
+async fn call_slowly(cluster: &Cluster, path: &str, mut message: Vec<u8>, is_compressed: bool) -> Body {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address(0))).unwrap();
-    let request = hyper::Request::post("/etcdserverpb.KV/Range").header("content-type", "application/grpc");
-    let mut message = outgoing(all()).framed();
+    let request = hyper::Request::post(path).header("content-type", "application/grpc");
     if is_compressed {
         let mut packed = Vec::new();
         GzEncoder::new(&message[5..], Compression::fast()).read_to_end(&mut packed).unwrap();
@@ -89,12 +99,15 @@ async fn delete_and_compact(cluster: &Cluster) {
     kv.compact(CompactionRequest { revision: 14, physical: true }).await.unwrap();
 }
 
-/// What a transaction answers within another: that goes through the log, and is made as a whole.
-async fn made_whole(cluster: &Cluster, request: TxnRequest) -> Vec<ResponseOp> {
-    let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
-    let mut outer = kv.txn(txn([Request::RequestTxn(request)])).await.unwrap().into_inner();
-    let Some(Response::ResponseTxn(inner)) = outer.responses.remove(0).response else { panic!() };
-    inner.responses
+/// What a state machine with the same keys answers, as a whole.
+fn made_whole(request: TxnRequest) -> TxnResponse {
+    let mut machine = <Keyspace>::new();
+    let mut answer = None;
+    for (index, request) in (1..).zip(filling().chain([request])) {
+        answer = machine.apply(Position::new(1, index), Command::Txn(request.into()), &mut Vec::new()).ok();
+    }
+    let Some(Answer::Txn(answer)) = answer else { panic!("it is refused") };
+    etcd::kv::txn_response(Default::default(), answer)
 }
 
 async fn post(cluster: &Cluster, path: &str, json: Value) -> hyper::Response<hyper::body::Incoming> {
@@ -118,7 +131,7 @@ async fn a_long_transaction_that_only_reads_is_what_would_be_made_whole() {
     let request = txn(ranges.map(Request::RequestRange));
     let long = kv.txn(request.clone()).await.unwrap().into_inner();
     assert!(long.succeeded && long.header.as_ref().unwrap().revision == 13 && long.encoded_len() > 12_000_000);
-    assert!(long.responses == made_whole(&cluster, request).await);
+    assert!(long.responses == made_whole(request).responses);
 }
 
 #[tokio::test]
@@ -131,16 +144,25 @@ async fn the_gateway_sends_long_answers_in_pieces() {
     };
     let range = |limit: i64| json!({"key": "ay8=", "range_end": "azA=", "limit": limit});
     let txn = json!({"success": [{"request_range": range(1_000)}, {"request_range": range(2)}]});
-    let whole = ask("/v3/kv/txn", json!({"success": [{"request_txn": txn}]}), false).await;
-    let whole = &whole["responses"][0]["response_txn"]["responses"];
-    assert!(ask("/v3/kv/txn", txn, true).await["responses"] == *whole);
-    let long = ask("/v3/kv/range", range(1_000), true).await;
-    assert_eq!((long["kvs"].as_array().unwrap().len(), &long["count"], &long["more"]), (1_000, &json!("1200"), &json!(true)));
-    assert!(long["kvs"] == whole[0]["response_range"]["kvs"]);
+    let mut whole = Vec::new();
+    // Two halves, which are short enough: before and from k/0600.
+    for half in [json!({"key": "ay8=", "range_end": "ay8wNjAw"}), json!({"key": "ay8wNjAw", "range_end": "azA="})] {
+        whole.append(ask("/v3/kv/range", half, false).await["kvs"].as_array_mut().unwrap());
+    }
+    let is_right = |range: &Value, limit: usize| {
+        range["kvs"].as_array().unwrap() == &whole[..limit] && range["count"] == "1200" && range["more"] == true
+    };
+    assert!(is_right(&ask("/v3/kv/range", range(1_000), true).await, 1_000));
+    let nested = ask("/v3/kv/txn", json!({"success": [{"request_txn": txn}]}), true).await;
+    for steps in [&ask("/v3/kv/txn", txn, true).await["responses"], &nested["responses"][0]["response_txn"]["responses"]] {
+        assert!(is_right(&steps[0]["response_range"], 1_000) && is_right(&steps[1]["response_range"], 2));
+    }
+    let deleted = ask("/v3/kv/deleterange", json!({"key": "ay8=", "range_end": "azA=", "prev_kv": true}), true).await;
+    assert!(deleted["deleted"] == "1200" && deleted["prev_kvs"].as_array().unwrap() == &whole);
 }
 
 #[tokio::test]
-async fn a_long_range_is_what_a_transaction_reads_at_once() {
+async fn a_long_range_is_what_the_state_machine_answers_whole() {
     let cluster = filled().await;
     let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
     let mut requests = vec![
@@ -158,7 +180,7 @@ async fn a_long_range_is_what_a_transaction_reads_at_once() {
     requests.extend([0, 100, 1_199, 1_200].map(|limit| RangeRequest { limit, ..all() }));
     for request in requests {
         let mut long = kv.range(request.clone()).await.unwrap().into_inner();
-        let mut whole = made_whole(&cluster, txn([Request::RequestRange(request.clone())])).await;
+        let mut whole = made_whole(txn([Request::RequestRange(request.clone())])).responses;
         let Some(Response::ResponseRange(mut whole)) = whole.remove(0).response else { panic!() };
         assert_eq!(long.header.take().unwrap().revision, whole.header.take().unwrap().revision);
         assert!(long == whole && long.kvs.len() >= 100, "{request:?}");
@@ -183,6 +205,19 @@ async fn a_client_that_stands_still_holds_no_compaction_back_and_is_told_of_it()
         assert_eq!(read_on(late).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
     }
     assert!(late_socket.next().await.unwrap().is_err(), "a part of an answer is no message");
+}
+
+#[tokio::test]
+async fn a_deletion_tells_its_previous_values_although_they_are_compacted_meanwhile() {
+    let cluster = filled().await;
+    let request = DeleteRangeRequest { key: all().key, range_end: all().range_end, prev_kv: true };
+    let slow = call_slowly(&cluster, "/etcdserverpb.KV/DeleteRange", outgoing(request.clone()).framed(), false).await;
+    delete_and_compact(&cluster).await;
+    let long = DeleteRangeResponse::decode(slow.collect().await.unwrap().to_bytes().slice(5..)).unwrap();
+    let whole = made_whole(txn([Request::RequestDeleteRange(request)])).responses.remove(0).response;
+    assert!(
+        long.deleted == 1_200 && matches!(whole, Some(Response::ResponseDeleteRange(whole)) if whole.prev_kvs == long.prev_kvs)
+    );
 }
 
 #[tokio::test]

@@ -1,8 +1,8 @@
 //! Queries and response types.
 
 use crate::{
-    Alarm, AuthAnswer, DowngradeState, KeyspaceError, LeaseCounts, Member, PermissionQuery, RangeRequest, Renewal,
-    StoredPasswordHash, TxnRequest,
+    Alarm, AuthAnswer, DeferredAnswer, DowngradeState, KeyspaceError, LeaseCounts, Member, PermissionQuery, RangeRequest,
+    Renewal, StoredPasswordHash, TxnRequest,
 };
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -85,6 +85,8 @@ pub enum Answer {
     DeleteRange(DeleteRangeAnswer),
     /// To a transaction, read or command.
     Txn(TxnAnswer),
+    /// To a transaction or a deletion with large reads, after [`crate::Keyspace::defer_reads_above`].
+    Deferred(Box<DeferredAnswer>),
     /// To a compaction.
     Compact {
         /// The revision now (not that of the compaction).

@@ -51,6 +51,7 @@ impl<V: ValueStore> Keyspace<V> {
 
     pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<AnswerOrError> {
         self.check_next(position);
+        self.undeferred_keys_left = self.undeferred_keys_max;
         let (caller, command) = match command {
             Command::By(caller, command) => (Some(caller), *command),
             command => (None, command),
@@ -82,8 +83,10 @@ impl<V: ValueStore> Keyspace<V> {
         let mut write = WriteInProgress::resume(self, at);
         let answer = match &mut work {
             RemainingWork::Done(_) => unreachable!("there was more to do"),
-            RemainingWork::DeleteRange(request, so_far) => write.delete_range(request, so_far).map(Answer::DeleteRange),
-            RemainingWork::Txn(walk) => write.walk(walk).map(Answer::Txn),
+            RemainingWork::DeleteRange(request, so_far) => {
+                write.delete_range(request, so_far).map(|(answer, read)| Answer::DeleteRange(answer).with_deferred([read].into()))
+            }
+            RemainingWork::Txn(walk) => write.walk(walk),
             RemainingWork::Revoke(id) => write.delete_keys_of(*id).then(|| Answer::LeaseRevoke { revision: write.revision() }),
         };
         let Some(answer) = answer else {

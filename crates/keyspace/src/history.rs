@@ -154,7 +154,13 @@ impl KeyHistory {
 
     /// The key's last write as of `main`, if it existed then.
     pub(crate) fn get(&self, main: i64) -> Option<KeyRevision> {
-        self.newest_upto(main).filter(|mark| !mark.is_deletion())
+        self.get_upto(Revision::end_of(main))
+    }
+
+    /// The same as of a change, which may be in the middle of a write.
+    pub(crate) fn get_upto(&self, upto: Revision) -> Option<KeyRevision> {
+        let newest = if self.latest.at <= upto { self.latest } else { mark(self.older.floor(&upto)?) };
+        (!newest.is_deletion()).then_some(newest)
     }
 
     /// The lease that the write `mark` attached the key to, if it is the newest. Of those before it only the values know.

@@ -30,6 +30,7 @@ mod build;
 mod check;
 mod checksum;
 mod command;
+mod deferred;
 mod deterministic;
 mod error;
 mod expiry;
@@ -73,6 +74,7 @@ pub use check::{MAX_TXN_OPS, check_delete_range, check_put, check_range, check_t
 pub use command::{
     Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
 };
+pub use deferred::{DeferredAnswer, KeyList};
 pub use error::KeyspaceError;
 pub use expiry::{LeaseCounts, LeaseFailoverSettings, Renewal, TTL_BUCKETS};
 pub use flush::FlushBatch;
@@ -145,6 +147,10 @@ pub struct Keyspace<V = MemoryValues> {
     keys_per_part: usize,
     /// So many may still be deleted before the rest has to wait for the next part.
     room: usize,
+    /// See [`Keyspace::defer_reads_above`].
+    undeferred_keys_max: usize,
+    /// What the current command has left of that.
+    undeferred_keys_left: usize,
     /// What a compaction left to do.
     sweep: Option<Sweep>,
     /// The last compaction that anything was swept up after, or may have been: of the revisions from here on everything is held.
@@ -198,6 +204,8 @@ impl<V: ValueStore> Keyspace<V> {
             tally: OperationCounts::default(),
             keys_per_part: apply::KEYS_PER_PART,
             room: apply::KEYS_PER_PART,
+            undeferred_keys_max: usize::MAX,
+            undeferred_keys_left: 0,
             sweep: None,
             swept: -1,
             compaction_hash: None,
@@ -229,6 +237,8 @@ impl<V: ValueStore> Keyspace<V> {
             tally: self.tally,
             keys_per_part: self.keys_per_part,
             room: self.room,
+            undeferred_keys_max: self.undeferred_keys_max,
+            undeferred_keys_left: self.undeferred_keys_left,
             sweep: self.sweep,
             swept: self.swept,
             compaction_hash: self.compaction_hash,
@@ -268,6 +278,11 @@ impl<V: ValueStore> Keyspace<V> {
         self.room = self.keys_per_part;
     }
 
+    /// From now on, a command that would read more than so many keys of spans in all answers with [`Answer::Deferred`].
+    pub fn defer_reads_above(&mut self, keys: usize) {
+        self.undeferred_keys_max = keys;
+    }
+
     /// Puts a known bug back: as a leader this member lets every lease begin anew.
     #[cfg(feature = "mutants")]
     pub fn begin_leases_whole(&mut self) {
@@ -292,6 +307,7 @@ impl<V: ValueStore> Keyspace<V> {
         self.expiry.tally = before.expiry.tally;
         self.tally = before.tally;
         self.keys_per_part = before.keys_per_part;
+        self.undeferred_keys_max = before.undeferred_keys_max;
         self.auth.succeed(&before.auth);
     }
 

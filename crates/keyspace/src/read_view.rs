@@ -16,6 +16,7 @@ use crate::view::BorrowedKeyspaceView;
 use crate::{Answer, AnswerOrError, FreezableValueStore, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues};
 use alloc::sync::Arc;
 use consensus::Position;
+use core::fmt;
 
 /// A point-in-time view of the keys. Check [`ReadView::is_whole`] after each read: if it is false, the answer must be discarded.
 pub struct ReadView<V> {
@@ -42,6 +43,18 @@ impl<V: FreezableValueStore> Keyspace<V> {
             #[cfg(feature = "mutants")]
             fetches_all: self.fetches_all,
         }
+    }
+
+    /// The view for the [`crate::DeferredAnswer`]s since the last sweep. A compaction may have come right after their commands, so this view
+    /// also has what is compacted and not swept up yet.
+    pub fn unswept_view(&self) -> ReadView<V::Frozen> {
+        ReadView { compacted: self.swept, ..self.read_view() }
+    }
+}
+
+impl<V> fmt::Debug for ReadView<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadView").field("revision", &self.revision).finish_non_exhaustive()
     }
 }
 

@@ -19,6 +19,11 @@ impl Revision {
     pub const fn new(main: i64, sub: i64) -> Revision {
         Revision { main, sub }
     }
+
+    /// After all changes of the write `main`.
+    pub(crate) const fn end_of(main: i64) -> Revision {
+        Revision { main, sub: i64::MAX }
+    }
 }
 
 impl fmt::Display for Revision {

@@ -18,6 +18,7 @@ impl Answer {
             Answer::Put(put) => kvs_bytes(put.prev_kv.iter()),
             Answer::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
             Answer::Txn(txn) => ops_bytes(&txn.responses),
+            Answer::Deferred(deferred) => deferred.answer.bytes() + size_of_val(&deferred.reads[..]),
             Answer::Lease { lease: Some(TimeToLiveAnswer { keys, .. }), .. } => {
                 keys.iter().map(|key| size_of_val(key) + key.len()).sum()
             }
@@ -113,7 +114,7 @@ fn search_of_ops(ops: &[OpAnswer]) -> usize {
     ops.iter().map(search).sum()
 }
 
-fn kvs_bytes<'a>(kvs: impl Iterator<Item = &'a KeyValue>) -> usize {
+pub(crate) fn kvs_bytes<'a>(kvs: impl Iterator<Item = &'a KeyValue>) -> usize {
     kvs.map(|kv| size_of::<KeyValue>() + kv.key.len() + kv.value.len()).sum()
 }
 

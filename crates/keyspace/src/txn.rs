@@ -7,11 +7,12 @@
 //! 3. All ranges on the path are checked: their revisions must be readable now.
 //! 4. The path is walked. Nothing can fail any more.
 
+use crate::deferred::DeferredRead;
 use crate::view::{BorrowedKeyspaceView, RangeFetch};
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, OpAnswer, RangeAnswer,
-    RangeRequest, ReadValues, TxnAnswer, TxnRequest, ValueStore,
+    Answer, Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Keyspace, KeyspaceError, Op, OpAnswer,
+    RangeAnswer, RangeRequest, ReadValues, TxnAnswer, TxnRequest, ValueStore,
 };
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -25,6 +26,8 @@ pub(crate) struct TxnCursor {
     path: TxnBranches,
     /// What the steps on the path have answered so far.
     answers: Vec<OpAnswer>,
+    /// One for each range and deletion among them.
+    deferred: Vec<Option<DeferredRead>>,
     /// How far the step after those has come: a deletion, or a range.
     deletion: DeletionProgress,
     found: Option<RangeFetch>,
@@ -34,7 +37,14 @@ impl<V: ValueStore> Keyspace<V> {
     /// Decides which way a transaction goes: nothing can fail any more.
     pub(crate) fn decide(&self, request: TxnRequest) -> Result<TxnCursor, KeyspaceError> {
         let path = self.checked_path(&request)?;
-        Ok(TxnCursor { request, path, answers: Vec::new(), deletion: DeletionProgress::default(), found: None })
+        Ok(TxnCursor {
+            request,
+            path,
+            answers: Vec::new(),
+            deferred: Vec::new(),
+            deletion: DeletionProgress::default(),
+            found: None,
+        })
     }
 
     fn checked_path(&self, request: &TxnRequest) -> Result<TxnBranches, KeyspaceError> {
@@ -80,8 +90,8 @@ fn next<'a>(path: &mut impl Iterator<Item = &'a bool>) -> bool {
 
 impl<V: ValueStore> WriteInProgress<'_, V> {
     /// Takes the steps of a transaction, as many as the budget has room for. `None` if there are more.
-    pub(crate) fn walk(&mut self, walk: &mut TxnCursor) -> Option<TxnAnswer> {
-        let TxnCursor { request, path, answers, deletion, found } = walk;
+    pub(crate) fn walk(&mut self, walk: &mut TxnCursor) -> Option<Answer> {
+        let TxnCursor { request, path, answers, deferred, deletion, found } = walk;
         let mut steps = Vec::new();
         let all = on_path(request, &mut path.0.iter(), &mut |op| {
             steps.push(op);
@@ -90,9 +100,17 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         all.expect("every step was checked");
         for op in &steps[answers.len()..] {
             answers.push(match op {
-                Op::Range(range) => OpAnswer::Range(self.read_range(range, found)?),
+                Op::Range(range) => {
+                    let (answer, read) = self.read_range(range, found)?;
+                    deferred.push(read);
+                    OpAnswer::Range(answer)
+                }
                 Op::Put(put) => OpAnswer::Put(self.put(put)),
-                Op::DeleteRange(delete) => OpAnswer::DeleteRange(self.delete_range(delete, deletion)?),
+                Op::DeleteRange(delete) => {
+                    let (answer, read) = self.delete_range(delete, deletion)?;
+                    deferred.push(read);
+                    OpAnswer::DeleteRange(answer)
+                }
                 Op::Txn(_) => unreachable!("the path leads through it"),
                 Op::Empty => OpAnswer::Empty,
             });
@@ -101,18 +119,34 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         tally.ranges += steps.iter().filter(|step| matches!(step, Op::Range(_))).count() as u64;
         tally.txns += u64::from(steps.len() > 1);
         let answer = assemble(request, &mut path.0.iter(), &mut core::mem::take(answers).into_iter());
-        Some(TxnAnswer { revision: self.revision(), ..answer })
+        Some(Answer::Txn(TxnAnswer { revision: self.revision(), ..answer }).with_deferred(core::mem::take(deferred)))
     }
 
     /// Reads a range, or a part of it. `None` if there is more. What is fetched cannot be swept up meanwhile: no compaction comes before the
     /// end of this command.
-    fn read_range(&mut self, range: &RangeRequest, found: &mut Option<RangeFetch>) -> Option<RangeAnswer> {
+    fn read_range(
+        &mut self,
+        range: &RangeRequest,
+        found: &mut Option<RangeFetch>,
+    ) -> Option<(RangeAnswer, Option<DeferredRead>)> {
+        if self.keyspace.room == 0 && range.revision > 0 {
+            return None;
+        }
+        if found.is_none()
+            && let Some(read) = self.defer_range(range)
+        {
+            // A count of the past may have looked at every key.
+            if range.revision > 0 {
+                self.keyspace.room = self.keyspace.room.saturating_sub(read.count as usize);
+            }
+            return Some((RangeAnswer { revision: self.revision(), count: read.count, ..RangeAnswer::default() }, Some(read)));
+        }
         let mut reading = match found.take() {
             Some(reading) => reading,
             None => self.view().find(range).expect("ranges were checked before the first write"),
         };
         if reading.fetch(&self.keyspace.values, &mut self.keyspace.room) {
-            return Some(reading.finish());
+            return Some((reading.finish(), None));
         }
         *found = Some(reading);
         None

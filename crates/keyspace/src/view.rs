@@ -60,7 +60,8 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             return Ok(RangeFetch { answer: RangeAnswer { count, ..answer }, ..RangeFetch::default() });
         }
 
-        let (hits, count, more) = self.find_keys(request, at);
+        let (hits, count, more) = self.find_keys(request, Revision::end_of(at));
+        let count = count.unwrap_or_else(|| self.index.count(range, at));
         let by_value = request.sort_target == SortTarget::Value;
         let needs_values = !request.keys_only || by_value;
         let known = |hit: &FoundKey<'_>| {
@@ -83,16 +84,17 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         })
     }
 
-    /// The keys of a range at revision `at`, the count, and whether the limit left any out. An order by value and its limit are not applied.
-    pub(crate) fn find_keys<'r>(&'r self, request: &'r RangeRequest, at: i64) -> (Vec<FoundKey<'r>>, i64, bool) {
+    /// The keys of a range as of a change, the count if all were looked at, and whether the limit left any out.
+    /// An order by value and its limit are not applied.
+    pub(crate) fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
         let range = KeyRange::new(&request.key, &request.range_end);
         let (limit, enough) = (request.most(), request.keys_to_find());
         let found = self.index.range(range).filter_map(|(key, history)| {
-            let mark = history.get(at)?;
+            let mark = history.get_upto(upto)?;
             Some(FoundKey { key, mark, lease: history.lease_at(mark) })
         });
         let mut hits: Vec<FoundKey<'_>> = found.take(enough).collect();
-        let count = if hits.len() < enough { hits.len() as i64 } else { self.index.count(range, at) };
+        let count = (hits.len() < enough).then_some(hits.len() as i64);
         if has_filters(request) {
             hits.retain(|hit| passes_filters(request, hit.mark));
         }

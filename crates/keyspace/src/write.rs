@@ -1,5 +1,6 @@
 //! Writing: the changes of one command, all at one revision.
 
+use crate::deferred::DeferredRead;
 use crate::index::DeletedKey;
 use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
 use crate::shared_values::SHARED_BYTES_MIN;
@@ -25,6 +26,8 @@ pub(crate) struct DeletionProgress {
     next: Option<Bytes>,
     deleted: i64,
     prev_kvs: Vec<KeyValue>,
+    /// In place of `prev_kvs`, if those are many.
+    deferred: Option<DeferredRead>,
 }
 
 impl<'a, V: ValueStore> WriteInProgress<'a, V> {
@@ -91,14 +94,18 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         &mut self,
         request: &DeleteRangeRequest,
         so_far: &mut DeletionProgress,
-    ) -> Option<DeleteRangeAnswer> {
+    ) -> Option<(DeleteRangeAnswer, Option<DeferredRead>)> {
+        if so_far.next.is_none() {
+            so_far.deferred = self.defer_previous(request);
+        }
+        let fetches = request.prev_kv && so_far.deferred.is_none();
         loop {
             let from = so_far.next.as_ref().unwrap_or(&request.key);
             let range = KeyRange::new(from, &request.range_end);
-            let most = if request.prev_kv { FETCHED_AT_ONCE } else { usize::MAX };
+            let most = if fetches { FETCHED_AT_ONCE } else { usize::MAX };
             let mut written = Vec::new();
             let keep = |at| {
-                if request.prev_kv {
+                if fetches {
                     written.push(at);
                 }
             };
@@ -113,8 +120,8 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
             so_far.next = next;
             if so_far.next.is_none() {
                 self.keyspace.tally.deletes += 1;
-                let DeletionProgress { deleted, prev_kvs, .. } = core::mem::take(so_far);
-                return Some(DeleteRangeAnswer { revision: self.revision(), deleted, prev_kvs });
+                let DeletionProgress { deleted, prev_kvs, deferred, .. } = core::mem::take(so_far);
+                return Some((DeleteRangeAnswer { revision: self.revision(), deleted, prev_kvs }, deferred));
             }
             if self.keyspace.room == 0 {
                 return None;

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer,
-    DeleteRangeRequest, KeyspaceError, LeaseGrantRequest, Op, PutAnswer, PutRequest, Query, RangeAnswer, RangeRequest, TxnAnswer,
-    TxnRequest,
+    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredAnswer,
+    DeleteRangeAnswer, DeleteRangeRequest, KeyspaceError, LeaseGrantRequest, MemoryValues, Op, PutAnswer, PutRequest, Query,
+    RangeAnswer, RangeRequest, ReadView, TxnAnswer, TxnRequest,
 };
 
 pub(crate) fn bytes(text: &str) -> Bytes {
@@ -35,6 +35,17 @@ pub(crate) fn compare(key: &str, operand: CompareFieldAndValue, relation: Compar
 
 pub(crate) fn txn(compare: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> TxnRequest {
     TxnRequest { compare, success, failure }
+}
+
+/// Reads what was deferred, a key at a time.
+pub(crate) fn complete(view: &ReadView<MemoryValues>, deferred: DeferredAnswer) -> AnswerOrError {
+    let (mut answer, cursors) = view.begin_deferred(deferred, 1)?;
+    for (list, mut cursor) in answer.key_lists().into_iter().zip(cursors) {
+        while !cursor.is_done() {
+            list.kvs.extend(view.next_piece(&mut cursor, 1)?);
+        }
+    }
+    Ok(answer)
 }
 
 /// A machine under test.

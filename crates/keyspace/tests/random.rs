@@ -1,13 +1,13 @@
 //! Random histories, against the model.
 
-use crate::kit::{Machine, all, bytes};
+use crate::kit::{Machine, all, bytes, complete};
 use crate::model::Model;
 use bytes::Bytes;
 use consensus::{LongQueryId, Position, Restore, StateMachine};
 use keyspace::{
-    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Keyspace,
-    KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query, RangeAnswer, RangeRequest, ReadView,
-    SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
+    Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredAnswer,
+    DeleteRangeRequest, Keyspace, KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query,
+    RangeAnswer, RangeRequest, ReadView, SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
 };
 use proptest::prelude::*;
 
@@ -266,18 +266,24 @@ struct Taking {
     then: Model,
 }
 
-fn run(steps: Vec<Step>, keys_per_part: usize) -> Result<(), TestCaseError> {
+fn run(steps: Vec<Step>, keys_per_part: usize, undeferred_max: usize) -> Result<(), TestCaseError> {
     let (mut machine, mut model) = (Machine::default(), Model::new());
     machine.keyspace.set_keys_per_part(keys_per_part);
+    machine.keyspace.defer_reads_above(undeferred_max);
+    let mut deferred: Vec<(DeferredAnswer, AnswerOrError)> = Vec::new();
     let mut taking: Option<Taking> = None;
     let (mut long, mut views) = (Vec::new(), Vec::new());
     for step in steps {
         continue_answers(&mut machine, &mut long)?;
+        let earlier = deferred.len();
         match step {
             Step::Apply(Command::Txn(txn)) if check_txn(&txn, MAX_TXN_OPS).is_err() => {}
             Step::Apply(command) => {
                 let response = apply_in_parts(&mut machine, &model, command.clone())?;
-                prop_assert_eq!(response, model.apply(command));
+                match response {
+                    Ok(Answer::Deferred(answer)) if command.may_defer() => deferred.push((*answer, model.apply(command))),
+                    whole => prop_assert_eq!(whole, model.apply(command)),
+                }
             }
             Step::Read(request) => prop_assert_eq!(machine.range(request.clone()), model.range(&request)),
             Step::ReadInParts(request) => {
@@ -310,6 +316,13 @@ fn run(steps: Vec<Step>, keys_per_part: usize) -> Result<(), TestCaseError> {
                 }
             }
         }
+        // Whatever came since, a deferred answer is right or says that it is compacted. A new one is right.
+        for (number, (answer, expected)) in deferred.iter().enumerate() {
+            let completed = complete(&machine.keyspace.unswept_view(), answer.clone());
+            if number >= earlier || completed != Err(KeyspaceError::Compacted) {
+                prop_assert_eq!(&completed, expected);
+            }
+        }
     }
     while !long.is_empty() {
         continue_answers(&mut machine, &mut long)?;
@@ -339,7 +352,12 @@ proptest! {
 
     #[test]
     fn the_machine_does_what_the_model_does(steps in prop::collection::vec(step(), 1..80), keys_per_part in 1usize..5) {
-        run(steps, keys_per_part)?;
+        run(steps, keys_per_part, usize::MAX)?;
+    }
+
+    #[test]
+    fn deferred_reads_change_no_answer(steps in prop::collection::vec(step(), 1..80), keys_per_part in 1usize..5, most in 0usize..2) {
+        run(steps, keys_per_part, most)?;
     }
 
     /// A log could hold a transaction that no check has seen; members must still agree on it and stay up.

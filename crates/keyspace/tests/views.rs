@@ -1,7 +1,7 @@
 //! Which reads of a view are quick, and how large a piece is. What a view answers is compared with the model in `random`.
 
-use crate::kit::{Machine, delete, put, range, txn};
-use keyspace::{Answer, Op, Query, RangeRequest, SortOrder};
+use crate::kit::{Machine, complete, delete, put, range, txn};
+use keyspace::{Answer, Command, CompactRequest, DeleteRangeRequest, KeyspaceError, Op, Query, RangeRequest, SortOrder};
 
 #[test]
 fn a_read_is_quick_if_it_looks_at_few_keys_however_many_there_are() {
@@ -65,6 +65,30 @@ fn a_piece_ends_with_the_value_that_fills_it() {
         lengths.push(view.next_piece(&mut cursors[0], 1_000_000).unwrap().len());
     }
     assert_eq!(lengths, [22, 4, 4, 4, 4, 2]);
+}
+
+#[test]
+fn a_compaction_right_after_a_command_takes_nothing_from_its_deferred_answer() {
+    let steps = vec![Op::Put(put("other", "")), Op::DeleteRange(DeleteRangeRequest { prev_kv: true, ..delete("k/", "k0") })];
+    let command = Command::Txn(txn(Vec::new(), steps, Vec::new()));
+    let mut machine = small_then_large();
+    machine.keyspace.defer_reads_above(16);
+    let Ok(Answer::Deferred(deferred)) = machine.apply(command.clone()) else { panic!("forty keys were read at once") };
+    machine.apply(Command::Compact(CompactRequest { revision: machine.keyspace.revision(), physical: false })).unwrap();
+    let view = machine.keyspace.unswept_view();
+    while machine.keyspace.sweep(100) {}
+    assert!(complete(&view, (*deferred).clone()) == small_then_large().apply(command));
+    assert_eq!(complete(&machine.keyspace.unswept_view(), *deferred), Err(KeyspaceError::Compacted));
+}
+
+#[test]
+fn short_ranges_of_one_command_are_deferred_once_they_add_up() {
+    let mut machine = small_then_large();
+    machine.keyspace.defer_reads_above(16);
+    for (ranges, is_deferred) in [(2, false), (3, true), (2, false)] {
+        let answer = machine.apply(Command::Txn(txn(Vec::new(), vec![Op::Range(range("k/00", "k/08")); ranges], Vec::new())));
+        assert_eq!(matches!(answer, Ok(Answer::Deferred(_))), is_deferred);
+    }
 }
 
 #[test]

@@ -12,10 +12,11 @@
 use super::super::auth::TokenLookup;
 use super::super::handle::Operation;
 use super::super::unread::AnswerReservation;
-use super::context::{ClientServiceContext, known, mixed_up};
+use super::super::views::ViewSender;
+use super::context::{ClientServiceContext, known};
 use bytes::Bytes;
 use etcd::error::KnownError;
-use keyspace::{Answer, Caller, Command, PermissionQuery, Query, TxnAnswer, TxnRequest};
+use keyspace::{Answer, Caller, Command, PermissionQuery, Query};
 use std::ops::Deref;
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
@@ -119,27 +120,21 @@ impl ContextWithCredentials {
     /// The same; the answer counts for as long as what comes with it is held.
     pub(super) async fn ask_for_much(&self, what: Operation) -> Result<(Answer, AnswerReservation), Status> {
         match what {
-            Operation::Write(command) => self.write(command).await,
+            Operation::Write(command) => self.write(command, None).await,
             Operation::Read(query) => self.read_much(query, false).await,
             Operation::ReadHere(query) => self.read_much(query, true).await,
             other => self.port.ask_for_much(other).await,
         }
     }
 
-    /// Has a command carried out, in the caller's name.
-    pub(super) async fn write(&self, command: Command) -> Result<(Answer, AnswerReservation), Status> {
+    /// Has a command carried out, in the caller's name. One that may read spans needs `view`: see [`super::long_write`].
+    pub(super) async fn write(&self, command: Command, view: Option<ViewSender>) -> Result<(Answer, AnswerReservation), Status> {
         let command = if self.logins.are_needed() { Box::pin(self.check_and_sign(command)).await? } else { command };
-        self.port.ask_for_much(Operation::Write(command)).await
-    }
-
-    /// Has a transaction that writes carried out as all members read it alike.
-    pub(super) async fn write_txn(&self, request: TxnRequest) -> Result<(TxnAnswer, AnswerReservation), Status> {
-        let wrapped = request.is_read_differently(self.logins.are_needed());
-        let request = if wrapped { request.wrapped() } else { request };
-        match self.write(Command::Txn(request)).await? {
-            (Answer::Txn(answer), held) => Ok((if wrapped { answer.unwrapped() } else { answer }, held)),
-            (other, _) => Err(mixed_up(&other)),
-        }
+        let what = match view {
+            Some(view) => Operation::DeferrableWrite(command, view),
+            None => Operation::Write(command),
+        };
+        self.port.ask_for_much(what).await
     }
 
     /// Asks the state that all agree on, or the one here.

@@ -17,6 +17,7 @@ use super::super::quota;
 use super::super::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use super::caller::{CallerIdentity, ContextWithCredentials};
 use super::context::mixed_up;
+use super::long_write::write_txn;
 use bytes::Bytes;
 use etcd::codec;
 use etcd::error::KnownError;
@@ -124,7 +125,10 @@ pub(super) async fn if_created(
     if codec::encode(u64::MAX, &Command::Txn(request.clone())).len() > port.config.max_request_bytes {
         return Err(unknown(KnownError::RequestTooLarge.text()));
     }
-    port.write_txn(request).await.map(|(answer, _)| answer).map_err(|status| unknown(status.message()))
+    match write_txn(port, request, None).await.map_err(|status| unknown(status.message()))?.0 {
+        Answer::Txn(answer) => Ok(answer),
+        other => Err(mixed_up(&other)),
+    }
 }
 
 pub(super) async fn range(port: &ContextWithCredentials, request: RangeRequest) -> Result<RangeAnswer, Status> {

@@ -6,6 +6,7 @@ use super::caller::ContextWithCredentials;
 use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, refused};
 use super::gateway::UnreadKeysSlot;
 use super::long_range::{self, UnreadKeys};
+use super::long_write;
 use super::metered::{AnswerPermit, is_large, is_large_txn};
 use super::range_stream;
 use crate::unread::AnswerReservation;
@@ -31,7 +32,7 @@ const MANY_KEYS: usize = 4_096;
 #[derive(Clone)]
 pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 
-/// The reply to a range or a transaction.
+/// The reply to a range, a deletion or a transaction.
 pub(super) enum KvReply<T> {
     Whole(Response<T>),
     /// An answer with its first keys, and the rest of them.
@@ -120,13 +121,42 @@ pub(super) async fn put(
     port.afford(quota::of_put(&request)).await?;
     check_put(&request).map_err(refused)?;
     check_size(port, size)?;
-    match port.write(Command::Put(request)).await?.0 {
+    match port.write(Command::Put(request), None).await?.0 {
         Answer::Put(answer) => Ok(Response::new(kv::put_response(port.header(), answer))),
         other => Err(mixed_up(&other)),
     }
 }
 
-/// `KV.Txn`. `in_pieces` as for a range; it counts only if the transaction writes nothing.
+/// `KV.DeleteRange`. `in_pieces` as for a range.
+pub(super) async fn delete_range(
+    port: &Arc<ClientServiceContext>,
+    request: Request<pb::DeleteRangeRequest>,
+    in_pieces: bool,
+) -> Result<KvReply<pb::DeleteRangeResponse>, Status> {
+    let port = &ContextWithCredentials::of(port, &request);
+    port.admit(request.metadata(), VoterRequirement::Voter)?;
+    let size = request.get_ref().encoded_len();
+    let request = DeleteRangeRequest::from(request.into_inner());
+    check_delete_range(&request).map_err(refused)?;
+    check_size(port, size)?;
+    match long_write::write(port, Command::DeleteRange(request), in_pieces.then_some(long_range::FIRST_BYTES)).await? {
+        (answer, held, None) => delete_range_response(port, answer, held).await.map(KvReply::Whole),
+        (answer, _, Some(rest)) => Ok(KvReply::Long(Box::new((answer, rest)))),
+    }
+}
+
+async fn delete_range_response(
+    port: &ClientServiceContext,
+    answer: Answer,
+    held: AnswerReservation,
+) -> Result<Response<pb::DeleteRangeResponse>, Status> {
+    let Answer::DeleteRange(answer) = answer else { return Err(mixed_up(&answer)) };
+    let (header, is_much) = (port.header(), answer.prev_kvs.len() > MANY_KEYS);
+    let (response, held) = make(is_much, move || (kv::delete_range_response(header, answer), held)).await;
+    Ok(port.meter.answer(AnswerPermit::none(), held, response))
+}
+
+/// `KV.Txn`. `in_pieces` as for a range.
 pub(super) async fn txn(
     port: &Arc<ClientServiceContext>,
     request: Request<pb::TxnRequest>,
@@ -150,8 +180,10 @@ pub(super) async fn txn(
     }
     if !reads {
         let turn = port.meter.turn(large).await?;
-        let (answer, held) = port.write_txn(request).await?;
-        return txn_response(port, Answer::Txn(answer), turn, held).map(KvReply::Whole);
+        return match long_write::write_txn(port, request, in_pieces.then_some(long_range::FIRST_BYTES)).await? {
+            (answer, held, None) => txn_response(port, answer, turn, held).map(KvReply::Whole),
+            (answer, _, Some(rest)) => Ok(KvReply::Long(Box::new((answer, rest)))),
+        };
     }
     match read_here(port, Query::Txn(request), large, in_pieces).await? {
         WholeOrLongAnswer::Whole(answer, turn, held) => txn_response(port, answer, turn, held).map(KvReply::Whole),
@@ -200,20 +232,14 @@ impl Kv for KvService {
         put(&self.0, request).await
     }
 
-    async fn delete_range(&self, request: Request<pb::DeleteRangeRequest>) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let port = &ContextWithCredentials::of(&self.0, &request);
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
-        let size = request.get_ref().encoded_len();
-        let request = DeleteRangeRequest::from(request.into_inner());
-        check_delete_range(&request).map_err(refused)?;
-        check_size(port, size)?;
-        match port.ask_for_much(Operation::Write(Command::DeleteRange(request))).await? {
-            (Answer::DeleteRange(answer), held) => {
-                let (header, is_much) = (port.header(), answer.prev_kvs.len() > MANY_KEYS);
-                let (response, held) = make(is_much, move || (kv::delete_range_response(header, answer), held)).await;
-                Ok(port.meter.answer(AnswerPermit::none(), held, response))
-            }
-            (other, _) => Err(mixed_up(&other)),
+    async fn delete_range(
+        &self,
+        mut request: Request<pb::DeleteRangeRequest>,
+    ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
+        let slot = request.extensions_mut().remove::<UnreadKeysSlot>();
+        match delete_range(&self.0, request, slot.is_some()).await? {
+            KvReply::Whole(response) => Ok(response),
+            KvReply::Long(long) => delete_range_response(&self.0, leave_rest(slot, *long), AnswerReservation::none()).await,
         }
     }
 

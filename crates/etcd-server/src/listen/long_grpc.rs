@@ -5,11 +5,12 @@
 //!
 //! ```text
 //!   Range   length │ header │ first keys │ next piece │ … │ more, count
-//!   Txn     length │ header, succeeded │ lengths │ a range as above │ lengths │ a range as above │ …
+//!   Delete  length │ header, deleted │ first keys │ next piece │ …
+//!   Txn     length │ header, succeeded │ lengths │ any of these three │ lengths │ any of these three │ …
 //! ```
 
 use super::context::{ClientServiceContext, mixed_up};
-use super::long_range::{ResponseInPieces, ResponsePart, UnreadKeys};
+use super::long_range::{ResponseInPieces, ResponsePart, UnreadKeys, incomplete_answer};
 use super::reads::checked;
 use crate::views::ReadView;
 use bytes::Bytes;
@@ -25,10 +26,15 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use tonic::Status;
 
-/// The numbers of `RangeResponse.kvs`, `TxnResponse.responses` and `ResponseOp.response_range`.
+/// The numbers of `RangeResponse.kvs`, `TxnResponse.responses` and the variants of `ResponseOp`.
 const KVS: u32 = 2;
 const RESPONSES: u32 = 3;
 const RESPONSE_RANGE: u32 = 1;
+const RESPONSE_DELETE_RANGE: u32 = 3;
+const RESPONSE_TXN: u32 = 4;
+
+/// The cursor for each list of keys in an answer, and how long its keys are on the wire.
+type MeasuredCursors = std::vec::IntoIter<(usize, RangeCursor)>;
 
 /// A long gRPC response whose length is known.
 pub(super) struct LongGrpcResponse {
@@ -54,21 +60,27 @@ impl LongGrpcResponse {
         first: Answer,
         rest: UnreadKeys,
     ) -> Result<LongGrpcResponse, Status> {
-        let UnreadKeys { view, cursors, held } = rest;
+        let is_of_write = rest.is_of_write;
+        Self::encode_around(port, first, rest).await.map_err(|why| if is_of_write { incomplete_answer(&why) } else { why })
+    }
+
+    async fn encode_around(port: &ClientServiceContext, first: Answer, rest: UnreadKeys) -> Result<LongGrpcResponse, Status> {
         let mut measured = Vec::new();
-        for cursor in cursors {
-            measured.push((encoded_bytes(port, &view, cursor.clone()).await?, cursor));
+        for cursor in &rest.cursors {
+            measured.push((encoded_bytes(port, &rest.view, cursor.clone()).await?, cursor.clone()));
         }
         let header = port.header();
         let encoded = port.workers.background.run(move || {
             let mut writer = GappedMessageWriter { tail: vec![0; PREFIX_BYTES], ..Default::default() };
+            let measured = &mut measured.into_iter();
             match first {
-                Answer::Range(range) => writer.range(kv::range_response(header, range), measured.remove(0), false),
+                Answer::Range(range) => writer.range(kv::range_response(header, range), measured),
+                Answer::DeleteRange(deletion) => writer.deletion(&kv::delete_range_response(header, deletion), measured),
                 Answer::Txn(txn) => writer.txn(kv::txn_response(header, txn), measured),
                 other => return Err(mixed_up(&other)),
             }
             let (parts, bytes) = writer.finish()?;
-            Ok(LongGrpcResponse { pieces: ResponseInPieces::new(view, parts, held, encode_keys), bytes })
+            Ok(LongGrpcResponse { pieces: ResponseInPieces::new(rest, parts, encode_keys), bytes })
         });
         encoded.await
     }
@@ -96,43 +108,79 @@ async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cu
     Ok(bytes)
 }
 
-/// Keys as a stretch of a `RangeResponse`.
-pub(super) fn encode_keys(kvs: Vec<KeyValue>, _is_last: bool) -> Bytes {
-    pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() }.encode_to_vec().into()
+/// Keys as a stretch of a `RangeResponse` or a `DeleteRangeResponse`. They are equally long in both.
+fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
+    let kvs = kvs.into_iter().map(Into::into).collect();
+    if cursor.is_of_deletion() {
+        pb::DeleteRangeResponse { prev_kvs: kvs, ..Default::default() }.encode_to_vec().into()
+    } else {
+        pb::RangeResponse { kvs, ..Default::default() }.encode_to_vec().into()
+    }
 }
 
 impl GappedMessageWriter {
-    fn txn(&mut self, mut txn: pb::TxnResponse, measured: Vec<(usize, RangeCursor)>) {
+    fn txn(&mut self, mut txn: pb::TxnResponse, measured: &mut MeasuredCursors) {
         let responses = std::mem::take(&mut txn.responses);
         txn.encode_raw(&mut self.tail);
-        for (op, rest) in responses.into_iter().zip(measured) {
-            let Some(Response::ResponseRange(range)) = op.response else { unreachable!("a view answers ranges only") };
-            self.range(range, rest, true);
+        for op in responses {
+            match op.response {
+                Some(Response::ResponseRange(range)) => self.op(RESPONSE_RANGE, |op| op.range(range, measured)),
+                Some(Response::ResponseDeleteRange(deletion)) => {
+                    self.op(RESPONSE_DELETE_RANGE, |op| op.deletion(&deletion, measured))
+                }
+                Some(Response::ResponseTxn(txn)) => self.op(RESPONSE_TXN, |op| op.txn(txn, measured)),
+                Some(Response::ResponsePut(_)) | None => message::encode(RESPONSES, &op, &mut self.tail),
+            }
         }
     }
 
-    fn range(&mut self, range: pb::RangeResponse, (unread_bytes, cursor): (usize, RangeCursor), is_in_txn: bool) {
-        if is_in_txn {
-            let inner = range.encoded_len() + unread_bytes;
-            let outer = key_len(RESPONSE_RANGE) + encoded_len_varint(inner as u64) + inner;
-            for (field, length) in [(RESPONSES, outer), (RESPONSE_RANGE, inner)] {
-                encode_key(field, WireType::LengthDelimited, &mut self.tail);
-                encode_varint(length as u64, &mut self.tail);
-            }
+    /// Writes a step of a transaction, behind its two lengths.
+    fn op(&mut self, variant: u32, write: impl FnOnce(&mut GappedMessageWriter)) {
+        let mut op = GappedMessageWriter::default();
+        write(&mut op);
+        let inner = op.bytes();
+        for (field, length) in [(RESPONSES, key_len(variant) + encoded_len_varint(inner as u64) + inner), (variant, inner)] {
+            encode_key(field, WireType::LengthDelimited, &mut self.tail);
+            encode_varint(length as u64, &mut self.tail);
         }
+        for (before, cursor) in op.gaps {
+            self.tail.extend(before);
+            self.gaps.push((std::mem::take(&mut self.tail), cursor));
+        }
+        self.tail.extend(op.tail);
+        self.gap_bytes += op.gap_bytes;
+    }
+
+    fn range(&mut self, range: pb::RangeResponse, measured: &mut MeasuredCursors) {
         let end = pb::RangeResponse { more: range.more, count: range.count, ..Default::default() };
         self.tail.reserve(range.encoded_len());
         pb::RangeResponse { more: false, count: 0, ..range }.encode_raw(&mut self.tail);
+        self.gap(measured);
+        end.encode_raw(&mut self.tail);
+    }
+
+    fn deletion(&mut self, deletion: &pb::DeleteRangeResponse, measured: &mut MeasuredCursors) {
+        self.tail.reserve(deletion.encoded_len());
+        deletion.encode_raw(&mut self.tail);
+        self.gap(measured);
+    }
+
+    /// Leaves a gap if the list that was just written has more keys.
+    fn gap(&mut self, measured: &mut MeasuredCursors) {
+        let (bytes, cursor) = measured.next().expect("each list of keys has a cursor");
         if !cursor.is_done() {
             self.gaps.push((std::mem::take(&mut self.tail), cursor));
-            self.gap_bytes += unread_bytes;
+            self.gap_bytes += bytes;
         }
-        end.encode_raw(&mut self.tail);
+    }
+
+    fn bytes(&self) -> usize {
+        self.gaps.iter().map(|(before, _)| before.len()).sum::<usize>() + self.gap_bytes + self.tail.len()
     }
 
     /// The parts, and the length of all of them.
     fn finish(mut self) -> Result<(Vec<ResponsePart>, usize), Status> {
-        let bytes = self.gaps.iter().map(|(before, _)| before.len()).sum::<usize>() + self.gap_bytes + self.tail.len();
+        let bytes = self.bytes();
         let length = u32::try_from(bytes - PREFIX_BYTES).map_err(|_| too_long())?;
         let first = self.gaps.first_mut().map_or(&mut self.tail, |(before, _)| before);
         first[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());

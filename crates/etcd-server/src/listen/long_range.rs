@@ -1,4 +1,4 @@
-//! Ranges and read-only transactions with an answer of any size, in a bounded buffer.
+//! Answers with any number of keys, in a bounded buffer. Those of writes begin in `long_write`.
 //!
 //! The first 8 MiB of keys are read at once. The rest is read a piece at a time, on background threads, as the client takes it.
 //! `long_grpc` and `gateway/long_json` say how the pieces are encoded, and what stands between them.
@@ -7,7 +7,7 @@ use super::caller::ContextWithCredentials;
 use super::context::ClientServiceContext;
 use super::metered::too_many;
 use super::reads::checked;
-use crate::unread::AnswerReservation;
+use crate::unread::{AnswerReservation, UnreadAnswers};
 use crate::views::{BorrowedView, ReadView};
 use bytes::Bytes;
 use consensus::StateMachine;
@@ -20,20 +20,27 @@ use tonic::Status;
 
 /// An answer of up to about so many bytes is read at once.
 pub(super) const FIRST_BYTES: usize = 8 << 20;
-const PIECE_BYTES: usize = 512 << 10;
+pub(super) const PIECE_BYTES: usize = 512 << 10;
 /// If a client needs longer than this to take a piece, its view is released. The call then fails if its revision is compacted
 /// before the client reads on.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The same for the answer to a command.
+const APPLIED_PATIENCE: Duration = Duration::from_secs(60);
 /// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data file cannot reuse freed pages.
 const OUTDATED_MAX: Duration = Duration::from_secs(60);
+
+/// An answer with its first keys. If more remain, the `UnreadKeys` hold the reservation.
+pub(super) type BegunAnswer = (Answer, AnswerReservation, Option<UnreadKeys>);
 
 /// The keys that an answer still lacks.
 pub(super) struct UnreadKeys {
     pub(super) view: Arc<ReadView>,
-    /// One for each range in the answer. At least one is not done.
+    /// One for each of [`Answer::key_lists`]. At least one is not done.
     pub(super) cursors: Vec<RangeCursor>,
     /// Counts the memory of the cursors and of the answer's first keys.
     pub(super) held: AnswerReservation,
+    /// Whether the answer is that of a command, which its client cannot ask for again.
+    pub(super) is_of_write: bool,
 }
 
 /// A stretch of a long response: bytes that are ready, or keys that are still to be read.
@@ -42,8 +49,8 @@ pub(super) enum ResponsePart {
     Keys(RangeCursor),
 }
 
-/// Encodes a piece of a range. The flag says whether it is the range's last.
-pub(super) type EncodeKeys = fn(Vec<KeyValue>, bool) -> Bytes;
+/// Encodes a piece of a range. The cursor stands behind it.
+pub(super) type EncodeKeys = fn(Vec<KeyValue>, &RangeCursor) -> Bytes;
 
 /// A long response, which yields its bytes a piece at a time.
 pub(super) struct ResponseInPieces {
@@ -53,30 +60,22 @@ pub(super) struct ResponseInPieces {
     /// Whether the first part is the rest of a longer one.
     is_split: bool,
     encode: EncodeKeys,
+    is_of_write: bool,
     /// Counts the parts.
     parts_held: AnswerReservation,
     /// Counts the piece that was read last.
     piece_held: AnswerReservation,
 }
 
-/// Reads about `first_bytes` of an answer's keys from this member's state. Returns `UnreadKeys` if more remain; they then hold the reservation.
-pub(super) async fn begin(
-    port: &ContextWithCredentials,
-    query: Query,
-    first_bytes: usize,
-) -> Result<(Answer, AnswerReservation, Option<UnreadKeys>), Status> {
+/// Reads about `first_bytes` of an answer's keys from this member's state.
+pub(super) async fn begin(port: &ContextWithCredentials, query: Query, first_bytes: usize) -> Result<BegunAnswer, Status> {
     let bytes = <Keyspace>::query_bytes(&query);
     let query = port.signed_query(query).await?;
     let is_signed = matches!(query, Query::By { .. });
     let pool = port.workers.for_query(&query);
     let first = port.read_on_worker(pool, port.view().await?.keep(), bytes, move |view, unsent| {
         let (answer, cursors) = checked(&view, view.begin_in_pieces(&query, first_bytes))?;
-        if cursors.iter().all(RangeCursor::is_done) {
-            let held = AnswerReservation::of(unsent, answer.bytes());
-            return Ok((answer, held, None));
-        }
-        let held = AnswerReservation::of(unsent, answer.bytes() + cursors.iter().map(RangeCursor::bytes).sum::<usize>());
-        Ok((answer, AnswerReservation::none(), Some(UnreadKeys { view, cursors, held })))
+        Ok(begun(answer, cursors, view, unsent, false))
     });
     let first = first.await?;
     if !is_signed {
@@ -85,9 +84,31 @@ pub(super) async fn begin(
     Ok(first)
 }
 
+/// Counts what was read of an answer, and keeps the view if there is more.
+pub(super) fn begun(
+    answer: Answer,
+    cursors: Vec<RangeCursor>,
+    view: Arc<ReadView>,
+    unsent: &UnreadAnswers,
+    is_of_write: bool,
+) -> BegunAnswer {
+    if cursors.iter().all(RangeCursor::is_done) {
+        let held = AnswerReservation::of(unsent, answer.bytes());
+        return (answer, held, None);
+    }
+    let held = AnswerReservation::of(unsent, answer.bytes() + cursors.iter().map(RangeCursor::bytes).sum::<usize>());
+    (answer, AnswerReservation::none(), Some(UnreadKeys { view, cursors, held, is_of_write }))
+}
+
+/// The error for a command whose answer cannot be completed. With one of etcd's own, its client would take the command for refused.
+pub(super) fn incomplete_answer(why: &Status) -> Status {
+    Status::unknown(format!("quorate: the request was applied, but its answer is incomplete ({})", why.message()))
+}
+
 impl ResponseInPieces {
-    /// `held` counts the parts until the first is asked for.
-    pub(super) fn new(view: Arc<ReadView>, parts: Vec<ResponsePart>, held: AnswerReservation, encode: EncodeKeys) -> Self {
+    /// `rest.cursors` is ignored: `parts` holds them. `rest.held` counts the parts' memory until the first call of `next`.
+    pub(super) fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys) -> Self {
+        let UnreadKeys { view, held, is_of_write, .. } = rest;
         let piece_held = AnswerReservation::none();
         ResponseInPieces {
             view: Some(view),
@@ -95,6 +116,7 @@ impl ResponseInPieces {
             parts: parts.into(),
             is_split: false,
             encode,
+            is_of_write,
             parts_held: held,
             piece_held,
         }
@@ -102,6 +124,10 @@ impl ResponseInPieces {
 
     /// The next bytes, when the client has taken those before; `None` after the last. After an error the response is incomplete.
     pub(super) async fn next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
+        self.read_next(port).await.map_err(|why| if self.is_of_write { incomplete_answer(&why) } else { why })
+    }
+
+    async fn read_next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
         self.piece_held = AnswerReservation::none();
         // What is left of a split part keeps all of its memory.
         if !std::mem::take(&mut self.is_split) {
@@ -120,11 +146,12 @@ impl ResponseInPieces {
             Some(ResponsePart::Keys(cursor)) => cursor,
         };
         let (view, unsent, encode) = (self.view_for(port, &cursor).await?, port.meter.unsent.clone(), self.encode);
+        let is_of_write = self.is_of_write;
         let next = port.workers.background.run(move || {
-            if unsent.is_full() {
+            if unsent.is_full() && !is_of_write {
                 return Err(too_many());
             }
-            let piece = encode(checked(&view, view.next_piece(&mut cursor, PIECE_BYTES))?, cursor.is_done());
+            let piece = encode(checked(&view, view.next_piece(&mut cursor, PIECE_BYTES))?, &cursor);
             Ok::<_, Status>((AnswerReservation::of(&unsent, piece.len()), piece, cursor))
         });
         let (held, piece, cursor) = next.await?;
@@ -138,7 +165,8 @@ impl ResponseInPieces {
     /// Waits until the client has taken a piece.
     pub(super) async fn wait_for_client<T>(&mut self, taken: impl Future<Output = T>) -> T {
         let mut taken = pin!(taken);
-        if let Ok(result) = tokio::time::timeout(PATIENCE, &mut taken).await {
+        let patience = if self.is_of_write { APPLIED_PATIENCE } else { PATIENCE };
+        if let Ok(result) = tokio::time::timeout(patience, &mut taken).await {
             return result;
         }
         self.view = None;

@@ -43,6 +43,8 @@ const LARGE_MIB: u32 = 32;
 const FIRST_BYTES: usize = 8 << 20;
 /// So many requests may wait for their turn to be answered largely.
 const TURNS_MAX: usize = 1024;
+/// Each deferred answer keeps a view while it waits for a worker.
+const DEFERRABLE_MAX: usize = 256;
 
 /// The client port's budgets.
 #[derive(Debug)]
@@ -53,6 +55,8 @@ pub(super) struct ClientBudgets {
     large: Arc<Semaphore>,
     /// Places to wait for one of these.
     places: Semaphore,
+    /// Places for commands whose answer may be deferred, until a worker has begun that answer.
+    pub(super) deferrable: Arc<Semaphore>,
     /// How large large answers have been lately.
     expected: AtomicUsize,
 }
@@ -80,6 +84,7 @@ impl ClientBudgets {
             unsent,
             large: Arc::new(Semaphore::new(LARGE_MIB as usize)),
             places: Semaphore::new(TURNS_MAX),
+            deferrable: Arc::new(Semaphore::new(DEFERRABLE_MAX)),
             expected: AtomicUsize::new(FIRST_BYTES),
         }
     }

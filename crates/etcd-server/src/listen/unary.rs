@@ -118,6 +118,7 @@ impl FastPathCall<'_> {
             ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(outgoing),
             ("etcdserverpb.KV", "Put") => KvReply::Whole(Box::pin(kv::put(port, typed(request)?)).await?.map(outgoing)),
             ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(outgoing),
+            ("etcdserverpb.KV", "DeleteRange") => Box::pin(kv::delete_range(port, typed(request)?, true)).await?.map(outgoing),
             _ => KvReply::Whole(self.method()?(request).await?),
         };
         let answer = match reply {

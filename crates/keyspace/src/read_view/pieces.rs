@@ -2,11 +2,13 @@
 
 use super::ReadView;
 use super::value_order::{RUN_BYTES, sorted_by_value};
+use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
+use crate::sizes::kvs_bytes;
 use crate::view::fetched;
 use crate::{
-    Answer, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues, SortOrder, SortTarget,
-    TxnAnswer,
+    Answer, DeferredAnswer, KeyList, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues,
+    Revision, SortOrder, SortTarget, TxnAnswer,
 };
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -19,10 +21,12 @@ const MEASURED_AT_ONCE: usize = 1 << 17;
 #[derive(Clone, Debug)]
 pub struct RangeCursor {
     keys: RemainingKeys,
-    at: i64,
+    /// The last change that it sees.
+    upto: Revision,
     /// How many keys are still to be read.
     left: usize,
     keys_only: bool,
+    is_of_deletion: bool,
 }
 
 /// Where the unread keys of a range are found.
@@ -35,6 +39,16 @@ enum RemainingKeys {
 }
 
 impl RangeCursor {
+    fn done() -> RangeCursor {
+        let keys = RemainingKeys::Span { next: Bytes::new(), end: None };
+        RangeCursor { keys, upto: Revision::default(), left: 0, keys_only: false, is_of_deletion: false }
+    }
+
+    /// Whether its keys are the previous values of a deletion.
+    pub fn is_of_deletion(&self) -> bool {
+        self.is_of_deletion
+    }
+
     /// Whether all keys were read.
     pub fn is_done(&self) -> bool {
         self.left == 0
@@ -55,8 +69,10 @@ impl<V: ReadValues> ReadView<V> {
     pub fn begin_in_pieces(&self, query: &Query, mut bytes: usize) -> Result<(Answer, Vec<RangeCursor>), KeyspaceError> {
         let mut cursors = Vec::new();
         let mut begin = |request: &RangeRequest| {
-            let (mut answer, mut cursor) = self.find(request)?;
-            answer.kvs = self.next_piece(&mut cursor, bytes)?;
+            let at = self.view().revision_to_read(request.revision)?;
+            let count = self.index.count(KeyRange::new(&request.key, &request.range_end), at);
+            let (mut cursor, more) = self.find(request, Revision::end_of(at), count);
+            let answer = RangeAnswer { revision: self.revision, kvs: self.next_piece(&mut cursor, bytes)?, more, count };
             bytes = bytes.saturating_sub(answer.bytes());
             cursors.push(cursor);
             Ok::<_, KeyspaceError>(answer)
@@ -73,19 +89,40 @@ impl<V: ReadValues> ReadView<V> {
         Ok((answer, cursors))
     }
 
-    /// The answer to a range without its keys, and the cursor that has them.
-    fn find(&self, request: &RangeRequest) -> Result<(RangeAnswer, RangeCursor), KeyspaceError> {
+    /// The same for the answer to a command. There is a cursor for each of its [`Answer::key_lists`].
+    pub fn begin_deferred(
+        &self,
+        deferred: DeferredAnswer,
+        mut bytes: usize,
+    ) -> Result<(Answer, Vec<RangeCursor>), KeyspaceError> {
+        let DeferredAnswer { mut answer, reads } = deferred;
+        let begin = |(list, read): (KeyList<'_>, _)| {
+            let Some(DeferredRead { request, upto, count }) = read else { return Ok(RangeCursor::done()) };
+            self.check_readable(upto)?;
+            let (mut cursor, more) = self.find(&request, upto, count);
+            match list.more {
+                Some(flag) => *flag = more,
+                None => cursor.is_of_deletion = true,
+            }
+            *list.kvs = self.next_piece(&mut cursor, bytes)?;
+            bytes = bytes.saturating_sub(kvs_bytes(list.kvs.iter()));
+            Ok(cursor)
+        };
+        let cursors = answer.key_lists().into_iter().zip(reads).map(begin).collect::<Result<_, KeyspaceError>>()?;
+        Ok((answer, cursors))
+    }
+
+    /// The cursor for a range whose span has `count` keys, and whether the limit leaves any out.
+    fn find(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RangeCursor, bool) {
         let view = self.view();
-        let at = view.revision_to_read(request.revision)?;
-        let (keys, left, count, more) = if request.count_only || request.is_in_key_order() {
+        let (keys, left, more) = if request.count_only || request.is_in_key_order() {
             let range = KeyRange::new(&request.key, &request.range_end);
-            let count = self.index.count(range, at);
             let wanted = if request.count_only { 0 } else { count as usize };
             let left = request.most().unwrap_or(usize::MAX).min(wanted);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
-            (RemainingKeys::Span { next: request.key.clone(), end }, left, count, left < wanted)
+            (RemainingKeys::Span { next: request.key.clone(), end }, left, left < wanted)
         } else {
-            let (found, count, more) = view.find_keys(request, at);
+            let (found, _, more) = view.find_keys(request, upto);
             let keys: Vec<Bytes> = if request.sort_target == SortTarget::Value {
                 let value = |place: usize| view.fetch(found[place].mark).value;
                 let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES);
@@ -94,15 +131,20 @@ impl<V: ReadValues> ReadView<V> {
                 found.iter().map(|found| found.key.clone()).collect()
             };
             let left = keys.len();
-            (RemainingKeys::Listed(Arc::new(keys)), left, count, more)
+            (RemainingKeys::Listed(Arc::new(keys)), left, more)
         };
-        let answer = RangeAnswer { revision: self.revision, kvs: Vec::new(), more, count };
-        Ok((answer, RangeCursor { keys, at, left, keys_only: request.keys_only }))
+        (RangeCursor { keys, upto, left, keys_only: request.keys_only, is_of_deletion: false }, more)
     }
 
     /// Whether this view can go on with a range.
     pub fn has(&self, cursor: &RangeCursor) -> bool {
-        self.view().revision_to_read(cursor.at).is_ok()
+        self.check_readable(cursor.upto).is_ok()
+    }
+
+    /// The middle of a write needs the revision before it, too.
+    fn check_readable(&self, upto: Revision) -> Result<(), KeyspaceError> {
+        let oldest = if upto == Revision::end_of(upto.main) { upto.main } else { upto.main - 1 };
+        self.view().revision_to_read(upto.main).and(self.view().revision_to_read(oldest)).map(drop)
     }
 
     /// The next keys of a range. The piece ends with the key that brings what was read to so many bytes.
@@ -149,7 +191,8 @@ impl<V: ReadValues> ReadView<V> {
         cursor: &mut RangeCursor,
         take: &mut dyn FnMut(&Bytes, &KeyHistory, KeyRevision) -> bool,
     ) -> Result<(), KeyspaceError> {
-        let at = self.view().revision_to_read(cursor.at)?;
+        let upto = cursor.upto;
+        self.check_readable(upto)?;
         let remaining = cursor.keys.clone();
         let histories: &mut dyn Iterator<Item = (&Bytes, &KeyHistory)> = match &remaining {
             RemainingKeys::Span { next, end } => {
@@ -159,7 +202,7 @@ impl<V: ReadValues> ReadView<V> {
                 &mut keys[keys.len() - cursor.left..].iter().filter_map(|key| Some((key, self.index.history(key)?)))
             }
         };
-        let found = histories.filter_map(|(key, history)| Some((key, history, history.get(at)?)));
+        let found = histories.filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, mark) in found.take(cursor.left) {
             cursor.left -= 1;
             if !take(key, history, mark) {
@@ -169,7 +212,7 @@ impl<V: ReadValues> ReadView<V> {
                 return Ok(());
             }
         }
-        assert!(cursor.is_done(), "{} keys that were counted at revision {at} are missing", cursor.left);
+        assert!(cursor.is_done(), "{} keys that were counted at revision {} are missing", cursor.left, upto.main);
         Ok(())
     }
 }

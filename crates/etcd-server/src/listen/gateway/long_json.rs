@@ -5,14 +5,15 @@
 
 use super::methods;
 use crate::listen::context::ClientServiceContext;
-use crate::listen::long_grpc;
 use crate::listen::long_range::{ResponseInPieces, ResponsePart, UnreadKeys};
 use bytes::Bytes;
+use etcd::pb::etcdserverpb::RangeResponse;
 use etcd::transcode::{self, JsonForm};
 use futures_util::stream;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use keyspace::{Answer, KeyValue, OpAnswer, RangeAnswer};
+use keyspace::{Answer, KeyValue, RangeCursor};
+use prost::Message;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 use tonic::body::Body;
@@ -28,17 +29,8 @@ pub(in crate::listen) struct UnreadKeysSlot(Arc<Mutex<Option<UnreadKeys>>>);
 impl UnreadKeysSlot {
     /// Keeps the unread keys, and marks their places in the answer.
     pub(in crate::listen) fn fill(&self, answer: &mut Answer, rest: UnreadKeys) {
-        let ranges: Vec<&mut RangeAnswer> = match answer {
-            Answer::Range(range) => vec![range],
-            Answer::Txn(txn) => txn
-                .responses
-                .iter_mut()
-                .filter_map(|op| if let OpAnswer::Range(range) = op { Some(range) } else { None })
-                .collect(),
-            _ => Vec::new(),
-        };
-        for (range, _) in ranges.into_iter().zip(&rest.cursors).filter(|(_, cursor)| !cursor.is_done()) {
-            range.kvs.push(KeyValue { version: MARKER_VERSION, ..KeyValue::default() });
+        for (list, _) in answer.key_lists().into_iter().zip(&rest.cursors).filter(|(_, cursor)| !cursor.is_done()) {
+            list.kvs.push(KeyValue { version: MARKER_VERSION, ..KeyValue::default() });
         }
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(rest);
     }
@@ -49,14 +41,14 @@ impl UnreadKeysSlot {
 }
 
 /// Cuts the text at its markers.
-pub(super) fn in_pieces(text: &str, rest: UnreadKeys) -> ResponseInPieces {
-    let mut cursors = rest.cursors.into_iter().filter(|cursor| !cursor.is_done());
+pub(super) fn in_pieces(text: &str, mut rest: UnreadKeys) -> ResponseInPieces {
+    let mut cursors = std::mem::take(&mut rest.cursors).into_iter().filter(|cursor| !cursor.is_done());
     let mut parts = Vec::new();
     for between in text.split(MARKER) {
         parts.push(ResponsePart::Encoded(Bytes::copy_from_slice(between.as_bytes())));
         parts.extend(cursors.next().map(ResponsePart::Keys));
     }
-    ResponseInPieces::new(rest.view, parts, rest.held, encode_keys)
+    ResponseInPieces::new(rest, parts, encode_keys)
 }
 
 /// The response's body. After an error it breaks off, because its status is sent already.
@@ -77,10 +69,11 @@ pub(super) fn body(mut pieces: ResponseInPieces, port: Arc<ClientServiceContext>
     Body::new(StreamBody::new(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
 }
 
-/// Keys as a stretch of the list `kvs`.
-fn encode_keys(kvs: Vec<KeyValue>, is_last: bool) -> Bytes {
+/// Keys as a stretch of a list.
+fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
     let kind = methods::find("/v3/kv/range").expect("a path of the gateway").output;
-    let text = transcode::to_json(kind, &long_grpc::encode_keys(kvs, is_last), JsonForm::Gateway).expect("a message of our own");
+    let range = RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() };
+    let text = transcode::to_json(kind, &range.encode_to_vec(), JsonForm::Gateway).expect("a message of our own");
     let list = text.strip_prefix(r#"{"kvs":["#).and_then(|list| list.strip_suffix("]}")).expect("a piece has keys");
-    [list, if is_last { "" } else { "," }].concat().into()
+    [list, if cursor.is_done() { "" } else { "," }].concat().into()
 }

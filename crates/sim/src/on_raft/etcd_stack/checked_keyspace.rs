@@ -56,6 +56,7 @@ const KEYS_PER_PART: usize = 2;
 impl CheckedKeyspace {
     pub(super) fn new(mut inner: storage::Machine) -> CheckedKeyspace {
         inner.set_keys_per_part(KEYS_PER_PART);
+        inner.defer_reads_above(KEYS_PER_PART);
         CheckedKeyspace {
             inner,
             member: 0,
@@ -109,6 +110,13 @@ impl CheckedKeyspace {
         let Some(response) = response else {
             self.in_progress = Some(in_progress);
             return None;
+        };
+        // A server completes it on another thread, from the same view.
+        let response = match response {
+            Ok(Answer::Deferred(deferred)) => {
+                self.inner.unswept_view().begin_deferred(*deferred, usize::MAX).map(|(answer, _)| answer)
+            }
+            whole => whole,
         };
         let ApplyInProgress { position, request: KeyspaceRequest { id, command }, before, .. } = in_progress;
         let after = self.inner.revision();

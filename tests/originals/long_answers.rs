@@ -1,0 +1,55 @@
+//! Answers that leave in pieces are the ones that Go etcd makes whole.
+
+use crate::support::dice::ops;
+use crate::support::watching::connect;
+use crate::support::{Cluster, Kind, peer};
+use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd::pb::etcdserverpb::request_op::Request as Op;
+use etcd::pb::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest, TxnRequest, TxnResponse};
+
+fn txn(steps: Vec<Op>) -> TxnRequest {
+    TxnRequest { success: ops(steps), ..TxnRequest::default() }
+}
+
+/// Of 120 keys with 100 KB each, a transaction reads and deletes some between its writes. Then the others are deleted.
+async fn answers(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
+    let cluster = Cluster::start(&[kind]);
+    let mut kv = KvClient::new(connect(&cluster.members[0]).await).max_decoding_message_size(usize::MAX);
+    let put = |number: usize, bytes: usize| {
+        let (key, value) = (format!("k/{:03}", number * 7 % 120).into(), vec![number as u8; bytes].into());
+        Op::RequestPut(PutRequest { key, value, prev_kv: true, ..PutRequest::default() })
+    };
+    for first in (0..120).step_by(10) {
+        kv.txn(txn((first..first + 10).map(|number| put(number, 100_000)).collect())).await.expect("ten puts");
+    }
+    let all = || RangeRequest { key: "k/".into(), range_end: "k0".into(), ..RangeRequest::default() };
+    let delete = |from: &'static str| DeleteRangeRequest { key: from.into(), range_end: "k0".into(), prev_kv: true };
+    let steps = vec![
+        put(1, 3),
+        Op::RequestRange(RangeRequest { limit: 110, ..all() }),
+        Op::RequestRange(RangeRequest { limit: 2, ..all() }),
+        Op::RequestTxn(txn(vec![put(2, 4), Op::RequestDeleteRange(delete("k/100")), Op::RequestTxn(txn(Vec::new()))])),
+        Op::RequestRange(RangeRequest { keys_only: true, ..all() }),
+        put(3, 5),
+        Op::RequestRange(RangeRequest { sort_order: 2, sort_target: 4, limit: 3, ..all() }),
+        Op::RequestRange(RangeRequest { min_mod_revision: 14, ..all() }),
+        Op::RequestRange(RangeRequest { revision: 3, ..all() }),
+    ];
+    let done = kv.txn(txn(steps)).await.expect("a transaction").into_inner();
+    let deleted = kv.delete_range(delete("k/")).await.expect("a deletion").into_inner();
+    assert_eq!([&done.header, &deleted.header].map(|header| header.as_ref().expect("a header").revision), [14, 15]);
+    (TxnResponse { header: None, ..done }, DeleteRangeResponse { header: None, ..deleted })
+}
+
+#[tokio::test]
+async fn long_answers_of_writes_are_those_of_go() {
+    if peer("etcd-3.5.16/etcd").is_none() {
+        return;
+    }
+    let (ours, theirs) = (answers(Kind::Quorate).await, answers(Kind::Go).await);
+    assert_eq!((ours.0.responses.len(), ours.1.prev_kvs.len()), (9, 100));
+    for (step, (ours, theirs)) in ours.0.responses.iter().zip(&theirs.0.responses).enumerate() {
+        assert!(ours == theirs, "step {step} differs");
+    }
+    assert!(ours == theirs);
+}
