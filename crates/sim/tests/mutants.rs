@@ -223,7 +223,7 @@ fn a_server_that_blames_others_for_its_absence_is_found() {
 
 #[test]
 fn a_sweep_before_watchers_have_heard_is_found() {
-    is_found_within(9..=100, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
+    is_found_within(38..=100, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn a_log_that_may_be_cut_above_what_the_data_file_holds_is_found() {
 
 #[test]
 fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
-    is_found(Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
+    is_found_within(7..=100, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
 }
 
 #[test]
