@@ -192,7 +192,7 @@ fn patroni_makes_another_postgresql_the_primary_when_the_first_dies() {
     let misled = site.start("misled", &foreign.path("ca.crt"), "elephant");
     wait("the wrong password to be refused", || stranger.log().contains("authentication failed, invalid user ID or password"));
     wait("the certificate to be refused", || misled.log().contains("certificate verify failed"));
-    assert!(cluster.members[0].log_contains(&["rejected connection on client endpoint"]));
+    wait("the member to log that", || cluster.members[0].log_contains(&["rejected connection on client endpoint"]));
 
     wait("the other to take over", || {
         nodes[second].is_primary() && nodes[second].sql("insert into fruit values ('pear')") == "INSERT 0 1"
