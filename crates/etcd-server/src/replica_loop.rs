@@ -299,18 +299,17 @@ impl ReplicaLoop {
         let refusing = self.housekeeping.refuses_writes(self.replica.machine());
         for ReplicaRequest { what, answer, held, place } in asks.drain(..) {
             drop(place);
-            let (what, view) = match what {
-                Operation::DeferrableWrite(command, view) => (Operation::Write(command), Some(view)),
-                other => (other, None),
-            };
-            let wait = |by| self.waiting.add(answer, held, by, view);
+            let wait = |by| self.waiting.add(answer, held, by);
             match what {
-                Operation::Write(_) if refusing => {
+                Operation::Write(_) | Operation::DeferrableWrite(..) if refusing => {
                     let token = wait(RequestKindForMetrics::Log);
                     self.waiting.answer(token, replica::Answer::Refused(Refusal::TooManyRequests));
                 }
-                Operation::Write(command) | Operation::DeferrableWrite(command, _) => {
-                    writes.push((wait(RequestKindForMetrics::Log), command))
+                Operation::Write(command) => writes.push((wait(RequestKindForMetrics::Log), command)),
+                Operation::DeferrableWrite(command, view) => {
+                    let token = wait(RequestKindForMetrics::Log);
+                    self.waiting.await_view(token, view);
+                    writes.push((token, command));
                 }
                 Operation::Read(query) => reads.push((wait(RequestKindForMetrics::Quorum), query)),
                 Operation::Confirm(is_taken) => {

@@ -52,17 +52,21 @@ impl PendingRequests {
         answer: oneshot::Sender<RequestOutcome>,
         held: AnswerReservation,
         by: RequestKindForMetrics,
-        view: Option<ViewSender>,
     ) -> RequestToken {
         self.last += 1;
         let token = RequestToken(self.last);
-        self.requests.insert(token, PendingRequest { answer, held, by, view });
+        self.requests.insert(token, PendingRequest { answer, held, by, view: None });
         token
     }
 
     /// Whether the client is still there.
     pub(crate) fn is_there(&self, token: RequestToken) -> bool {
         self.requests.get(&token).is_some_and(|request| !request.answer.is_closed())
+    }
+
+    /// Notes where the view goes if the request's answer is deferred.
+    pub(crate) fn await_view(&mut self, token: RequestToken, sender: ViewSender) {
+        self.requests.get_mut(&token).expect("it is pending").view = Some(sender);
     }
 
     /// Sends the view for a deferred answer, unless one was sent.

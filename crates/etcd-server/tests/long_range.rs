@@ -221,6 +221,33 @@ async fn a_deletion_tells_its_previous_values_although_they_are_compacted_meanwh
 }
 
 #[tokio::test]
+async fn a_write_whose_answer_is_too_long_says_that_it_was_applied() {
+    let cluster = filled().await;
+    let mut kv = KvClient::new(cluster.client(0).channel);
+    // 19 times 19 times 12 MB are just above 4 GiB.
+    let mut steps = vec![Request::RequestTxn(txn(vec![Request::RequestRange(all()); 19])); 19];
+    steps.push(Request::RequestPut(PutRequest { key: "done".into(), ..PutRequest::default() }));
+    let error = kv.txn(txn(steps)).await.unwrap_err();
+    assert_eq!(error.code(), tonic::Code::Unknown);
+    assert!(error.message().contains("the request was applied") && error.message().contains("4 GiB"), "{error}");
+    assert_eq!(kv.range(RangeRequest { key: "done".into(), ..RangeRequest::default() }).await.unwrap().into_inner().count, 1);
+}
+
+#[tokio::test]
+async fn more_writes_with_ranges_than_may_wait_at_once_are_all_answered() {
+    let cluster = filled().await;
+    let kv = KvClient::new(cluster.client(0).channel);
+    let write = async |_| {
+        let put = Request::RequestPut(PutRequest { key: "k/0000".into(), ..PutRequest::default() });
+        let request = txn([put, Request::RequestRange(RangeRequest { keys_only: true, limit: 20, ..all() })]);
+        let answer = kv.clone().txn(request).await.unwrap().into_inner();
+        let Some(Response::ResponseRange(range)) = &answer.responses[1].response else { panic!("no range") };
+        assert_eq!((range.kvs.len(), range.kvs[0].mod_revision), (20, answer.header.unwrap().revision));
+    };
+    futures_util::future::join_all((0..600).map(write)).await;
+}
+
+#[tokio::test]
 async fn a_key_a_count_and_a_page_do_not_wait_behind_sorts() {
     const SORTS: usize = 64;
     let cluster = filled().await;

@@ -45,6 +45,11 @@ impl Index {
         self.keys.get(key).map(|(_, history)| history)
     }
 
+    /// A key as the index holds it, with its history.
+    pub(crate) fn entry(&self, key: &[u8]) -> Option<&(Bytes, KeyHistory)> {
+        self.keys.get(key)
+    }
+
     /// The history of each key in `range`, in order.
     pub(crate) fn range<'a>(&'a self, range: KeyRange<'a>) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;

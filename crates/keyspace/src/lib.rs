@@ -52,6 +52,7 @@ mod shared_map;
 mod shared_values;
 mod sizes;
 mod snapshot;
+mod sorted;
 mod stored_key;
 mod sweep;
 mod txn;

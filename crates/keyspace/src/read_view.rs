@@ -3,6 +3,7 @@
 //! A view shares index and values with the machine, which copies what it changes. So a view needs no lock and holds no sweep back. It keeps
 //! memory and pages of the data file from being used again, and should not be held for long.
 
+mod listed;
 mod pieces;
 mod quick;
 mod value_order;

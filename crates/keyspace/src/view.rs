@@ -3,6 +3,7 @@
 use crate::history::KeyRevision;
 use crate::index::Index;
 use crate::long_query::{FETCHED_AT_ONCE, fetching_costs};
+use crate::sorted::{SortedBatch, sorted_batch};
 use crate::{
     KeyChange, KeyRange, KeyValue, KeyspaceError, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget,
 };
@@ -24,9 +25,9 @@ pub(crate) struct BorrowedKeyspaceView<'a, V> {
 }
 
 /// A key that a range found.
-pub(crate) struct FoundKey<'a> {
-    pub(crate) key: &'a Bytes,
-    pub(crate) mark: KeyRevision,
+struct FoundKey<'a> {
+    key: &'a Bytes,
+    mark: KeyRevision,
     /// Its lease, where the index knows it.
     lease: Option<i64>,
 }
@@ -86,28 +87,15 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
 
     /// The keys of a range as of a change, the count if all were looked at, and whether the limit left any out.
     /// An order by value and its limit are not applied.
-    pub(crate) fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
-        let range = KeyRange::new(&request.key, &request.range_end);
-        let (limit, enough) = (request.most(), request.keys_to_find());
-        let found = self.index.range(range).filter_map(|(key, history)| {
-            let mark = history.get_upto(upto)?;
-            Some(FoundKey { key, mark, lease: history.lease_at(mark) })
+    fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
+        let limit = request.most().unwrap_or(usize::MAX);
+        let most = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
+        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, most);
+        let hits = keys.into_iter().map(|(_, (key, history))| {
+            let mark = history.get_upto(upto).expect("it was found");
+            FoundKey { key, mark, lease: history.lease_at(mark) }
         });
-        let mut hits: Vec<FoundKey<'_>> = found.take(enough).collect();
-        let count = (hits.len() < enough).then_some(hits.len() as i64);
-        if has_filters(request) {
-            hits.retain(|hit| passes_filters(request, hit.mark));
-        }
-        let descends = request.sort_order == SortOrder::Descend;
-        let by_value = request.sort_target == SortTarget::Value;
-        sort(&mut hits, request.sort_target, descends);
-        let more = limit.is_some_and(|limit| hits.len() > limit);
-        if let Some(limit) = limit
-            && !by_value
-        {
-            hits.truncate(limit);
-        }
-        (hits, count, more)
+        (hits.collect(), (scanned < request.keys_to_find()).then_some(scanned as i64), matching > limit)
     }
 
     /// All keys in `range`, as they are now.
@@ -130,19 +118,6 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         }
         Ok(at)
     }
-}
-
-/// Sorts by what the index knows; values come later. Ties stay in key order, as etcd's do while they are few (Go's sort is not stable above
-/// a dozen).
-fn sort(hits: &mut [FoundKey<'_>], target: SortTarget, descends: bool) {
-    let number: fn(&KeyRevision) -> i64 = match target {
-        SortTarget::Key if descends => return hits.reverse(),
-        SortTarget::Key | SortTarget::Value => return,
-        SortTarget::Version => |mark| mark.version,
-        SortTarget::Create => |mark| mark.created,
-        SortTarget::Mod => |mark| mark.at.main,
-    };
-    hits.sort_by_key(|hit| if descends { -number(&hit.mark) } else { number(&hit.mark) });
 }
 
 /// Fetches the values of the keys that a range found. The values never change, so this may take any time, as long as no sweep runs in between.
@@ -243,10 +218,4 @@ fn has_filters(request: &RangeRequest) -> bool {
         || request.max_mod_revision != 0
         || request.min_create_revision != 0
         || request.max_create_revision != 0
-}
-
-fn passes_filters(request: &RangeRequest, mark: KeyRevision) -> bool {
-    let within = |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
-    within(mark.at.main, request.min_mod_revision, request.max_mod_revision)
-        && within(mark.created, request.min_create_revision, request.max_create_revision)
 }

@@ -68,6 +68,31 @@ fn a_piece_ends_with_the_value_that_fills_it() {
 }
 
 #[test]
+fn a_sorted_range_holds_a_batch_of_its_keys_and_goes_on_in_a_newer_view() {
+    const KEYS: usize = 270_000;
+    let (mut machine, key) = (Machine::default(), |number: usize| format!("k/{number:06}"));
+    for number in 0..KEYS {
+        machine.put(put(&key(number), "")).unwrap();
+    }
+    machine.delete(delete(&key(0), &key(10)));
+    let revision = machine.keyspace.revision();
+    let query = Query::Range(RangeRequest { sort_order: SortOrder::Descend, limit: KEYS as i64 - 20, ..range("k/", "k0") });
+    let (Answer::Range(mut answer), mut cursors) = machine.keyspace.read_view().begin_in_pieces(&query, 1).unwrap() else {
+        panic!("no range")
+    };
+    // Keys come into the index and leave it, in front of the second batch and within it.
+    machine.put(put("k/000100a", "")).unwrap();
+    machine.delete(delete(&key(200), &key(300)));
+    machine.apply(Command::Compact(CompactRequest { revision, physical: false })).unwrap();
+    while machine.keyspace.sweep(100_000) {}
+    while !cursors[0].is_done() {
+        assert!(cursors[0].bytes() <= 8 << 20);
+        answer.kvs.extend(machine.keyspace.read_view().next_piece(&mut cursors[0], 500_000).unwrap());
+    }
+    assert!(answer.more && answer.kvs.into_iter().map(|kv| kv.key).eq((20..KEYS).rev().map(key)));
+}
+
+#[test]
 fn a_compaction_right_after_a_command_takes_nothing_from_its_deferred_answer() {
     let steps = vec![Op::Put(put("other", "")), Op::DeleteRange(DeleteRangeRequest { prev_kv: true, ..delete("k/", "k0") })];
     let command = Command::Txn(txn(Vec::new(), steps, Vec::new()));

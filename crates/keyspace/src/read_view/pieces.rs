@@ -1,16 +1,15 @@
 //! Reads ranges from views a piece at a time, so that an answer of any size needs a bounded buffer.
 
 use super::ReadView;
-use super::value_order::{RUN_BYTES, sorted_by_value};
+use super::listed::ListedKeys;
 use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::sizes::kvs_bytes;
 use crate::view::fetched;
 use crate::{
     Answer, DeferredAnswer, KeyList, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues,
-    Revision, SortOrder, SortTarget, TxnAnswer,
+    Revision, TxnAnswer,
 };
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -34,8 +33,8 @@ pub struct RangeCursor {
 enum RemainingKeys {
     /// In the index, in key order.
     Span { next: Bytes, end: Option<Bytes> },
-    /// At the end of a list: the range has another order, or filters.
-    Listed(Arc<Vec<Bytes>>),
+    /// In a list: the range has another order, or filters.
+    Listed(ListedKeys),
 }
 
 impl RangeCursor {
@@ -58,7 +57,7 @@ impl RangeCursor {
     pub fn bytes(&self) -> usize {
         match &self.keys {
             RemainingKeys::Span { .. } => 0,
-            RemainingKeys::Listed(keys) => size_of_val(&keys[..]),
+            RemainingKeys::Listed(keys) => keys.bytes(),
         }
     }
 }
@@ -114,26 +113,16 @@ impl<V: ReadValues> ReadView<V> {
 
     /// The cursor for a range whose span has `count` keys, and whether the limit leaves any out.
     fn find(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RangeCursor, bool) {
-        let view = self.view();
-        let (keys, left, more) = if request.count_only || request.is_in_key_order() {
+        let (keys, matching) = if request.count_only || request.is_in_key_order() {
             let range = KeyRange::new(&request.key, &request.range_end);
-            let wanted = if request.count_only { 0 } else { count as usize };
-            let left = request.most().unwrap_or(usize::MAX).min(wanted);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
-            (RemainingKeys::Span { next: request.key.clone(), end }, left, left < wanted)
+            (RemainingKeys::Span { next: request.key.clone(), end }, if request.count_only { 0 } else { count as usize })
         } else {
-            let (found, _, more) = view.find_keys(request, upto);
-            let keys: Vec<Bytes> = if request.sort_target == SortTarget::Value {
-                let value = |place: usize| view.fetch(found[place].mark).value;
-                let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES);
-                order.take(request.most().unwrap_or(usize::MAX)).map(|place| found[place].key.clone()).collect()
-            } else {
-                found.iter().map(|found| found.key.clone()).collect()
-            };
-            let left = keys.len();
-            (RemainingKeys::Listed(Arc::new(keys)), left, more)
+            let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
+            (RemainingKeys::Listed(keys), matching)
         };
-        (RangeCursor { keys, upto, left, keys_only: request.keys_only, is_of_deletion: false }, more)
+        let left = request.most().unwrap_or(usize::MAX).min(matching);
+        (RangeCursor { keys, upto, left, keys_only: request.keys_only, is_of_deletion: false }, left < matching)
     }
 
     /// Whether this view can go on with a range.
@@ -193,14 +182,13 @@ impl<V: ReadValues> ReadView<V> {
     ) -> Result<(), KeyspaceError> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
-        let remaining = cursor.keys.clone();
-        let histories: &mut dyn Iterator<Item = (&Bytes, &KeyHistory)> = match &remaining {
+        let span;
+        let histories: &mut dyn Iterator<Item = &(Bytes, KeyHistory)> = match &mut cursor.keys {
             RemainingKeys::Span { next, end } => {
-                &mut self.index.range(KeyRange::Span(next, end.as_ref())).map(|(key, history)| (key, history))
+                span = (next.clone(), end.clone());
+                &mut self.index.range(KeyRange::Span(&span.0, span.1.as_ref()))
             }
-            RemainingKeys::Listed(keys) => {
-                &mut keys[keys.len() - cursor.left..].iter().filter_map(|key| Some((key, self.index.history(key)?)))
-            }
+            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index, upto)),
         };
         let found = histories.filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, mark) in found.take(cursor.left) {
