@@ -14,7 +14,8 @@ use bytes::Bytes;
 pub(crate) struct Rank {
     /// The sort target's number; negated if the order descends.
     number: i64,
-    /// Ties stay in key order, as etcd's do while they are few (Go's sort is not stable above a dozen).
+    /// Counted from 1 among the keys that exist at that revision, filtered out or not.
+    /// So ties stay in key order, as etcd's do while they are few (Go's sort is not stable above a dozen).
     place_in_span: usize,
 }
 
@@ -48,6 +49,7 @@ pub(crate) fn sorted_batch<'a>(
         let rank = rank(request, mark, scanned);
         if after.is_none_or(|after| after < rank) && first_dropped.is_none_or(|dropped| rank < dropped) {
             keys.push((rank, entry));
+            // At twice `most`, the later half is dropped. No key that ranks behind a dropped one can be in the batch.
             if keys.len() / 2 >= most {
                 keys.select_nth_unstable_by_key(most, |(rank, _)| *rank);
                 first_dropped = Some(keys[most].0);

@@ -24,7 +24,7 @@ pub(super) struct ListedKeys {
 }
 
 impl ListedKeys {
-    /// Lists the first batch. Also returns how many keys pass the filters, whatever the limit is.
+    /// Lists the first batch. Also returns how many keys match: more than the limit, if that leaves any out.
     pub(super) fn begin<V: ReadValues>(
         view: &BorrowedKeyspaceView<'_, V>,
         request: &RangeRequest,
@@ -45,17 +45,17 @@ impl ListedKeys {
         (ListedKeys { batch: Arc::new(batch), read: 0, next_batch: None }, found.len())
     }
 
-    /// The next key with its history. `None` after the last one that passes the filters; the caller heeds the limit.
+    /// The next key with its history. At the end of a batch this scans the whole span. The caller heeds the limit.
     pub(super) fn next<'a>(&mut self, index: &'a Index, upto: Revision) -> Option<&'a (Bytes, KeyHistory)> {
         if self.read == self.batch.len() {
             let (request, after) = &*self.next_batch.take()?;
-            // The old batch is freed first.
+            // The old batch is freed first, unless a clone of the cursor has it.
             self.batch = Arc::default();
             *self = Self::select(index, request, upto, Some(*after), BATCH_KEYS).0;
         }
         let key = self.batch.get(self.read)?;
         self.read += 1;
-        index.entry(key)
+        Some(index.entry(key).expect("a view that has the revision has its keys"))
     }
 
     /// The memory that it takes.
@@ -65,6 +65,7 @@ impl ListedKeys {
 
     fn select(index: &Index, request: &RangeRequest, upto: Revision, after: Option<Rank>, most: usize) -> (Self, usize) {
         let found = sorted_batch(index, request, upto, after, most.min(BATCH_KEYS));
+        // Only a full batch can have a successor.
         let next_batch = found.keys.get(BATCH_KEYS - 1).map(|(rank, _)| Arc::new((request.clone(), *rank)));
         let batch = Arc::new(found.keys.iter().map(|(_, (key, _))| key.clone()).collect());
         (ListedKeys { batch, read: 0, next_batch }, found.matching)
