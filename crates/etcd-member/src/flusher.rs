@@ -9,16 +9,21 @@
 //! everything in it is in the log. But memory has a bound. When more waits than `refusing_bytes`, because the disk does not keep up,
 //! clients' writes are refused; with twice as much, because others lead and go on, this member hears nothing from its peers until there
 //! is room again.
+//!
+//! A flush slows the log's syncs on the same disk. All members apply the same entries, so with the same limits they would all flush at
+//! once. With jitter, a quorum of the others can commit meanwhile.
 
 use crate::Options;
 use crate::mutant::Mutant;
-use consensus::{Instant, Position, Snapshot, StateMachine};
+use consensus::{Chance, Instant, Position, Snapshot, StateMachine};
+use core::time::Duration;
 use keyspace::{FlushBatch, Keyspace, ValueStore};
 
 /// The flush state of the data file.
 #[derive(Debug)]
 pub(crate) struct Flusher<Proof> {
     options: Options,
+    limits: FlushLimits,
     /// What the last flush stands for, while it is on its way.
     flushing: Option<Snapshot>,
     /// What the last flush held.
@@ -36,10 +41,31 @@ pub(crate) struct Flusher<Proof> {
     installing: bool,
 }
 
+/// The next flush is due when either of these is reached.
+#[derive(Debug)]
+struct FlushLimits {
+    patience: Duration,
+    bytes: usize,
+}
+
+impl FlushLimits {
+    /// For the flush that follows the one of `flushed`.
+    fn after(flushed: Position, options: &Options) -> FlushLimits {
+        let (patience, bytes) = (options.patience, options.flush_bytes);
+        let Some(seed) = options.jitter_seed else { return FlushLimits { patience, bytes } };
+        let mut chance = Chance::new(seed ^ flushed.index);
+        FlushLimits {
+            patience: chance.between(patience * 3 / 4, patience),
+            bytes: bytes / 2 + chance.below(bytes as u64 + 1) as usize,
+        }
+    }
+}
+
 impl<Proof: Copy> Flusher<Proof> {
     /// For a machine whose file holds everything up to `applied`.
     pub(crate) fn new(applied: Position, options: Options) -> Flusher<Proof> {
         Flusher {
+            limits: FlushLimits::after(applied, &options),
             options,
             flushing: None,
             flushed: applied,
@@ -59,13 +85,13 @@ impl<Proof: Copy> Flusher<Proof> {
         }
         let since = *self.since.get_or_insert(now);
         let many = machine.applied().index - self.flushed.index >= self.options.cut_entries;
-        hurry || many || machine.values().waiting_bytes() >= self.options.flush_bytes || now >= since + self.options.patience
+        hurry || many || machine.values().waiting_bytes() >= self.limits.bytes || now >= since + self.limits.patience
     }
 
     /// When [`Flusher::is_due`] will say so, if nothing else happens.
     pub(crate) fn deadline(&self) -> Instant {
         match (self.since, &self.flushing) {
-            (Some(since), None) if !self.installing => since + self.options.patience,
+            (Some(since), None) if !self.installing => since + self.limits.patience,
             _ => Instant::NEVER,
         }
     }
@@ -74,6 +100,7 @@ impl<Proof: Copy> Flusher<Proof> {
     pub(crate) fn begin<V: ValueStore>(&mut self, standing: Snapshot, machine: &mut Keyspace<V>) -> FlushBatch {
         assert!(self.flushing.is_none() && standing.position == machine.applied(), "one flush at a time, of this moment");
         self.since = None;
+        self.limits = FlushLimits::after(standing.position, &self.options);
         self.bytes += machine.values().waiting_bytes();
         self.flushed = standing.position;
         self.flushing = Some(standing);
@@ -196,6 +223,29 @@ mod tests {
         assert_eq!(member.flusher.durable().index, 2);
         put(&mut member.machine, b"key", flush_bytes);
         assert!(member.is_due(NOW));
+    }
+
+    #[test]
+    fn members_that_apply_the_same_entries_seldom_flush_together() {
+        // Large values reach the limit in bytes first, small ones that in time.
+        for (value_bytes, pause) in [(1_000, Duration::ZERO), (1, Duration::from_millis(20))] {
+            let [one, other] = [1 << 32, 2 << 32].map(|seed| {
+                let options = Options { flush_bytes: 100_000, jitter_seed: Some(seed), ..Options::default() };
+                let mut member = Member { machine: Machine::new(), flusher: Flusher::new(Position::ZERO, options) };
+                let mut flushes = alloc::vec::Vec::new();
+                for entry in 0..3_000 {
+                    put(&mut member.machine, b"key", value_bytes);
+                    if member.is_due(NOW + entry * pause) {
+                        let flush = member.begin();
+                        member.end(flush);
+                        flushes.push(entry);
+                    }
+                }
+                flushes
+            });
+            assert!((25..45).contains(&one.len()), "{one:?}");
+            assert!(one.iter().filter(|entry| other.contains(entry)).count() < 5, "{one:?} {other:?}");
+        }
     }
 
     #[test]

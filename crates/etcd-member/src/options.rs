@@ -15,6 +15,8 @@ pub struct Options {
     /// As soon as so many bytes wait, they are written. Their pages should fit into half of the data file's cache: redb writes what does
     /// not fit, reads it back and writes it again.
     pub flush_bytes: usize,
+    /// With a seed, each flush draws its own limits: 75 to 100 % of `patience`, and 50 to 150 % of `flush_bytes`.
+    pub jitter_seed: Option<u64>,
     /// The log may be cut after so many entries …
     pub cut_entries: u64,
     /// … or after so many bytes, whichever comes first.
@@ -36,6 +38,7 @@ impl Default for Options {
         Options {
             patience: Duration::from_secs(2),
             flush_bytes: 2 << 20,
+            jitter_seed: None,
             cut_entries: 100_000,
             cut_bytes: 64 << 20,
             full_bytes: 32 << 20,

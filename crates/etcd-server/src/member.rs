@@ -420,7 +420,11 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     };
     let journal = DecisionLogger::new(me, board.clone(), transport.clone(), data.commands.clone());
     journal.begin(cluster_id, config.election_timeout);
-    let options = etcd_member::Options { cut_entries: config.snapshot_count, ..etcd_member::Options::default() };
+    let options = etcd_member::Options {
+        cut_entries: config.snapshot_count,
+        jitter_seed: Some(unforeseen()),
+        ..etcd_member::Options::default()
+    };
     let publisher = Publisher::new(&options);
     let housekeeping = Housekeeping::new(all_watches, replica.machine().applied(), options);
     let streams = Streams::new(watch_asks, metrics.clone());
