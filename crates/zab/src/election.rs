@@ -217,7 +217,7 @@ impl Zab {
     }
 
     /// `totalOrderPredicate`: the later epoch, then the fresher data, then the larger id. A candidate without weight is never better.
-    fn is_better(&self, new: Vote, current: Vote) -> bool {
+    pub(crate) fn is_better(&self, new: Vote, current: Vote) -> bool {
         if !u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) {
             return false;
         }
@@ -262,7 +262,7 @@ impl Zab {
             RoleState::Following(_) | RoleState::Leading(_) => {
                 if looks {
                     self.tell_vote(from);
-                    self.on_voter_looks(from, notification.round);
+                    self.on_voter_looks(from, notification);
                 }
             }
         }

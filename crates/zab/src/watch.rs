@@ -4,7 +4,7 @@ use crate::broadcast::packet_to;
 use crate::lead::Leading;
 use crate::learner::Stage;
 use crate::role::RoleState;
-use crate::{DropLearnerReason, EpochPhase, Packet, StepDownReason, Zab};
+use crate::{DropLearnerReason, EpochPhase, Notification, Packet, StepDownReason, Zab};
 use alloc::vec::Vec;
 use consensus::{Instant, NodeId, SmallSet};
 
@@ -147,11 +147,13 @@ impl Zab {
         }
     }
 
-    /// A voter looks for a leader although this one leads.
-    pub(crate) fn on_voter_looks(&mut self, voter: NodeId, round: i64) {
-        let newer = round > self.vote_round;
+    /// A voter looks for a leader although this one leads. It has given up on this one if it is in a later round. With a better vote in the same
+    /// round it may elect another one: servers end their wait at different moments. Java's leader waits for initLimit then (`Leader.getEpochToPropose`).
+    pub(crate) fn on_voter_looks(&mut self, voter: NodeId, notification: Notification) {
+        let prefers_another = notification.round == self.vote_round && self.is_better(notification.vote, self.vote);
+        let is_later = notification.round > self.vote_round;
         if let RoleState::Leading(leading) = &mut self.is
-            && newer
+            && (is_later || prefers_another && !leading.is_established())
             && !leading.learners.contains_key(&voter)
         {
             leading.looking.insert(voter);
