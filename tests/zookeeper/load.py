@@ -23,7 +23,8 @@ UNKNOWN = (ConnectionLoss, OperationTimeoutError, KazooTimeoutError)
 failures = []
 logging.disable(logging.CRITICAL)
 stopping = threading.Event()
-acknowledged = threading.Event()
+# Set by a write that began after it was put here.
+acknowledged = [threading.Event()]
 
 
 def fail(what):
@@ -72,6 +73,7 @@ class Writer(Client):
         self.n += 1
         key = f"{self.base}/key-{self.n % KEYS}"
         self.tried[key] = self.n
+        asked = acknowledged[0]
         try:
             self.zk.set(key, str(self.n).encode())
         except NoNodeError:
@@ -81,7 +83,7 @@ class Writer(Client):
                 return
         self.acked[key] = self.n
         self.writes += 1
-        acknowledged.set()
+        asked.set()
         if self.n % 7 == 0:
             self.unknown += 1
             self.nodes.append(self.zk.create(f"{self.base}/entry-", str(self.n).encode(), sequence=True))
@@ -180,13 +182,12 @@ def main():
     clients = [Writer(hosts, n) for n in range(WRITERS)] + [Locker(hosts, n) for n in range(2)] + [Watcher(hosts)]
     for client in clients:
         client.thread.start()
-    acknowledged.wait(30)
+    acknowledged[0].wait(30)
     print("running", flush=True)
     for line in sys.stdin:  # "progress": a line once a write was acknowledged that began after the question
         if line.strip() == "progress":
-            time.sleep(0.05)
-            acknowledged.clear()
-            print("progressed" if acknowledged.wait(30) else "stuck", flush=True)
+            acknowledged[0] = threading.Event()
+            print("progressed" if acknowledged[0].wait(30) else "stuck", flush=True)
     stopping.set()
     for client in clients:
         client.thread.join(40)
