@@ -34,4 +34,4 @@ pub use error::BoltReadError;
 pub use reader::{BoltFile, Bucket};
 pub use rows::{Row, RowReader, Value};
 pub use source::ReadAt;
-pub use writer::{PAGE_BYTES, Writer};
+pub use writer::{FileLayout, PAGE_BYTES, Writer};

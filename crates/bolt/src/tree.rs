@@ -9,7 +9,7 @@
 
 use crate::page::{ELEMENT, HEADER, Kind};
 use crate::writer::{PAGE_BYTES, PageWriter};
-use std::io::{self, Seek, Write};
+use std::io::{self, Write};
 
 /// A branch has so many pages below it before it is full, however long their keys are. It can give one away.
 const MIN_CHILDREN: usize = 3;
@@ -101,13 +101,7 @@ struct TreeLevel {
 
 impl BucketBuilder {
     /// Adds a row.
-    pub(crate) fn add<W: Write + Seek>(
-        &mut self,
-        pages: &mut PageWriter<W>,
-        key: &[u8],
-        value: &[u8],
-        flags: u32,
-    ) -> io::Result<()> {
+    pub(crate) fn add<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
         assert!(self.last[..] < *key, "rows come in order");
         self.last.clear();
         self.last.extend_from_slice(key);
@@ -125,7 +119,7 @@ impl BucketBuilder {
     }
 
     /// Writes what is left; returns the root.
-    pub(crate) fn end<W: Write + Seek>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
+    pub(crate) fn end<W: Write>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
         if self.levels.is_empty() {
             return pages.write(&self.leaf, Kind::Leaf);
         }
@@ -148,19 +142,19 @@ impl BucketBuilder {
         }
     }
 
-    fn end_leaf<W: Write + Seek>(&mut self, pages: &mut PageWriter<W>) -> io::Result<()> {
+    fn end_leaf<W: Write>(&mut self, pages: &mut PageWriter<W>) -> io::Result<()> {
         let leaf = std::mem::take(&mut self.leaf);
         let page = pages.write(&leaf, Kind::Leaf)?;
         self.refer(pages, leaf.first_key(), page, 0)
     }
 
-    fn end_branch<W: Write + Seek>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {
+    fn end_branch<W: Write>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {
         let page = pages.write(branch, Kind::Branch)?;
         self.refer(pages, branch.first_key(), page, depth + 1)
     }
 
     /// Lets a branch refer to a page.
-    fn refer<W: Write + Seek>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
+    fn refer<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
         if self.levels.len() == depth {
             self.levels.push(TreeLevel::default());
         }

@@ -3,19 +3,26 @@
 use bolt::{BoltFile, PAGE_BYTES, Value, Writer};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use std::io::Cursor;
+use std::io::{self, Cursor, Write};
 
 pub(crate) type Buckets = BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>;
 
 pub(crate) fn write(buckets: &Buckets) -> Vec<u8> {
-    let mut writer = Writer::new(Cursor::new(Vec::new())).unwrap();
+    let file = fill(Writer::new(Cursor::new(Vec::new())).unwrap(), buckets).finish().unwrap().into_inner();
+    let (_, layout) = fill(Writer::new(io::sink()).unwrap(), buckets).end().unwrap();
+    let (streamed, _) = fill(Writer::with_layout(Vec::new(), layout).unwrap(), buckets).end().unwrap();
+    assert!(streamed == file && layout.bytes() == file.len() as u64, "without seeking it is another file");
+    file
+}
+
+fn fill<W: Write>(mut writer: Writer<W>, buckets: &Buckets) -> Writer<W> {
     for (name, rows) in buckets {
         writer.bucket(name).unwrap();
         for (key, value) in rows {
             writer.put(key, value).unwrap();
         }
     }
-    writer.finish().unwrap().into_inner()
+    writer
 }
 
 fn read(file: &[u8]) -> Buckets {

@@ -97,11 +97,12 @@ fn make(store: &OpenedMemberFolder, folder: &Path) -> Result<(), FolderConversio
     let (snap, wal) = (folder.join("snap"), folder.join("wal"));
     [&snap, &wal].into_iter().try_for_each(|folder| create(folder))?;
 
-    let moment = store.machine.values().file().moment().map_err(ExportError::from)?;
+    let mut moment = store.machine.values().file().moment().map_err(ExportError::from)?;
     let cluster = cluster(moment.head());
     let applied = cluster.position;
     let db = snap.join("db");
-    let file = write_moment(moment, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
+    let writer = write_moment(&mut moment, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
+    let file = writer.finish().map_err(ExportError::from)?;
     file.sync_all().map_err(disk("sync", &db))?;
     if applied != Position::ZERO {
         let path = snap.join(v2_store::file_name(applied));

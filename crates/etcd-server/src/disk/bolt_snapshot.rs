@@ -1,26 +1,26 @@
 //! Exports a snapshot in etcd's format, for clients and Go members: the bbolt file that a Go member would have, built from our data
 //! file at one point in time.
 //!
-//! Its length is sent before it, so it is written first: into a file without a name, which is gone once it was sent, and after a crash. Each has a
-//! thread of its own, which gives way to all others.
+//! Its length and its first pages depend on all the rest, so the data is read twice: to measure it, and as the receiver takes it. A copy on
+//! the disk would hold up the log's syncs. Each snapshot has a thread of its own, which gives way to all others.
 
 use super::SnapshotTransfers;
 use crate::priority::give_way;
-use bolt::Writer;
+use bolt::{FileLayout, Writer};
 use bytes::Bytes;
 use etcd::backend::{EncodedBucket, KEYS, before_keys, behind_keys};
 use etcd::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
-use std::io::{self, Seek, Write};
+use std::io::{self, Write};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use storage::{AnonymousTempFile, DataError, DataFile, DataFileExportReader, DataFolder, Fault};
-use tokio::sync::{mpsc, oneshot};
+use std::time::Duration;
+use storage::{DataError, DataFile, DataFileExportReader};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// How much is read at a time, to be sent in pieces.
-const READ_BYTES: usize = 1 << 20;
-/// How many of these wait.
-const READS: usize = 2;
+/// A snapshot is given up if its receiver takes nothing for so long, and it holds pages that a compaction has freed.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The reason why a snapshot was not exported.
 #[derive(Debug, thiserror::Error)]
@@ -28,79 +28,81 @@ pub enum ExportError {
     /// The data file cannot be read.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// There can be no file beside it.
-    #[error(transparent)]
-    Fault(#[from] Fault),
-    /// It cannot be written or read.
-    #[error("the snapshot's file beside the data file: {0}")]
+    /// Its file cannot be written, or its thread cannot be started.
+    #[error("the snapshot cannot be written: {0}")]
     Disk(#[from] io::Error),
+    /// Its receiver stood still.
+    #[error("a compaction needed its space, and its receiver had taken nothing for {} s", PATIENCE.as_secs())]
+    GivenUp,
 }
 
-/// A complete snapshot, ready to be sent to a client or a Go member.
-pub(crate) struct FinishedBoltSnapshotReader {
+/// Asks the thread for its next bytes.
+type PieceRequest = oneshot::Sender<Result<Bytes, ExportError>>;
+
+/// A snapshot on its way to a client or a Go member.
+pub(crate) struct BoltSnapshotReader {
     /// Who is in the cluster as of its last entry.
     cluster: Membership,
     /// How much is left to be taken.
     remaining: u64,
     /// What was read and not taken yet.
     waiting: Bytes,
-    /// What is read, and behind it the SHA-256 of all.
-    reads: mpsc::Receiver<io::Result<Bytes>>,
+    /// The answers are the file, and behind it the SHA-256 of all.
+    requests: mpsc::Sender<PieceRequest>,
+}
+
+/// The thread's end of a [`BoltSnapshotReader`]. A write returns once its bytes are taken.
+struct PieceFeed {
+    /// `None` once the receiver has gone, or has not asked in time.
+    requests: Option<mpsc::Receiver<PieceRequest>>,
+    file: DataFile,
+    patience: Duration,
+    checksum: Context,
 }
 
 impl SnapshotTransfers {
-    /// Writes a snapshot of what the data file holds now. One at a time, for each takes as much room as all data.
-    pub(crate) async fn export(&self) -> Result<FinishedBoltSnapshotReader, ExportError> {
-        let turn = self.exporting.clone().acquire_owned().await;
-        let (folder, file) = (self.folder.clone(), self.file());
-        let (tell, written) = oneshot::channel();
-        let work = move || {
-            give_way();
-            let written = write(&folder, &file);
-            drop((turn, file));
-            match written.and_then(|(file, cluster)| Ok((file.length()?, file, cluster))) {
-                Ok((bytes, file, cluster)) => {
-                    let (feed, reads) = mpsc::channel(READS);
-                    let snapshot = FinishedBoltSnapshotReader { cluster, remaining: bytes, waiting: Bytes::new(), reads };
-                    if tell.send(Ok(snapshot)).is_ok() {
-                        read_all(&file, bytes, &feed);
-                    }
-                }
-                Err(why) => {
-                    let _ = tell.send(Err(why));
-                }
-            }
+    /// A snapshot of what the data file holds now.
+    pub(crate) async fn export(&self) -> Result<BoltSnapshotReader, ExportError> {
+        let turn = self.exporting.clone().acquire_owned().await.expect("never closed");
+        export(self.file(), turn, PATIENCE).await
+    }
+}
+
+/// `turn` is held while the snapshot is measured.
+async fn export(file: DataFile, turn: OwnedSemaphorePermit, patience: Duration) -> Result<BoltSnapshotReader, ExportError> {
+    let (tell, told) = oneshot::channel();
+    let work = move || {
+        give_way();
+        let measured = measure(&file);
+        drop(turn);
+        let (moment, layout) = match measured {
+            Ok(measured) => measured,
+            Err(why) => return drop(tell.send(Err(why))),
         };
-        thread::Builder::new().name("snapshot".to_owned()).spawn(work)?;
-        written.await.map_err(|_| stopped())?
-    }
-}
-
-fn stopped() -> io::Error {
-    io::Error::other("the thread that makes it has ended")
-}
-
-/// Reads the file and sends its chunks to `feed`.
-fn read_all(file: &AnonymousTempFile, bytes: u64, feed: &mpsc::Sender<io::Result<Bytes>>) {
-    let mut checksum = Context::new(&SHA256);
-    let mut at = 0;
-    while at < bytes {
-        let length = READ_BYTES.min(usize::try_from(bytes - at).unwrap_or(READ_BYTES));
-        let read = read(file, at, length).inspect(|read| checksum.update(read));
-        at += length as u64;
-        let failed = read.is_err();
-        if feed.blocking_send(read).is_err() || failed {
-            return;
+        let (requests, received) = mpsc::channel();
+        let cluster = cluster(moment.head());
+        if tell.send(Ok(BoltSnapshotReader { cluster, remaining: layout.bytes(), waiting: Bytes::new(), requests })).is_ok() {
+            let mut feed = PieceFeed { requests: Some(received), file, patience, checksum: Context::new(&SHA256) };
+            let checksum = send(moment, layout, &mut feed);
+            let _ = feed.give(checksum);
         }
-    }
-    let _ = feed.blocking_send(Ok(Bytes::copy_from_slice(checksum.finish().as_ref())));
+    };
+    thread::Builder::new().name("snapshot".to_owned()).spawn(work)?;
+    told.await.map_err(|_| io::Error::other("the thread that makes it has ended"))?
 }
 
-fn write(folder: &DataFolder, file: &DataFile) -> Result<(AnonymousTempFile, Membership), ExportError> {
-    let moment = file.moment()?;
-    let cluster = cluster(moment.head());
-    let writer = Writer::new(folder.unnamed("snapshot")?)?;
-    Ok((write_moment(moment, writer)?, cluster))
+fn measure(file: &DataFile) -> Result<(DataFileExportReader, FileLayout), ExportError> {
+    let mut moment = file.moment()?;
+    let (_, layout) = write_moment(&mut moment, Writer::new(io::sink())?)?.end()?;
+    Ok((moment, layout))
+}
+
+/// Sends the file, and returns its checksum.
+fn send(mut moment: DataFileExportReader, layout: FileLayout, feed: &mut PieceFeed) -> Result<Bytes, ExportError> {
+    moment.rewind()?;
+    let (feed, written) = write_moment(&mut moment, Writer::with_layout(feed, layout)?)?.end()?;
+    assert_eq!(written, layout, "one moment of the data file gave two different snapshots");
+    Ok(Bytes::copy_from_slice(feed.checksum.clone().finish().as_ref()))
 }
 
 /// The cluster's membership in the form that Go members receive.
@@ -113,8 +115,8 @@ pub(crate) fn cluster(head: &SnapshotHead) -> Membership {
     }
 }
 
-/// Writes everything, row by row.
-pub(crate) fn write_moment<W: Write + Seek>(mut moment: DataFileExportReader, mut writer: Writer<W>) -> Result<W, ExportError> {
+/// Writes everything, row by row. The caller ends the file.
+pub(crate) fn write_moment<W: Write>(moment: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
     for bucket in before_keys(moment.head()) {
         write_bucket(&mut writer, &bucket)?;
     }
@@ -129,27 +131,45 @@ pub(crate) fn write_moment<W: Write + Seek>(mut moment: DataFileExportReader, mu
     for bucket in behind_keys(moment.head(), &moment.leases()?) {
         write_bucket(&mut writer, &bucket)?;
     }
-    Ok(writer.finish()?)
+    Ok(writer)
 }
 
-fn write_bucket<W: Write + Seek>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io::Result<()> {
+fn write_bucket<W: Write>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io::Result<()> {
     writer.bucket(bucket.name.as_bytes())?;
     bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
 }
 
-fn read(file: &AnonymousTempFile, at: u64, length: usize) -> io::Result<Bytes> {
-    let mut buffer = vec![0; length];
-    let mut read = 0;
-    while read < length {
-        match file.read_at(at + read as u64, &mut buffer[read..])? {
-            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            count => read += count,
+impl PieceFeed {
+    fn give(&mut self, piece: Result<Bytes, ExportError>) -> io::Result<()> {
+        if self.next_request().is_none_or(|request| request.send(piece).is_err()) {
+            self.requests = None;
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        Ok(())
+    }
+
+    fn next_request(&self) -> Option<PieceRequest> {
+        loop {
+            match self.requests.as_ref()?.recv_timeout(self.patience) {
+                Err(RecvTimeoutError::Timeout) if !self.file.is_space_held() => {}
+                request => return request.ok(),
+            }
         }
     }
-    Ok(buffer.into())
 }
 
-impl FinishedBoltSnapshotReader {
+impl Write for PieceFeed {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.checksum.update(bytes);
+        self.give(Ok(Bytes::copy_from_slice(bytes))).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl BoltSnapshotReader {
     /// Who is in the cluster, and the last entry whose effect this holds.
     pub(crate) fn cluster(&self) -> &Membership {
         &self.cluster
@@ -162,8 +182,8 @@ impl FinishedBoltSnapshotReader {
 
     /// The next piece of at most so many bytes; empty after the last.
     pub(crate) async fn next_piece(&mut self, bytes: usize) -> Result<Bytes, ExportError> {
-        if self.waiting.is_empty() && self.remaining > 0 {
-            self.waiting = self.next_read().await?;
+        while self.waiting.is_empty() && self.remaining > 0 {
+            self.waiting = self.ask().await?;
         }
         let piece = self.waiting.split_to(bytes.min(self.waiting.len()));
         self.remaining -= piece.len() as u64;
@@ -172,10 +192,94 @@ impl FinishedBoltSnapshotReader {
 
     /// The SHA-256 of the whole file, once its last piece was taken.
     pub(crate) async fn checksum(&mut self) -> Result<Bytes, ExportError> {
-        Ok(self.next_read().await?)
+        self.ask().await
     }
 
-    async fn next_read(&mut self) -> io::Result<Bytes> {
-        self.reads.recv().await.ok_or_else(stopped)?
+    async fn ask(&mut self) -> Result<Bytes, ExportError> {
+        let (request, answer) = oneshot::channel();
+        self.requests.send(request).map_err(|_| ExportError::GivenUp)?;
+        answer.await.map_err(|_| ExportError::GivenUp)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::Machine;
+    use consensus::{NodeId, Position, Promise, StateMachine};
+    use keyspace::{Command, CompactRequest, PutRequest};
+    use ring::digest::digest;
+    use std::path::Path;
+    use std::sync::Arc;
+    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, open_keyspace};
+    use tokio::sync::Semaphore;
+    use tokio::time::{sleep, timeout};
+
+    const KEYS: u64 = 100;
+
+    fn machine(folder: &Path) -> Machine {
+        let opened = open_keyspace(Disk::real(folder), LogOptions::default(), DataFileCacheSizes::default());
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
+        let identity = Identity::of(1, NodeId(2));
+        blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap().machine
+    }
+
+    /// Writes all keys anew, 2 MB, and compacts what was before.
+    fn rewrite(machine: &mut Machine, round: u8) -> DataFile {
+        let put = |key: u64| PutRequest { key: key.to_string().into(), value: vec![round; 20_000].into(), ..Default::default() };
+        let compact = CompactRequest { revision: i64::from(round) * KEYS as i64, physical: false };
+        for command in (0..KEYS).map(|key| Command::Put(put(key))).chain([Command::Compact(compact)]) {
+            machine.apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new()).unwrap();
+        }
+        while machine.sweep(1_000) {}
+        let (flush, file) = (machine.flush(), machine.values().file().clone());
+        file.write(&flush).unwrap();
+        machine.flushed();
+        file
+    }
+
+    async fn begin(file: DataFile, patience: Duration) -> BoltSnapshotReader {
+        export(file, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), patience).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_is_the_file_of_its_first_moment_whatever_is_written_meanwhile() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut machine = machine(folder.path());
+        let file = rewrite(&mut machine, 1);
+        let whole = Writer::new(io::Cursor::new(Vec::new())).unwrap();
+        let whole = write_moment(&mut file.moment().unwrap(), whole).unwrap().finish().unwrap().into_inner();
+
+        let (mut snapshot, mut sent) = (begin(file, PATIENCE).await, Vec::new());
+        assert_eq!(snapshot.remaining_bytes(), whole.len() as u64);
+        for round in 2.. {
+            rewrite(&mut machine, round);
+            sent.extend(snapshot.next_piece(usize::MAX).await.unwrap());
+            if snapshot.remaining_bytes() == 0 {
+                assert!(round > 4, "it left in few pieces");
+                break;
+            }
+        }
+        assert!(sent == whole);
+        assert_eq!(snapshot.checksum().await.unwrap(), digest(&SHA256, &whole).as_ref());
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_that_nobody_takes_is_given_up_only_for_a_compaction() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut machine = machine(folder.path());
+        let patience = Duration::from_millis(1);
+        let mut snapshot = begin(rewrite(&mut machine, 1), patience).await;
+        sleep(patience * 50).await;
+        snapshot.next_piece(usize::MAX).await.unwrap();
+
+        let file = rewrite(&mut machine, 2);
+        let released = async {
+            while file.is_space_held() {
+                sleep(patience).await;
+            }
+        };
+        timeout(Duration::from_secs(30), released).await.expect("the space is released");
+        assert!(matches!(snapshot.next_piece(1).await, Err(ExportError::GivenUp)));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Go leader ── file ──▶ a file without a name ── row by row ──▶ data file
-//!   data file ── row by row ──▶ a file without a name ── file ──▶ Go follower
+//!   data file ── row by row, as a file ──▶ Go follower
 //! ```
 //!
 //! Who is in the cluster stands in the message before the file. Up to 3.5 that is what counts, and not what the file says.

@@ -32,7 +32,7 @@ pub(crate) struct SnapshotTransfers {
     arriving: Arc<Semaphore>,
     /// The term of that snapshot's sender, and a channel to signal that a newer leader is waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
-    /// One at a time is written for a client.
+    /// Of the snapshots in etcd's format, one at a time is measured.
     pub(super) exporting: Arc<Semaphore>,
 }
 

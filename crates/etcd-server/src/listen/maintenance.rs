@@ -1,6 +1,6 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots, and the hand-over of leadership.
 
-use super::super::disk::{ExportError, FinishedBoltSnapshotReader};
+use super::super::disk::{BoltSnapshotReader, ExportError};
 use super::super::handle::Operation;
 use super::caller::ContextWithCredentials;
 use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
@@ -135,7 +135,7 @@ impl Maintenance for MaintenanceService {
 }
 
 /// The file in pieces, and then the checksum of it (etcd: maintenanceServer.Snapshot).
-fn pieces(snapshot: FinishedBoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
+fn pieces(snapshot: BoltSnapshotReader) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     stream::try_unfold(Some(snapshot), |left| async move {
         let Some(mut snapshot) = left else { return Ok(None) };
         let piece = snapshot.next_piece(PIECE_BYTES).await.map_err(|why| unsaved(&why))?;
@@ -144,7 +144,7 @@ fn pieces(snapshot: FinishedBoltSnapshotReader) -> impl Stream<Item = Result<pb:
         } else {
             (piece, Some(snapshot))
         };
-        let remaining_bytes = left.as_ref().map_or(0, FinishedBoltSnapshotReader::remaining_bytes);
+        let remaining_bytes = left.as_ref().map_or(0, BoltSnapshotReader::remaining_bytes);
         Ok(Some((pb::SnapshotResponse { remaining_bytes, blob, ..pb::SnapshotResponse::default() }, left)))
     })
 }

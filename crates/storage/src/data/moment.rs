@@ -36,6 +36,12 @@ impl DataFileExportReader {
         understood.ok_or_else(|| self.view.file().senseless("the terms of a lease"))
     }
 
+    /// Begins again with the first change.
+    pub fn rewind(&mut self) -> Result<(), DataError> {
+        self.changes = self.view.rows(Revision::default(), LAST)?;
+        Ok(())
+    }
+
     /// The next change, by revision; `None` after the last.
     pub fn next_change(&mut self) -> Result<Option<(Revision, KeyChange)>, DataError> {
         let Some((at, row)) = self.view.next(&mut self.changes).transpose()? else { return Ok(None) };

@@ -3,9 +3,9 @@
 use super::folder::DataFolder;
 use crate::disk::{File, fault};
 use crate::fault::{DiskOperation, Fault};
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 
-/// A file without a name, beside the data file. Writes go where it stands; reads go anywhere.
+/// A file without a name, beside the data file. Writes go to its end; reads go anywhere.
 pub struct AnonymousTempFile {
     file: File,
     at: u64,
@@ -43,17 +43,5 @@ impl Write for AnonymousTempFile {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-impl Seek for AnonymousTempFile {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        let at = match to {
-            SeekFrom::Start(at) => Some(at),
-            SeekFrom::Current(by) => self.at.checked_add_signed(by),
-            SeekFrom::End(by) => self.file.len()?.checked_add_signed(by),
-        };
-        self.at = at.ok_or(io::ErrorKind::InvalidInput)?;
-        Ok(self.at)
     }
 }
