@@ -27,6 +27,8 @@ const HEAD: &str = "# One server on more cores\n\n\
     The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
     run on the cores that the server leaves, or share the server's. A server on all cores has to share, so one core is measured both ways.\n\
     Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\n\
+    The last row has a separate server on each core. They share nothing, so their speed-up is what the machine's cores give.\n\
+    A speed-up compares runs of the same round, because a machine's speed varies.\n\n\
     With three threads or more the server's own thread has no clients. Its share of the server's processor time is then the serial part: by Amdahl's\n\
     law the server can use at most 100 % divided by that share of cores. A thread sleeps when it has no work or waits long for a lock. Shorter waits,\n\
     also for shared cache lines, show as more CPU for a request.\n";
@@ -40,6 +42,8 @@ enum Product {
 /// A row of a table.
 #[derive(Clone, Copy)]
 struct Placement {
+    servers: usize,
+    /// Of each server.
     cores: usize,
     threads: usize,
     /// Whether the generators run on the server's cores.
@@ -76,19 +80,20 @@ struct ThreadUsage {
 
 pub(super) fn measure(program: &Path) -> Result<(), String> {
     let all = std::thread::available_parallelism().map_or(1, usize::from);
-    let place = |cores| Placement { cores, threads: cores, is_shared: cores == all };
+    let place = |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == all };
     let mut rows: Vec<Placement> = (0..).map(|power| 1 << power).take_while(|&cores| cores <= all).map(place).collect();
     rows.insert(1, Placement { is_shared: true, ..place(1) });
     if all < 4 {
         rows.push(Placement { threads: 3, ..place(all) });
     }
+    rows.push(Placement { servers: all, is_shared: true, ..place(1) });
     let mut text = HEAD.to_owned();
     for (product, title) in [(Product::Etcd, "serializable range"), (Product::ZooKeeper, "getData")] {
         let _ = write!(
             text,
-            "\n## {title}\n\n| cores | threads | generators | requests a second | speed-up over one core | over one shared core | \
+            "\n## {title}\n\n| cores | threads | generators | requests a second | speed-up over one core | of each round | over one shared core | \
              server's CPU a request, µs | of that its own thread, % | \
-             sleeps in 1000 requests | generators' CPU a request, µs |\n|---:|---:|---|---:|---:|---:|---:|---:|---:|---:|\n"
+             sleeps in 1000 requests | generators' CPU a request, µs |\n|---:|---:|---|---:|---:|---|---:|---:|---:|---:|---:|\n"
         );
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {
@@ -97,16 +102,19 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
                 rounds.push(run(program, product, placement, all).map_err(|error| format!("cannot measure {title}: {error}"))?);
             }
         }
-        let [alone, sharing] = [0, 1].map(|row| median(&measured[row], |round| round.rate));
-        for (&Placement { cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
-            let rate = median(rounds, |round| round.rate);
+        for (&Placement { servers, cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
+            let [over_alone, over_sharing] = [0, 1].map(|row| speed_ups(rounds, &measured[row]));
+            let each: Vec<String> = over_alone.iter().map(|ratio| format!("{ratio:.2}")).collect();
             let _ = writeln!(
                 text,
-                "| {cores} | {threads} | {} | {:.0} | {:.2} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
+                "| {} | {} | {} | {:.0} | {:.2} | {} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
+                servers * cores,
+                if servers > 1 { format!("{servers} servers with {threads}") } else { threads.to_string() },
                 if is_shared { "same cores" } else { "other cores" },
-                rate,
-                rate / alone,
-                rate / sharing,
+                median(rounds, |round| round.rate),
+                median(&over_alone, |&ratio| ratio),
+                each.join(", "),
+                median(&over_sharing, |&ratio| ratio),
                 median(rounds, |round| round.server.nanoseconds / 1e3 / round.requests),
                 median(rounds, |round| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
                 median(rounds, |round| 1e3 * round.server.sleeps / round.requests),
@@ -118,29 +126,40 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
     write(root().join("docs/bench-cores.md"), &(text + WHICH_BINARY))
 }
 
-fn median(rounds: &[Round], figure: fn(&Round) -> f64) -> f64 {
+fn speed_ups(rounds: &[Round], over: &[Round]) -> Vec<f64> {
+    rounds.iter().zip(over).map(|(round, base)| round.rate / base.rate).collect()
+}
+
+fn median<T>(rounds: &[T], figure: fn(&T) -> f64) -> f64 {
     let mut values: Vec<f64> = rounds.iter().map(figure).collect();
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
 
 fn run(program: &Path, product: Product, placement: Placement, all: usize) -> std::io::Result<Round> {
-    let Placement { cores, threads, is_shared } = placement;
+    let Placement { servers: count, cores, threads, is_shared } = placement;
     let folder = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
-    fs::create_dir_all(&folder)?;
-    let (server, address) = start(program, product, cores, threads, &folder)?;
-    let free = if is_shared { 0..cores } else { cores..all };
     let serving = if threads < 3 { threads } else { threads - 1 };
-    let open = |number| ReplayedConnection::open(product, &address, &format!("quorate-bench-{number}"));
-    let mut connections = (0..CONNECTIONS * serving).map(open).collect::<Result<Vec<_>, _>>()?;
-    let share = connections.len().div_ceil(free.len());
-    let (before, begun) = (usage(server.0.id())?, Instant::now());
+    let (mut servers, mut loads) = (Vec::new(), Vec::new());
+    for number in 0..count {
+        let own = number * cores..(number + 1) * cores;
+        let (server, address) = start(program, product, &own, threads, &folder.join(number.to_string()))?;
+        let open = |number| ReplayedConnection::open(product, &address, &format!("quorate-bench-{number}"));
+        let connections = (0..CONNECTIONS * serving).map(open).collect::<Result<Vec<_>, _>>()?;
+        servers.push(server);
+        loads.push((connections, if is_shared { own } else { cores..all }));
+    }
+    let (before, begun) = (usage(&servers)?, Instant::now());
     let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
-        let generators: Vec<_> = connections.chunks_mut(share).map(|own| scope.spawn(|| generate(own, &free))).collect();
+        let mut generators = Vec::new();
+        for (connections, free) in &mut loads {
+            let (share, free) = (connections.len().div_ceil(free.len()), &*free);
+            generators.extend(connections.chunks_mut(share).map(|own| scope.spawn(move || generate(own, free))));
+        }
         generators.into_iter().map(|generator| generator.join().expect("a generator does not panic")).collect()
     });
-    let (seconds, after) = (begun.elapsed().as_secs_f64(), usage(server.0.id())?);
-    drop(server);
+    let (seconds, after) = (begun.elapsed().as_secs_f64(), usage(&servers)?);
+    drop(servers);
     fs::remove_dir_all(&folder)?;
     let (requests, generator_nanoseconds) = generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     let server = ThreadUsage {
@@ -162,12 +181,19 @@ fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std
 }
 
 /// Starts a server, and gives its address.
-fn start(program: &Path, product: Product, cores: usize, threads: usize, folder: &Path) -> std::io::Result<(Server, String)> {
+fn start(
+    program: &Path,
+    product: Product,
+    cores: &Range<usize>,
+    threads: usize,
+    folder: &Path,
+) -> std::io::Result<(Server, String)> {
+    fs::create_dir_all(folder)?;
     let free = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
     drop(free);
     let mut command = Command::new("taskset");
-    command.args(["--cpu-list", &cpu_list(&(0..cores))]).arg(program);
+    command.args(["--cpu-list", &cpu_list(cores)]).arg(program);
     if product == Product::Etcd {
         command.args(["etcd", "--name=m", &format!("--threads={threads}"), &format!("--initial-cluster=m=http://{peer}")]);
         command.args(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://{client}")));
@@ -194,9 +220,10 @@ fn cpu_list(cores: &Range<usize>) -> String {
     format!("{}-{}", cores.start, cores.end - 1)
 }
 
-fn usage(pid: u32) -> std::io::Result<ThreadUsage> {
+fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
     let mut usage = ThreadUsage::default();
-    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+    let processes = servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.0.id())));
+    for thread in processes.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
         let thread = thread?.path();
         let ran = nanoseconds(&thread)?;
         usage.nanoseconds += ran;
