@@ -2,7 +2,7 @@
 //!
 //! Each load runs against the original's servers and against ours, one after the other, and never at the same time; and that several
 //! times, because a machine is not as fast in one minute as in the next. Every figure comes from `quorate bench`, which anybody can run
-//! alone. Ours is built as for a release.
+//! alone. Ours is built as for a release, unless a binary is given.
 
 mod cores;
 mod etcd;
@@ -44,10 +44,12 @@ enum Better {
     Lower,
 }
 
-/// The end of each page.
-const WHICH_BINARY: &str = "Quorate was built as for a release (`cargo xtask dist`), with profile-guided optimization. It was trained on most of \
+/// The end of a page about a release, and about another build.
+const OF_RELEASE: &str = "Quorate was built as for a release (`cargo xtask dist`), with profile-guided optimization. It was trained on most of \
     the kinds of load that are measured here, so others may gain less.\n\
     A build with `cargo build --release` is optimized less, and takes more processor time.\n";
+const OF_SOURCE_BUILD: &str =
+    "Quorate was built from source. A release (`cargo xtask dist`) is optimized more, and takes less processor time.\n";
 
 /// The most rounds of any load.
 const ROUNDS: usize = 5;
@@ -112,10 +114,16 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     for page in pages {
         let compared = compare(&program, page)?;
         let docs = root().join("docs");
-        write(docs.join(format!("bench-{}.md", page.name)), &page.text(&compared))?;
+        write(docs.join(format!("bench-{}.md", page.name)), &(page.text(&compared) + which_binary(&program)?))?;
         write(docs.join(format!("bench-{}.svg", page.name)), &page.picture(&compared))?;
     }
     if which.iter().all(|one| one == "cores") { cores::measure(&program) } else { Ok(()) }
+}
+
+/// The end of a page that measures this program.
+fn which_binary(program: &Path) -> Result<&'static str, String> {
+    let version = read(Command::new(program).args(["--version", "--verbose"]))?;
+    Ok(if version.contains("not a release") { OF_SOURCE_BUILD } else { OF_RELEASE })
 }
 
 fn compare(program: &Path, page: &Page) -> Result<Vec<Compared>, String> {

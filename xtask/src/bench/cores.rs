@@ -5,7 +5,7 @@
 
 mod replay;
 
-use super::{WHICH_BINARY, write};
+use super::{which_binary, write};
 use crate::shell::root;
 use replay::{ReplayedConnection, replay};
 use std::fmt::Write as _;
@@ -123,7 +123,7 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
         }
     }
     let _ = writeln!(text, "\nMedians of {ROUNDS} rounds on a machine with {all} cores.");
-    write(root().join("docs/bench-cores.md"), &(text + WHICH_BINARY))
+    write(root().join("docs/bench-cores.md"), &(text + which_binary(program)?))
 }
 
 fn speed_ups(rounds: &[Round], over: &[Round]) -> Vec<f64> {

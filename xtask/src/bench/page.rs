@@ -40,7 +40,7 @@ impl Page {
         let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
         write!(text, "\nA ratio above 1 is in Quorate's favour. The figures are the medians of the rounds, on {cores} cores.\n")
             .expect("a string takes everything");
-        text + super::WHICH_BINARY
+        text
     }
 
     pub(super) fn picture(&self, compared: &[Compared]) -> String {
