@@ -44,7 +44,8 @@ pub struct Config {
     /// How long a learner waits between two attempts to connect to its leader. `zookeeper.leaderConnectDelayDuringRetryMs`.
     pub connect_retry: Duration,
     /// How many attempts it makes. ZooKeeper: 5. All attempts together take `connect_retry` × `connect_attempts`. For as long a server that is
-    /// still in the election keeps the link of a learner that takes it for the leader.
+    /// still in the election keeps the link of a learner that takes it for the leader, and a new leader waits for a quorum if a voter
+    /// looks elsewhere.
     pub connect_attempts: u32,
     /// The most bytes of entries kept in memory for learners. Older entries are read from the disk with `Output::Fetch`. (Java keeps 500
     /// entries.)
@@ -110,7 +111,7 @@ impl Config {
         self.tick * self.sync_limit
     }
 
-    /// How long a learner that connected too early is kept waiting.
+    /// How long a learner that connected too early is kept waiting, and how long a new leader waits before it gives way.
     pub(crate) fn patience(&self) -> Duration {
         self.connect_retry * self.connect_attempts
     }

@@ -281,6 +281,8 @@ impl Zab {
         self.explain(Decision::Leads { epoch, last, have, of });
         let RoleState::Leading(leading) = &mut self.is else { return };
         leading.step = None;
+        // A quorum follows now, so those who looked elsewhere can join.
+        leading.looking.clear();
         leading.quorum_at = self.now;
         leading.half_tick_at = self.now + self.config.tick / 2;
         self.committed = self.committed.max(last);

@@ -150,7 +150,9 @@ impl Zab {
     /// A voter looks for a leader although this one leads. It has given up on this one if it is in a later round. With a better vote in the same
     /// round it may elect another one: servers end their wait at different moments. Java's leader waits for initLimit then (`Leader.getEpochToPropose`).
     pub(crate) fn on_voter_looks(&mut self, voter: NodeId, notification: Notification) {
-        let prefers_another = notification.round == self.vote_round && self.is_better(notification.vote, self.vote);
+        // A vote without a trusted database counts for nobody.
+        let is_counted = notification.round == self.vote_round && notification.vote.zxid != -1;
+        let prefers_another = is_counted && self.is_better(notification.vote, self.vote);
         let is_later = notification.round > self.vote_round;
         if let RoleState::Leading(leading) = &mut self.is
             && (is_later || prefers_another && !leading.is_established())
