@@ -13,14 +13,14 @@ use etcd::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Write};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 use storage::{DataError, DataFile, DataFileExportReader};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// A snapshot is given up if its receiver takes nothing for so long, and it holds pages that a compaction has freed.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A snapshot is given up if its receiver takes nothing for so long. While it is held, the data file grows with each flush.
+const PATIENCE: Duration = Duration::from_secs(300);
 
 /// The reason why a snapshot was not exported.
 #[derive(Debug, thiserror::Error)]
@@ -31,8 +31,8 @@ pub enum ExportError {
     /// Its file cannot be written, or its thread cannot be started.
     #[error("the snapshot cannot be written: {0}")]
     Disk(#[from] io::Error),
-    /// Its receiver stood still.
-    #[error("a compaction needed its space, and its receiver had taken nothing for {} s", PATIENCE.as_secs())]
+    /// Its thread has ended.
+    #[error("it was given up; that happens if its receiver takes nothing for {} s", PATIENCE.as_secs())]
     GivenUp,
 }
 
@@ -55,7 +55,6 @@ pub(crate) struct BoltSnapshotReader {
 struct PieceFeed {
     /// `None` once the receiver has gone, or has not asked in time.
     requests: Option<mpsc::Receiver<PieceRequest>>,
-    file: DataFile,
     patience: Duration,
     checksum: Context,
 }
@@ -74,7 +73,7 @@ async fn export(file: DataFile, turn: OwnedSemaphorePermit, patience: Duration) 
     let work = move || {
         give_way();
         let measured = measure(&file);
-        drop(turn);
+        drop((turn, file));
         let (moment, layout) = match measured {
             Ok(measured) => measured,
             Err(why) => return drop(tell.send(Err(why))),
@@ -82,7 +81,7 @@ async fn export(file: DataFile, turn: OwnedSemaphorePermit, patience: Duration) 
         let (requests, received) = mpsc::channel();
         let cluster = cluster(moment.head());
         if tell.send(Ok(BoltSnapshotReader { cluster, remaining: layout.bytes(), waiting: Bytes::new(), requests })).is_ok() {
-            let mut feed = PieceFeed { requests: Some(received), file, patience, checksum: Context::new(&SHA256) };
+            let mut feed = PieceFeed { requests: Some(received), patience, checksum: Context::new(&SHA256) };
             let checksum = send(moment, layout, &mut feed);
             let _ = feed.give(checksum);
         }
@@ -141,20 +140,12 @@ fn write_bucket<W: Write>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io:
 
 impl PieceFeed {
     fn give(&mut self, piece: Result<Bytes, ExportError>) -> io::Result<()> {
-        if self.next_request().is_none_or(|request| request.send(piece).is_err()) {
+        let request = self.requests.as_ref().and_then(|requests| requests.recv_timeout(self.patience).ok());
+        if request.is_none_or(|request| request.send(piece).is_err()) {
             self.requests = None;
             return Err(io::ErrorKind::BrokenPipe.into());
         }
         Ok(())
-    }
-
-    fn next_request(&self) -> Option<PieceRequest> {
-        loop {
-            match self.requests.as_ref()?.recv_timeout(self.patience) {
-                Err(RecvTimeoutError::Timeout) if !self.file.is_space_held() => {}
-                request => return request.ok(),
-            }
-        }
     }
 }
 
@@ -265,14 +256,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_snapshot_that_nobody_takes_is_given_up_only_for_a_compaction() {
+    async fn a_snapshot_that_nobody_takes_is_given_up_and_holds_no_space() {
         let folder = tempfile::tempdir().unwrap();
         let mut machine = machine(folder.path());
         let patience = Duration::from_millis(1);
         let mut snapshot = begin(rewrite(&mut machine, 1), patience).await;
-        sleep(patience * 50).await;
-        snapshot.next_piece(usize::MAX).await.unwrap();
-
         let file = rewrite(&mut machine, 2);
         let released = async {
             while file.is_space_held() {
