@@ -84,6 +84,29 @@ fn a_new_epoch_is_beyond_all_that_a_quorum_has_accepted() {
 }
 
 #[test]
+fn a_new_leader_gives_way_to_a_better_vote_unless_its_database_is_not_trusted() {
+    for (zxid, state) in [(0, State::Looking), (-1, State::Leading)] {
+        let mut single = Single::new(3, 3, 0, &disk(), 9);
+        single.elect_me();
+        single.notify(1, State::Looking, Vote { epoch: 5, zxid, leader: 1 }, single.zab.round());
+        single.wait(millis(500));
+        assert_eq!(single.zab.state(), state, "zxid {zxid}");
+    }
+}
+
+#[test]
+fn a_better_vote_is_forgotten_once_a_quorum_follows() {
+    let mut single = Single::new(3, 3, 0, &disk(), 9);
+    single.lead_with(2, 4, Some(at(4, 2)));
+    single.notify(1, State::Looking, Vote { epoch: 5, zxid: 0, leader: 1 }, single.zab.round());
+    single.hear(2, Packet::Ack { position: at(5, 0) });
+    // Its follower has the usual time to come back.
+    single.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
+    single.wait(millis(500));
+    assert_eq!(single.zab.state(), State::Leading, "{:?}", single.decisions());
+}
+
+#[test]
 fn who_has_fresher_data_should_lead() {
     let mut single = Single::new(3, 3, 0, &disk(), 9);
     single.lead_with(2, 4, Some(at(4, 3)));

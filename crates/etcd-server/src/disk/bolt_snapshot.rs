@@ -181,6 +181,15 @@ impl BoltSnapshotReader {
         Ok(piece)
     }
 
+    /// The same for a Go member, which takes no checksum. It is awaited all the same: only it says that the file was made to its end.
+    pub(crate) async fn next_piece_for_go(&mut self, bytes: usize) -> Result<Bytes, ExportError> {
+        let piece = self.next_piece(bytes).await?;
+        if piece.is_empty() {
+            self.checksum().await?;
+        }
+        Ok(piece)
+    }
+
     /// The SHA-256 of the whole file, once its last piece was taken.
     pub(crate) async fn checksum(&mut self) -> Result<Bytes, ExportError> {
         self.ask().await
@@ -253,6 +262,22 @@ mod tests {
         }
         assert!(sent == whole);
         assert_eq!(snapshot.checksum().await.unwrap(), digest(&SHA256, &whole).as_ref());
+    }
+
+    #[tokio::test]
+    async fn a_go_member_is_not_told_that_a_snapshot_is_whole_if_its_thread_has_ended_early() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = rewrite(&mut machine(folder.path()), 1);
+        for has_ended in [false, true] {
+            let mut snapshot = begin(file.clone(), PATIENCE).await;
+            while snapshot.remaining_bytes() > 0 {
+                snapshot.next_piece_for_go(usize::MAX).await.unwrap();
+            }
+            if has_ended {
+                snapshot.requests = mpsc::channel().0;
+            }
+            assert_eq!(snapshot.next_piece_for_go(1).await.ok(), (!has_ended).then(Bytes::new));
+        }
     }
 
     #[tokio::test]

@@ -97,12 +97,7 @@ impl SnapshotTransfers {
         let (feed, pieces) = mpsc::channel(PIECES);
         spawn(async move {
             loop {
-                let piece = match file.next_piece(PIECE_BYTES).await {
-                    // Go takes no checksum, but only that says that the file was made to its end.
-                    Ok(piece) if piece.is_empty() => file.checksum().await.map(|_| piece),
-                    piece => piece,
-                };
-                let piece = piece.map_err(|why| why.to_string());
+                let piece = file.next_piece_for_go(PIECE_BYTES).await.map_err(|why| why.to_string());
                 let (failed, ended) = (piece.is_err(), piece.as_ref().is_ok_and(bytes::Bytes::is_empty));
                 if ended || feed.send(piece).await.is_err() || failed {
                     return;
