@@ -16,6 +16,7 @@ pub(crate) mod data;
 mod go_snapshot;
 pub(crate) mod log;
 pub(crate) mod reads;
+mod release;
 mod transfer;
 
 pub use bolt_snapshot::ExportError;

@@ -5,8 +5,9 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
 use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest};
+use std::io;
 use std::os::unix::fs::MetadataExt;
-use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, OpenedMemberFolder, open_keyspace};
+use storage::{BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Disk, OpenedMemberFolder, open_keyspace};
 
 const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 256 << 10, memory_bytes: 0 };
 
@@ -51,7 +52,14 @@ fn compact(store: &mut OpenedMemberFolder) {
 }
 
 fn release(store: &OpenedMemberFolder) -> u64 {
-    store.machine.values().file().release_space(&mut || false).unwrap().unwrap()
+    try_release(store).unwrap().unwrap()
+}
+
+/// The outer error is a fault of the file, the inner one a refused hole.
+fn try_release(store: &OpenedMemberFolder) -> Result<io::Result<u64>, DataError> {
+    let file = store.machine.values().file();
+    file.find_free_space(&mut || false)?;
+    Ok(std::iter::repeat_with(|| file.punch_hole(1 << 30)).take_while(|hole| !matches!(hole, Ok(0))).sum())
 }
 
 #[test]
@@ -69,11 +77,34 @@ fn a_file_takes_as_much_space_as_is_left_in_it() {
         let (before, wanted) = (file().blocks(), everything(&store.machine));
         release(&store);
         assert!(file().blocks() < before / 5, "round {round}: {} of {before} blocks", file().blocks());
+        assert!(release(&store) < 1 << 20, "round {round}: holes are punched again");
         assert!(file().len() < 300 << 20, "round {round}: {}", file().len());
         drop(store);
         store = open(&disk);
         assert_eq!(everything(&store.machine), wanted);
     }
+}
+
+#[test]
+fn free_pages_that_are_used_again_do_not_become_holes() {
+    let (disk, mut chance) = (MemoryDisk::new(), Chance::new(6));
+    let mut store = open(&disk.disk());
+    fill(&mut store, &mut chance, 1_000);
+    compact(&mut store);
+    let file = store.machine.values().file().clone();
+    file.find_free_space(&mut || false).unwrap();
+    let mut holes = 0;
+    loop {
+        fill(&mut store, &mut chance, 10);
+        match file.punch_hole(256 << 10).unwrap() {
+            0 => break,
+            bytes => assert!(bytes <= 256 << 10, "{bytes}"),
+        }
+        holes += 1;
+    }
+    assert!(holes > 10, "{holes}");
+    let wanted = everything(&store.machine);
+    assert_eq!(everything(&open(&disk.after_power_failure(&mut chance).disk()).machine), wanted);
 }
 
 #[test]
@@ -105,7 +136,7 @@ fn a_hole_that_is_refused_is_reported_and_stops_nothing() {
     assert!(release(&counted) > 0);
     // The last operation of a release is a hole.
     refusing.die_after(working.operations() - refusing.operations() - 1);
-    assert!(store.machine.values().file().release_space(&mut || false).unwrap().is_err());
+    assert!(try_release(&store).unwrap().is_err());
     refusing.die_after(u64::MAX);
     assert_eq!(everything(&store.machine), everything(&counted.machine));
     fill(&mut store, &mut Chance::new(4), 10);
@@ -120,7 +151,7 @@ fn a_failed_write_during_a_release_is_never_taken_for_a_refused_hole() {
         fill(&mut store, &mut Chance::new(3), 100);
         compact(&mut store);
         disk.die_after(operations);
-        let released = store.machine.values().file().release_space(&mut || false);
+        let released = try_release(&store);
         disk.die_after(u64::MAX);
         match released {
             Err(_) => faults += 1,
@@ -150,7 +181,7 @@ fn free_space_at_the_end_goes_too_whenever_the_power_fails() {
         (0..4).for_each(|_| flush(&mut store));
         let (before, wanted) = (marked(&disk), everything(&store.machine));
         disk.die_after(operations);
-        let released = store.machine.values().file().release_space(&mut || false);
+        let released = try_release(&store);
         let restarted = disk.after_power_failure(&mut chance);
         let mut again = open(&restarted.disk());
         assert_eq!(everything(&again.machine), wanted, "after {operations} operations");

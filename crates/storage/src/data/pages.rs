@@ -19,11 +19,13 @@
 
 mod batch;
 mod filler;
+mod holes;
 
 use crate::disk::File;
 use crate::fault::DiskOperation;
 use crate::identity::Identity;
 use filler::ElidedZeroBlocks;
+use rangemap::RangeSet;
 use redb::StorageBackend;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -73,6 +75,8 @@ struct State {
     failure: Option<Failure>,
     /// While free pages are looked for.
     filler: Option<ElidedZeroBlocks>,
+    /// Bytes of the file that are free and not yet holes.
+    free: RangeSet<u64>,
 }
 
 /// The first failure. Nothing is done after it.
@@ -139,6 +143,7 @@ impl CheckedPages {
             small_batches: 0,
             failure: None,
             filler: None,
+            free: RangeSet::new(),
         };
         let seed = crc32c::crc32c(&identity.0);
         CheckedPages(Arc::new(CheckedPagesInner {
@@ -211,6 +216,7 @@ impl CheckedPages {
             let (group, slot) = place(page);
             let count = (data.len() / PAGE).min(GROUP as usize - slot);
             let (run, rest) = data.split_at(count * PAGE);
+            self.state().free.remove(offset_of(page)..offset_of(page) + run.len() as u64);
             self.add_to_batch(page, run)?;
             let sums: Vec<u32> = (page..).zip(run.chunks(PAGE)).map(|(number, bytes)| self.sum(number, bytes)).collect();
             let mut state = self.state();

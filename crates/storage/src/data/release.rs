@@ -2,8 +2,10 @@
 //!
 //! redb does not tell which pages are free. So it is asked to fill all of them with zeros, in a transaction that is never committed. Those
 //! writes are noted instead of carried out ([`super::pages`]). redb would have overwritten these pages, so nothing that is durable or that a
-//! reader holds is in them, and after the transaction they are free again. There the holes are punched, before anything else is written.
-//! What lies behind redb's length after a durable commit is unused, too, and becomes a hole as well.
+//! reader holds is in them, and after the transaction they are free again. What lies behind redb's length after a durable commit is unused, too.
+//!
+//! The holes are punched one at a time, between other writes: many at once hold up every sync on the file system. A page that is written in
+//! between is left out.
 
 use super::error::DataError;
 use super::file::DataFile;
@@ -21,16 +23,14 @@ pub(super) const BLOCK_HEAD: usize = 64;
 const REMOVED_BYTES: u64 = 32 << 20;
 
 impl DataFile {
-    /// Whether so much was removed since [`DataFile::release_space`] that it is worth calling again.
+    /// Whether so much was removed since [`DataFile::find_free_space`] that it is worth calling again.
     pub fn has_space_to_release(&self) -> bool {
         self.removed_bytes() >= REMOVED_BYTES.max(self.sums().bytes / 4)
     }
 
-    /// Punches holes where pages are free, and returns how many bytes they have. It is for the thread that writes the file; readers go on. Pages
-    /// that a reader still holds are not free. Once `is_late` says so, no more are looked for.
-    ///
-    /// The inner error says why the file system made no hole. Nothing is lost by that, and the file can still be used.
-    pub fn release_space(&self, is_late: &mut dyn FnMut() -> bool) -> Result<io::Result<u64>, DataError> {
+    /// Looks for free pages, for [`DataFile::punch_hole`]. It is for the thread that writes the file; readers go on. Pages that a reader still
+    /// holds are not free. Once `is_late` says so, no more are looked for.
+    pub fn find_free_space(&self, is_late: &mut dyn FnMut() -> bool) -> Result<(), DataError> {
         let (pages, zeros) = (self.pages(), vec![0; BLOCKS[0]]);
         let (mut filled_bytes, mut end) = (0, 0);
         let filled = self.try_to(|| {
@@ -59,8 +59,13 @@ impl DataFile {
         if !is_late() {
             self.forget_removed_bytes();
         }
-        let punched = pages.punch(free, end);
-        // Pages that waited were written first. A failure of that write is a fault of the file.
-        pages.failure().map_or(Ok(punched), |failure| Err(DataError::of(self.describe(), failure)))
+        self.try_to(|| Ok(pages.note_free(free, end)?))
+    }
+
+    /// Makes a hole of at most `bytes_max` (a multiple of 4096) where free pages were found, and returns its size: 0 if none are left.
+    ///
+    /// The error says why the file system made no hole. Nothing is lost by that, and the file can still be used.
+    pub fn punch_hole(&self, bytes_max: u64) -> io::Result<u64> {
+        self.pages().punch(bytes_max)
     }
 }

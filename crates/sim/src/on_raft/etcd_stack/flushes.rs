@@ -80,13 +80,13 @@ impl EtcdWorld {
             return self.violate(Invariant::SyncedBeforeSaid, what);
         }
         let flush = self.corrupt_flush(member, flush);
-        // The server releases space between two flushes, if much was removed.
+        // The server looks for free space between two flushes, if much was removed. It punches holes there between later ones.
         let releases = !flush.removed.is_empty() && self.clients.chance.one_in(1, 40);
-        let released = if releases { data.release_space(&mut || false) } else { Ok(Ok(0)) };
-        if matches!(released, Ok(Ok(1..))) {
+        let released = if releases { data.find_free_space(&mut || false) } else { Ok(()) };
+        if released.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
             self.clients.keyspace_checker.borrow_mut().count("holes punched");
         }
-        let durable = match released.and_then(|_| data.write(&flush)) {
+        let durable = match released.and_then(|()| data.write(&flush)) {
             Ok(durable) => durable,
             Err(error) => return self.storage_failed(member, &failure(error)),
         };

@@ -58,7 +58,7 @@ impl CheckedPages {
         Ok(())
     }
 
-    fn batch(&self) -> MutexGuard<'_, Vec<u8>> {
+    pub(super) fn batch(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.batch.lock().expect("no thread panics while it holds the batch")
     }
 }
