@@ -9,6 +9,8 @@ use crate::fault::{DiskOperation, Fault};
 
 /// After so many bytes, what was written is synced: a sync of gigabytes at the end would hold up the log's.
 pub(super) const SYNC_BYTES: u64 = 8 << 20;
+/// The same for a server's own snapshot. Nobody waits for that, and clients wait for the log meanwhile.
+const OWN_SYNC_BYTES: u64 = 1 << 20;
 
 /// Bytes gathered before they are written.
 const BUFFER: usize = 256 << 10;
@@ -20,12 +22,13 @@ struct UnfinishedSnapshotFile {
     buffer: Vec<u8>,
     offset: u64,
     synced: u64,
+    sync_bytes: u64,
     sum: RunningChecksum,
     outline: BodyScanner,
 }
 
 impl UnfinishedSnapshotFile {
-    fn create(named: CatalogEntry) -> Result<UnfinishedSnapshotFile, Fault> {
+    fn create(named: CatalogEntry, sync_bytes: u64) -> Result<UnfinishedSnapshotFile, Fault> {
         let CatalogEntry { disk, path, .. } = &named;
         let file = disk.create(path).map_err(fault(disk, DiskOperation::Create, path))?;
         let mut sink = UnfinishedSnapshotFile {
@@ -34,6 +37,7 @@ impl UnfinishedSnapshotFile {
             buffer: Vec::new(),
             offset: 0,
             synced: 0,
+            sync_bytes,
             sum: RunningChecksum::new(),
             outline: BodyScanner::new(),
         };
@@ -46,7 +50,7 @@ impl UnfinishedSnapshotFile {
         self.buffer.extend_from_slice(bytes);
         if self.buffer.len() >= BUFFER {
             self.flush()?;
-            if self.offset - self.synced >= SYNC_BYTES {
+            if self.offset - self.synced >= self.sync_bytes {
                 self.sync()?;
             }
         }
@@ -90,7 +94,7 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     pub(super) fn create(named: CatalogEntry) -> Result<SnapshotWriter, Fault> {
-        Ok(SnapshotWriter { sink: UnfinishedSnapshotFile::create(named)?, zxid: Vec::new(), digest: Vec::new() })
+        Ok(SnapshotWriter { sink: UnfinishedSnapshotFile::create(named, OWN_SYNC_BYTES)?, zxid: Vec::new(), digest: Vec::new() })
     }
 
     /// Appends a piece of what the state machine gives: the zxid (8 bytes), the body, then the digest (20 bytes) or nothing.
@@ -130,7 +134,7 @@ pub struct SnapshotReceiver {
 
 impl SnapshotReceiver {
     pub(super) fn create(named: CatalogEntry) -> Result<SnapshotReceiver, Fault> {
-        Ok(SnapshotReceiver { sink: UnfinishedSnapshotFile::create(named)? })
+        Ok(SnapshotReceiver { sink: UnfinishedSnapshotFile::create(named, SYNC_BYTES)? })
     }
 
     /// Takes the next bytes from the connection. The snapshot says itself where it ends; what follows it is left.
