@@ -1,7 +1,7 @@
 //! The task of a connection: read, run calls, write.
 
 use crate::calls::{OpenCalls, SharedConnectionState};
-use crate::frame::ConnectionError;
+use crate::frame::{ConnectionError, Frame};
 use crate::state::{ConnectionPhase, ConnectionState, Event};
 use crate::{CallFuture, ConnectionSettings, Head, RequestBody, Responder};
 use std::cell::{Cell, RefCell};
@@ -157,21 +157,23 @@ impl Connection {
         Poll::Ready(Ok(()))
     }
 
-    fn receive(&mut self, bytes: &[u8]) -> std::result::Result<(), ConnectionError> {
+    fn receive(&mut self, mut bytes: &[u8]) -> std::result::Result<(), ConnectionError> {
         self.heard = Instant::now();
         if std::mem::take(&mut self.pinged) {
             // `keep_alive` sets it for the next ping.
             self.timer = Some(Box::pin(sleep(Duration::ZERO)));
         }
-        let mut joined = std::mem::take(&mut self.partial);
-        if joined.is_empty() {
-            let taken = self.shared.state().receive(bytes)?;
-            self.partial = bytes[taken..].to_vec();
-        } else {
-            joined.extend_from_slice(bytes);
-            let taken = self.shared.state().receive(&joined)?;
-            self.partial = if taken == 0 { joined } else { joined[taken..].to_vec() };
+        // Only the frame that has begun is collected. The others are taken where they lie.
+        while !self.partial.is_empty() && !bytes.is_empty() {
+            let (missing, rest) = bytes.split_at(Frame::missing_bytes(&self.partial).min(bytes.len()));
+            self.partial.extend_from_slice(missing);
+            bytes = rest;
+            if self.shared.state().receive(&self.partial)? > 0 {
+                self.partial = Vec::new();
+            }
         }
+        let taken = self.shared.state().receive(bytes)?;
+        self.partial.extend_from_slice(&bytes[taken..]);
         Ok(())
     }
 

@@ -80,6 +80,12 @@ impl<'a> Frame<'a> {
         Ok(rest.get(..length).map(|payload| Frame { kind, flags, stream, payload }))
     }
 
+    /// How many bytes the beginning of a frame lacks: of its head, or else of its payload.
+    pub(crate) fn missing_bytes(begun: &[u8]) -> usize {
+        let payload = begun.first_chunk::<HEAD_BYTES>().map_or(0, |&[a, b, c, ..]| u32::from_be_bytes([0, a, b, c]));
+        HEAD_BYTES + payload as usize - begun.len()
+    }
+
     pub(crate) fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }

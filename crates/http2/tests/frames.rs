@@ -75,6 +75,23 @@ async fn a_block_may_come_in_several_frames_with_padding_and_priority_byte_by_by
 }
 
 #[tokio::test]
+async fn frames_are_found_wherever_the_reads_end() {
+    let pings = [[2; 8], [3; 8], [4; 8]];
+    // An empty frame of an unknown kind follows each.
+    let bytes = pings.map(|ping| [frame(PING, 0, 0, &ping), frame(0xee, 0, 0, &[])].concat()).concat();
+    let (mut client, _server) = Client::connect(USUAL).await;
+    for size in 1..bytes.len() {
+        for piece in bytes.chunks(size) {
+            client.say(piece).await;
+            tokio::task::yield_now().await;
+        }
+        for ping in pings {
+            assert_eq!(client.until(|frame| frame.kind == PING).await.payload, ping, "reads of {size} bytes");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_small_block_does_not_become_a_large_head() {
     let (mut client, _server) = Client::connect(USUAL).await;
     let long =
