@@ -41,7 +41,7 @@ async fn with(options: &ZooKeeperBenchArgs, servers: &[String], encryption: &ZkT
     bar.finish_and_clear();
     if !options.keep
         && let Some(client) = clients.first_mut()
-        && clients::clean(client, options.window as usize).await.is_err()
+        && clients::clean(client).await.is_err()
     {
         eprintln!("quorate bench: the nodes below {} are left there", clients::root());
     }

@@ -14,6 +14,8 @@ use znodes::{QueryOp, WriteOp};
 
 /// Long enough for a server that is kept busy.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
+/// So many nodes are cleaned up in one `multi`.
+const DELETES_AT_ONCE: usize = 100;
 
 /// The nodes of this run lie below this one.
 pub(super) fn root() -> String {
@@ -80,10 +82,10 @@ pub(super) async fn run(
 }
 
 /// Deletes what the run has made: children first.
-pub(super) async fn clean(client: &mut Connection, window: usize) -> Result<(), ClientError> {
+pub(super) async fn clean(client: &mut Connection) -> Result<(), ClientError> {
     let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
     if let zookeeper::client::ReplyBody::Answer(znodes::OpResponse::Children { children, .. }) = listed {
-        for some in children.chunks(window.max(1)) {
+        for some in children.chunks(DELETES_AT_ONCE) {
             let deletes = some.iter().map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
             client.write(WriteOp::Multi(deletes.collect())).await?;
         }
