@@ -13,7 +13,7 @@ pub struct Options {
     /// So long the first change waits for the data file, at most.
     pub patience: Duration,
     /// As soon as so many bytes wait, they are written. Their pages should fit into half of the data file's cache: redb writes what does
-    /// not fit, reads it back and writes it again.
+    /// not fit, reads it back and writes it again. A large value's page may be twice its size.
     pub flush_bytes: usize,
     /// With a seed, each flush draws its own limits: 75 to 100 % of `patience`, and 50 to 150 % of `flush_bytes`.
     pub jitter_seed: Option<u64>,
@@ -37,7 +37,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             patience: Duration::from_secs(2),
-            flush_bytes: 2 << 20,
+            flush_bytes: 1 << 20,
             jitter_seed: None,
             cut_entries: 100_000,
             cut_bytes: 64 << 20,

@@ -53,12 +53,13 @@ pub type Machine = keyspace::Keyspace<DataValues>;
 pub struct DataFileCacheSizes {
     /// Bytes of pages that redb keeps. 5 MiB: the operating system keeps the rest.
     pub cache_bytes: usize,
-    /// Bytes of changes that stay in memory once they are durable. 16 MiB.
+    /// Bytes of changes that stay in memory once they are durable. 32 MiB: a read or a watcher's previous value that is not among them
+    /// costs a read of the file.
     pub memory_bytes: usize,
 }
 
 impl Default for DataFileCacheSizes {
     fn default() -> DataFileCacheSizes {
-        DataFileCacheSizes { cache_bytes: 5 << 20, memory_bytes: 16 << 20 }
+        DataFileCacheSizes { cache_bytes: 5 << 20, memory_bytes: 32 << 20 }
     }
 }
