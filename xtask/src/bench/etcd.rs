@@ -26,7 +26,9 @@ const UNREAD: [Figure; 3] = [
     Figure { what: "largest server's memory, MB", pointer: "/beside/server_memory", better: Better::Lower },
 ];
 
-const LISTS: [Figure; 4] = [
+const LISTS: [Figure; 6] = [
+    Figure { what: "p50 of a put without, ms", pointer: "/without/latency_ms/p50", better: Better::Lower },
+    Figure { what: "p50 of a put beside, ms", pointer: "/beside/latency_ms/p50", better: Better::Lower },
     Figure { what: "p99 of a put without, ms", pointer: "/without/latency_ms/p99", better: Better::Lower },
     Figure { what: "p99 of a put beside, ms", pointer: "/beside/latency_ms/p99", better: Better::Lower },
     Figure { what: "listed, MB a second", pointer: "/listed_mb_per_second", better: Better::Higher },
@@ -90,12 +92,7 @@ const LOADS: [Load; 21] = [
     load("leases, 100 clients", "lease --leases 20000 --total 100000", &LEASES, 1),
     load("idle", "idle --seconds 5 --watchers 10000 --streams 100", &IDLE, ROUNDS),
     load("start of one member with 1,000,000 keys", "startup --keys 1000000", &START, 1),
-    load(
-        "put, one client, beside one that lists 100 MB, one member with its files in memory",
-        "lists --clients 1 --lists 1 --total 5000 --members 1 --dir /dev/shm",
-        &LISTS,
-        ROUNDS,
-    ),
+    load("put, one client, beside one that lists 100 MB", "lists --clients 1 --lists 1 --total 4000", &LISTS, ROUNDS),
 ];
 
 /// Where figures stand among them.
