@@ -19,6 +19,7 @@ mod connection;
 mod context;
 pub(crate) mod descriptors;
 mod election;
+mod encoded_keys;
 mod gateway;
 mod grpc;
 mod grpc_health;

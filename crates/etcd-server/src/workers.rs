@@ -5,6 +5,7 @@ use keyspace::Query;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
+use storage::paced;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// There may be so many workers of each kind even on few cores: two checksums may take one each for long.
@@ -72,7 +73,7 @@ async fn run_on<T: Send + 'static>(pool: Handle, make: impl FnOnce() -> T + Send
     let job: Job = Box::new(move || {
         // The job is skipped if its caller has gone.
         if Arc::strong_count(&place) > 1 {
-            let made = catch_unwind(AssertUnwindSafe(make));
+            let made = paced(|| catch_unwind(AssertUnwindSafe(make)));
             *place.lock().unwrap_or_else(PoisonError::into_inner) = Some(made);
         }
     });

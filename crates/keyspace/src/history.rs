@@ -13,6 +13,7 @@
 //! needs no list.
 
 use crate::shared_map::{Counted, LiveCount, SharedMap};
+use crate::value_length::ValueLength;
 use crate::{KeyValue, Revision};
 use bytes::Bytes;
 
@@ -65,6 +66,8 @@ pub(crate) struct KeyHistory {
     older: SharedMap<Revision, CreateRevisionAndVersion>,
     /// The lease that the key is attached to now; 0: none.
     pub(crate) lease: i64,
+    /// Of the newest change.
+    pub(crate) value_length: ValueLength,
 }
 
 /// A [`KeyRevision`] without its revision.
@@ -108,7 +111,7 @@ pub(crate) enum ForgetOutcome {
 
 impl KeyHistory {
     pub(crate) fn new(mark: KeyRevision) -> KeyHistory {
-        KeyHistory { latest: mark, older: SharedMap::default(), lease: 0 }
+        KeyHistory { latest: mark, older: SharedMap::default(), lease: 0, value_length: ValueLength::new(None) }
     }
 
     /// The newest change.
@@ -125,6 +128,7 @@ impl KeyHistory {
         assert!(self.latest.at < mark.at, "a key's history goes forward: {} after {}", mark.at, self.latest.at);
         let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, mark);
         self.older.insert(&at, CreateRevisionAndVersion { created, version });
+        self.value_length = ValueLength::new(None);
     }
 
     /// Whether `mark` can be the first that is known of a key. Where the past was compacted away, a key may begin in the middle of
@@ -166,6 +170,11 @@ impl KeyHistory {
     /// The lease that the write `mark` attached the key to, if it is the newest. Of those before it only the values know.
     pub(crate) fn lease_at(&self, mark: KeyRevision) -> Option<i64> {
         (mark.at == self.latest.at).then_some(self.lease)
+    }
+
+    /// The length of the value that the write `mark` put, if it is the newest.
+    pub(crate) fn value_length_at(&self, mark: KeyRevision) -> Option<&ValueLength> {
+        (mark.at == self.latest.at).then_some(&self.value_length)
     }
 
     /// The change that etcd's HashKV counts for this key as of `main`: the last write, if the key existed then. But if it was deleted

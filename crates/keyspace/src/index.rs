@@ -3,6 +3,7 @@
 use crate::history::{ForgetOutcome, KeyHistory, KeyRevision};
 use crate::shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 use crate::stored_key::copy_key;
+use crate::value_length::ValueLength;
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
 
@@ -51,7 +52,7 @@ impl Index {
     }
 
     /// The history of each key in `range`, in order.
-    pub(crate) fn range<'a>(&'a self, range: KeyRange<'a>) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> {
+    pub(crate) fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         self.keys.from(first).take_while(move |(key, _)| !is_behind(key, range))
     }
@@ -75,10 +76,10 @@ impl Index {
     }
 
     /// Puts a key and attaches it to `lease`.
-    pub(crate) fn put(&mut self, key: &Bytes, at: Revision, lease: i64) -> PutOutcome {
+    pub(crate) fn put(&mut self, key: &Bytes, at: Revision, lease: i64, value_bytes: usize) -> PutOutcome {
         self.keys.edit(key, |leaf| {
             let mark = if leaf.has_key { leaf.entries[leaf.at].1.latest().put(at) } else { KeyRevision::creation(at) };
-            enter(leaf, key, mark, lease)
+            enter(leaf, key, mark, lease, Some(value_bytes))
         })
     }
 
@@ -120,7 +121,7 @@ impl Index {
         self.keys.edit(key, |leaf| {
             let fits =
                 if leaf.has_key { leaf.entries[leaf.at].1.can_follow(mark) } else { KeyHistory::can_begin(mark, compacted) };
-            fits.then(|| enter(leaf, key, mark, lease).key)
+            fits.then(|| enter(leaf, key, mark, lease, None).key)
         })
     }
 
@@ -181,7 +182,13 @@ impl Index {
 }
 
 /// Adds a mark to the history of a key, which may be new.
-fn enter(leaf: LeafMut<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, lease: i64) -> PutOutcome {
+fn enter(
+    leaf: LeafMut<'_, Bytes, KeyHistory>,
+    key: &Bytes,
+    mark: KeyRevision,
+    lease: i64,
+    value_bytes: Option<usize>,
+) -> PutOutcome {
     let mut was_alive = false;
     if leaf.has_key {
         was_alive = leaf.entries[leaf.at].1.is_alive();
@@ -190,6 +197,7 @@ fn enter(leaf: LeafMut<'_, Bytes, KeyHistory>, key: &Bytes, mark: KeyRevision, l
         leaf.entries.insert(leaf.at, (copy_key(key), KeyHistory::new(mark)));
     }
     let (key, history) = &mut leaf.entries[leaf.at];
+    history.value_length = ValueLength::new(value_bytes);
     let LiveCount { alive, since } = history.count();
     *leaf.counted += LiveCount { alive: alive - i64::from(was_alive), since };
     PutOutcome { key: key.clone(), mark, old_lease: core::mem::replace(&mut history.lease, lease) }
@@ -233,7 +241,7 @@ mod tests {
                     index.forget(compacted, &Bytes::new(), None, &mut { usize::MAX }, |_| {});
                 }
                 10..500 => drop(index.delete(KeyRange::One(&first), at, &mut usize::MAX.clone(), |_| {})),
-                _ => drop(index.put(&first, at, 0)),
+                _ => drop(index.put(&first, at, 0, 0)),
             }
             if main % 50 == 0 {
                 let past = main - chance.below((main - compacted) as u64 + 1) as i64;
@@ -258,7 +266,7 @@ mod tests {
         let mut index = Index::default();
         let keys = 100_000;
         for number in 0..keys {
-            index.put(&key(number * 7_919 % keys), Revision::new(2 + number as i64, 0), 0);
+            index.put(&key(number * 7_919 % keys), Revision::new(2 + number as i64, 0), 0, 0);
         }
         let newest = keys as i64 + 1;
         let (first, end) = (key(10), key(90_010));

@@ -56,6 +56,7 @@ mod sorted;
 mod stored_key;
 mod sweep;
 mod txn;
+mod value_length;
 mod values;
 pub mod varint;
 mod view;

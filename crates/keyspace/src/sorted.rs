@@ -29,17 +29,23 @@ pub(crate) struct SortedBatch<'a> {
 }
 
 /// The first `most` keys of a range that rank behind `after`, as of a change. An order by value is not applied.
+/// `pace` is [`crate::ReadValues::pace`].
 pub(crate) fn sorted_batch<'a>(
     index: &'a Index,
     request: &'a RangeRequest,
     upto: Revision,
     after: Option<Rank>,
     most: usize,
+    pace: fn(),
 ) -> SortedBatch<'a> {
     let span = index.range(KeyRange::new(&request.key, &request.range_end));
-    let existing = span.filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
+    let existing = span.inspect(|_| pace()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
     let (mut keys, mut scanned, mut matching) = (Vec::new(), 0, 0);
     let mut first_dropped = None;
+    let by_rank = |(one, _): &(Rank, _), (other, _): &(Rank, _)| {
+        pace();
+        one.cmp(other)
+    };
     for (entry, mark) in existing.take(request.keys_to_find()) {
         scanned += 1;
         if !passes_filters(request, mark) {
@@ -51,13 +57,13 @@ pub(crate) fn sorted_batch<'a>(
             keys.push((rank, entry));
             // At twice `most`, the later half is dropped. No key that ranks behind a dropped one can be in the batch.
             if keys.len() / 2 >= most {
-                keys.select_nth_unstable_by_key(most, |(rank, _)| *rank);
+                keys.select_nth_unstable_by(most, by_rank);
                 first_dropped = Some(keys[most].0);
                 keys.truncate(most);
             }
         }
     }
-    keys.sort_unstable_by_key(|(rank, _)| *rank);
+    keys.sort_unstable_by(by_rank);
     keys.truncate(most);
     SortedBatch { keys, scanned, matching }
 }
@@ -88,13 +94,13 @@ mod tests {
     fn batches_of_any_size_add_up_to_the_whole_order_and_hold_no_more_than_a_few_batches() {
         let (mut index, mut chance) = (Index::default(), Chance::new(1));
         for main in 2..600 {
-            index.put(&alloc::format!("k{}", chance.below(200)).into(), Revision::new(main, 0), 0);
+            index.put(&alloc::format!("k{}", chance.below(200)).into(), Revision::new(main, 0), 0, 0);
         }
         let all = RangeRequest { key: "k".into(), range_end: "l".into(), min_mod_revision: 100, ..RangeRequest::default() };
         for sort_target in [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod] {
             for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
                 let request = RangeRequest { sort_target, sort_order, ..all.clone() };
-                let batch = |after, most| sorted_batch(&index, &request, Revision::end_of(500), after, most);
+                let batch = |after, most| sorted_batch(&index, &request, Revision::end_of(500), after, most, || ());
                 let whole = batch(None, usize::MAX);
                 assert!(100 < whole.matching && whole.matching < whole.scanned);
                 for most in [1, 2, 7, 64] {

@@ -62,6 +62,9 @@ pub trait ReadValues {
     /// All changes from `from` on, in order.
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
 
+    /// A long read calls this for each key that it looks at. The store may let other threads run.
+    fn pace() {}
+
     /// Whether everything could be read so far. If not, what was answered since means nothing.
     fn is_whole(&self) -> bool {
         true

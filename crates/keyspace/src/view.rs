@@ -90,7 +90,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
         let limit = request.most().unwrap_or(usize::MAX);
         let most = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
-        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, most);
+        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, None, most, V::pace);
         let hits = keys.into_iter().map(|(_, (key, history))| {
             let mark = history.get_upto(upto).expect("it was found");
             FoundKey { key, mark, lease: history.lease_at(mark) }

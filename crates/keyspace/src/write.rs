@@ -158,7 +158,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
 
     fn put_value(&mut self, key: &Bytes, value: Bytes, lease: i64) {
         let Keyspace { index, values, leases, .. } = &mut *self.keyspace;
-        let put = index.put(key, self.at, lease);
+        let put = index.put(key, self.at, lease, value.len());
         if put.old_lease != lease {
             if put.old_lease != 0 {
                 leases.detach(put.old_lease, &put.key);

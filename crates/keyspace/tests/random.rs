@@ -240,14 +240,15 @@ fn read_in_pieces(view: &ReadView<MemoryValues>, request: RangeRequest) -> Resul
     let (Answer::Range(mut answer), mut cursors) = view.begin_in_pieces(&Query::Range(request), 0)? else { panic!("no range") };
     let mut cursor = cursors.remove(0);
     let mut measured = Vec::new();
-    view.measure(&mut cursor.clone(), &mut |kv| measured.push(kv))?;
+    view.measure(&mut cursor.clone(), &mut |kv, bytes| measured.push((kv, bytes)))?;
     while !cursor.is_done() {
         answer.kvs.extend(view.next_piece(&mut cursor, 1)?);
     }
-    measured.sort_by(|one, other| one.key.cmp(&other.key));
+    measured.sort_by(|(one, _), (other, _)| one.key.cmp(&other.key));
     let mut read = answer.kvs.clone();
     read.sort_by(|one, other| one.key.cmp(&other.key));
-    assert_eq!(measured, read);
+    let without_value = |kv: &KeyValue| (KeyValue { value: Bytes::new(), ..kv.clone() }, kv.value.len());
+    assert_eq!(measured, Vec::from_iter(read.iter().map(without_value)));
     Ok(answer)
 }
 

@@ -3,26 +3,27 @@
 use crate::kit::{all, bytes, delete, put, txn};
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Answer, Command, KeyChange, KeyValue, Keyspace, LeaseGrantRequest, MemoryValues, Op, OpAnswer, PutRequest, Query,
-    RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget, ValueStore,
+    Answer, Command, FreezableValueStore, KeyChange, KeyValue, Keyspace, LeaseGrantRequest, MemoryValues, Op, OpAnswer,
+    PutRequest, Query, RangeAnswer, RangeRequest, ReadValues, Revision, SortOrder, SortTarget, ValueStore,
 };
-use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// Changes in memory, and how many of them were read.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Counting {
     values: MemoryValues,
-    read: Cell<usize>,
+    read: Arc<AtomicUsize>,
 }
 
 impl ReadValues for Counting {
     fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.read.set(self.read.get() + 1);
+        self.read.fetch_add(1, Relaxed);
         self.values.get(at)
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.values.scan(from).inspect(|_| self.read.set(self.read.get() + 1))
+        self.values.scan(from).inspect(|_| _ = self.read.fetch_add(1, Relaxed))
     }
 }
 
@@ -40,6 +41,14 @@ impl ValueStore for Counting {
     }
 }
 
+impl FreezableValueStore for Counting {
+    type Frozen = Counting;
+
+    fn freeze(&self) -> Counting {
+        self.clone()
+    }
+}
+
 fn apply(machine: &mut Keyspace<Counting>, command: Command) -> Answer {
     let Position { epoch, index } = machine.applied();
     machine.apply(Position::new(epoch, index + 1), command, &mut Vec::new()).unwrap()
@@ -54,9 +63,9 @@ fn range(machine: &Keyspace<Counting>, request: RangeRequest) -> RangeAnswer {
 
 /// How many changes `work` reads.
 fn reads<T>(machine: &mut Keyspace<Counting>, work: impl FnOnce(&mut Keyspace<Counting>) -> T) -> (T, usize) {
-    machine.values().read.set(0);
+    machine.values().read.store(0, Relaxed);
     let result = work(machine);
-    (result, machine.values().read.get())
+    (result, machine.values().read.load(Relaxed))
 }
 
 /// Revisions 2 to 9: a to f, some on leases; then b moves to another lease, and c is deleted.
@@ -140,4 +149,27 @@ fn a_deletion_reads_only_what_it_answers_with() {
         let Answer::DeleteRange(answer) = answer else { panic!("{answer:?}") };
         assert_eq!((answer.deleted, read), (5, expected));
     }
+}
+
+#[test]
+fn an_answer_is_measured_from_the_index_but_for_replaced_values_and_once_after_a_restore() {
+    // The bytes of all values at a revision, and how many were read for that.
+    let measure = |machine: &mut Keyspace<Counting>, revision| {
+        reads(machine, |machine| {
+            let (view, mut sum) = (machine.read_view(), 0);
+            let (_, mut cursors) = view.begin_in_pieces(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
+            view.measure(&mut cursors[0], &mut |_, bytes| sum += bytes).unwrap();
+            sum
+        })
+    };
+    let mut machine = Keyspace::new(Counting::default());
+    for (key, value) in [("a", "1"), ("b", "22"), ("c", ""), ("a", "4444")] {
+        apply(&mut machine, Command::Put(put(key, value)));
+    }
+    assert_eq!([0, 4, 0].map(|revision| measure(&mut machine, revision)), [(6, 0), (3, 1), (6, 0)]);
+
+    let mut cursor = machine.begin_snapshot();
+    let mut chunks = std::iter::from_fn(|| machine.snapshot_chunk(&mut cursor, 1_000));
+    let mut restored = Keyspace::restore_into(Counting::default(), &mut chunks).unwrap();
+    assert_eq!([4, 0, 0].map(|revision| measure(&mut restored, revision)), [(3, 3), (6, 1), (6, 0)]);
 }

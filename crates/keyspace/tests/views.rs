@@ -87,7 +87,7 @@ fn a_sorted_range_holds_a_batch_of_its_keys_and_goes_on_in_a_newer_view() {
     while machine.keyspace.sweep(100_000) {}
     let (mut ahead, mut measured) = (cursors[0].clone(), answer.kvs.len());
     while !ahead.is_done() {
-        machine.keyspace.read_view().measure(&mut ahead, &mut |_| measured += 1).unwrap();
+        machine.keyspace.read_view().measure(&mut ahead, &mut |_, _| measured += 1).unwrap();
     }
     assert_eq!(measured, KEYS - 20);
     while !cursors[0].is_done() {

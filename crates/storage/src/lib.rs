@@ -39,6 +39,7 @@ mod log;
 mod log_folder;
 mod log_schedule;
 mod marker;
+mod pacing;
 mod store;
 pub mod zookeeper;
 
@@ -57,4 +58,5 @@ pub use log::{Log, LogOptions, LogReader, RecoveredLogMetadata, RecoveryError};
 pub use log_folder::{ConfiguredLogFolder, FILE as LOG_MARKER, Folders};
 pub use log_schedule::{LogSchedule, LogStep};
 pub use marker::FILE as MARKER;
+pub use pacing::{pace, paced};
 pub use store::{BlankFolder, OpenError};

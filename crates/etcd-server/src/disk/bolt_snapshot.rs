@@ -86,7 +86,7 @@ async fn export(file: DataFile, turn: OwnedSemaphorePermit, patience: Duration) 
             let _ = feed.give(checksum);
         }
     };
-    thread::Builder::new().name("snapshot".to_owned()).spawn(work)?;
+    thread::Builder::new().name("snapshot".to_owned()).spawn(|| storage::paced(work))?;
     told.await.map_err(|_| io::Error::other("the thread that makes it has ended"))?
 }
 

@@ -1,7 +1,7 @@
 //! A [long answer](super::long_range) as one gRPC message.
 //!
-//! gRPC and protobuf say the length of a message before the message. So the keys that were not read at once are read twice: first to
-//! measure them, and then to send them.
+//! gRPC and protobuf say the length of a message before the message. So the keys that were not read at once are first
+//! measured, mostly from the index, and then read and sent.
 //!
 //! ```text
 //!   Range   length │ header │ first keys │ next piece │ … │ more, count
@@ -10,14 +10,15 @@
 //! ```
 
 use super::context::{ClientServiceContext, mixed_up};
+use super::encoded_keys::{encode_deletion, encode_range, encoded_key_bytes};
 use super::long_range::{ResponseInPieces, ResponsePart, UnreadKeys, incomplete_answer};
 use super::reads::checked;
 use crate::views::ReadView;
 use bytes::Bytes;
 use etcd::grpc::PREFIX_BYTES;
 use etcd::kv;
+use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::{etcdserverpb as pb, mvccpb};
 use http2::Responder;
 use keyspace::{Answer, KeyValue, RangeCursor};
 use prost::Message;
@@ -26,8 +27,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use tonic::Status;
 
-/// The numbers of `RangeResponse.kvs`, `TxnResponse.responses` and the variants of `ResponseOp`.
-const KVS: u32 = 2;
+/// The numbers of `TxnResponse.responses` and the variants of `ResponseOp`.
 const RESPONSES: u32 = 3;
 const RESPONSE_RANGE: u32 = 1;
 const RESPONSE_DELETE_RANGE: u32 = 3;
@@ -54,7 +54,7 @@ struct GappedMessageWriter {
 }
 
 impl LongGrpcResponse {
-    /// Reads the unread keys once to learn the message's length, and encodes everything around them.
+    /// Measures the unread keys to learn the message's length, and encodes everything around them.
     pub(super) async fn measure(
         port: &ClientServiceContext,
         first: Answer,
@@ -75,7 +75,7 @@ impl LongGrpcResponse {
             let measured = &mut measured.into_iter();
             match first {
                 Answer::Range(range) => writer.range(kv::range_response(header, range), measured),
-                Answer::DeleteRange(deletion) => writer.deletion(&kv::delete_range_response(header, deletion), measured),
+                Answer::DeleteRange(deletion) => writer.deletion(kv::delete_range_response(header, deletion), measured),
                 Answer::Txn(txn) => writer.txn(kv::txn_response(header, txn), measured),
                 other => return Err(mixed_up(&other)),
             }
@@ -100,7 +100,7 @@ async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cu
     while !cursor.is_done() {
         let view = view.clone();
         let measured = port.workers.background.run(move || {
-            let read = view.measure(&mut cursor, &mut |kv| bytes += message::encoded_len(KVS, &mvccpb::KeyValue::from(kv)));
+            let read = view.measure(&mut cursor, &mut |kv, value_bytes| bytes += encoded_key_bytes(kv, value_bytes));
             checked(&view, read).map(|()| (cursor, bytes))
         });
         (cursor, bytes) = measured.await?;
@@ -110,12 +110,13 @@ async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cu
 
 /// Keys as a stretch of a `RangeResponse` or a `DeleteRangeResponse`. They are equally long in both.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
-    let kvs = kvs.into_iter().map(Into::into).collect();
+    let (kvs, mut out) = (kvs.into_iter().map(Into::into).collect(), Vec::new());
     if cursor.is_of_deletion() {
-        pb::DeleteRangeResponse { prev_kvs: kvs, ..Default::default() }.encode_to_vec().into()
+        encode_deletion(pb::DeleteRangeResponse { prev_kvs: kvs, ..Default::default() }, &mut out);
     } else {
-        pb::RangeResponse { kvs, ..Default::default() }.encode_to_vec().into()
+        encode_range(pb::RangeResponse { kvs, ..Default::default() }, &mut out);
     }
+    out.into()
 }
 
 impl GappedMessageWriter {
@@ -126,7 +127,7 @@ impl GappedMessageWriter {
             match op.response {
                 Some(Response::ResponseRange(range)) => self.op(RESPONSE_RANGE, |op| op.range(range, measured)),
                 Some(Response::ResponseDeleteRange(deletion)) => {
-                    self.op(RESPONSE_DELETE_RANGE, |op| op.deletion(&deletion, measured))
+                    self.op(RESPONSE_DELETE_RANGE, |op| op.deletion(deletion, measured))
                 }
                 Some(Response::ResponseTxn(txn)) => self.op(RESPONSE_TXN, |op| op.txn(txn, measured)),
                 Some(Response::ResponsePut(_)) | None => message::encode(RESPONSES, &op, &mut self.tail),
@@ -153,15 +154,13 @@ impl GappedMessageWriter {
 
     fn range(&mut self, range: pb::RangeResponse, measured: &mut MeasuredCursors) {
         let end = pb::RangeResponse { more: range.more, count: range.count, ..Default::default() };
-        self.tail.reserve(range.encoded_len());
-        pb::RangeResponse { more: false, count: 0, ..range }.encode_raw(&mut self.tail);
+        encode_range(pb::RangeResponse { more: false, count: 0, ..range }, &mut self.tail);
         self.gap(measured);
         end.encode_raw(&mut self.tail);
     }
 
-    fn deletion(&mut self, deletion: &pb::DeleteRangeResponse, measured: &mut MeasuredCursors) {
-        self.tail.reserve(deletion.encoded_len());
-        deletion.encode_raw(&mut self.tail);
+    fn deletion(&mut self, deletion: pb::DeleteRangeResponse, measured: &mut MeasuredCursors) {
+        encode_deletion(deletion, &mut self.tail);
         self.gap(measured);
     }
 

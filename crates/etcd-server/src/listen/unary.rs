@@ -4,6 +4,7 @@
 
 use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
+use super::encoded_keys::framed_range;
 use super::grpc::{LEASE, Services};
 use super::kv::{self, KvReply};
 use super::long_grpc::{LongGrpcResponse, too_long};
@@ -14,7 +15,8 @@ use crate::budget::BudgetShare;
 use crate::workers::make;
 use bytes::{Bytes, BytesMut};
 use etcd::grpc::server::{CallHandler, UnaryHandler, typed};
-use etcd::grpc::{PREFIX_BYTES, outgoing};
+use etcd::grpc::{Message, OutgoingMessage, PREFIX_BYTES, outgoing};
+use etcd::pb::etcdserverpb::RangeResponse;
 use flate2::bufread::MultiGzDecoder;
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
@@ -48,6 +50,25 @@ enum WholeOrLongReply {
     /// A message, and what counts it if it is large.
     Whole(Vec<u8>, Option<Arc<BudgetShare>>),
     Long(Box<LongGrpcResponse>),
+}
+
+/// A response that is there as a whole, and not yet encoded.
+enum WholeResponse {
+    Range(RangeResponse),
+    Other(OutgoingMessage),
+}
+
+impl WholeResponse {
+    fn other(message: impl Message) -> WholeResponse {
+        WholeResponse::Other(outgoing(message))
+    }
+
+    fn framed(self) -> Vec<u8> {
+        match self {
+            WholeResponse::Range(range) => framed_range(range),
+            WholeResponse::Other(message) => message.framed(),
+        }
+    }
 }
 
 /// Whether a call takes the short way. Nothing of it is read here.
@@ -115,11 +136,15 @@ impl FastPathCall<'_> {
         let request = self.request(head, message);
         let port = self.router.own_port(self.services);
         let reply = match (self.rpc.name.grpc_service, self.rpc.name.grpc_method) {
-            ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(outgoing),
-            ("etcdserverpb.KV", "Put") => KvReply::Whole(Box::pin(kv::put(port, typed(request)?)).await?.map(outgoing)),
-            ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(outgoing),
-            ("etcdserverpb.KV", "DeleteRange") => Box::pin(kv::delete_range(port, typed(request)?, true)).await?.map(outgoing),
-            _ => KvReply::Whole(self.method()?(request).await?),
+            ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(WholeResponse::Range),
+            ("etcdserverpb.KV", "Put") => {
+                KvReply::Whole(Box::pin(kv::put(port, typed(request)?)).await?.map(WholeResponse::other))
+            }
+            ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(WholeResponse::other),
+            ("etcdserverpb.KV", "DeleteRange") => {
+                Box::pin(kv::delete_range(port, typed(request)?, true)).await?.map(WholeResponse::other)
+            }
+            _ => KvReply::Whole(self.method()?(request).await?.map(WholeResponse::Other)),
         };
         let answer = match reply {
             KvReply::Whole(answer) => answer,

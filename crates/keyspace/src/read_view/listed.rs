@@ -32,11 +32,12 @@ impl ListedKeys {
     ) -> (Self, usize) {
         let limit = request.most().unwrap_or(usize::MAX);
         if request.sort_target != SortTarget::Value {
-            return Self::select(view.index, request, upto, None, limit);
+            return Self::select(view.index, request, upto, None, limit, V::pace);
         }
         // All keys are one batch, or each batch would read all values from the disk again.
-        let found = sorted_batch(view.index, request, upto, None, usize::MAX).keys;
+        let found = sorted_batch(view.index, request, upto, None, usize::MAX, V::pace).keys;
         let value = |place: usize| {
+            V::pace();
             let (_, (_, history)) = found[place];
             view.fetch(history.get_upto(upto).expect("it was found")).value
         };
@@ -46,12 +47,12 @@ impl ListedKeys {
     }
 
     /// The next key with its history. At the end of a batch this scans the whole span. The caller heeds the limit.
-    pub(super) fn next<'a>(&mut self, index: &'a Index, upto: Revision) -> Option<&'a (Bytes, KeyHistory)> {
+    pub(super) fn next<'a>(&mut self, index: &'a Index, upto: Revision, pace: fn()) -> Option<&'a (Bytes, KeyHistory)> {
         if self.read == self.batch.len() {
             let (request, after) = &*self.next_batch.take()?;
             // The old batch is freed first, unless a clone of the cursor has it.
             self.batch = Arc::default();
-            *self = Self::select(index, request, upto, Some(*after), BATCH_KEYS).0;
+            *self = Self::select(index, request, upto, Some(*after), BATCH_KEYS, pace).0;
         }
         let key = self.batch.get(self.read)?;
         self.read += 1;
@@ -63,11 +64,18 @@ impl ListedKeys {
         size_of_val(&self.batch[..])
     }
 
-    fn select(index: &Index, request: &RangeRequest, upto: Revision, after: Option<Rank>, most: usize) -> (Self, usize) {
-        let found = sorted_batch(index, request, upto, after, most.min(BATCH_KEYS));
+    fn select(
+        index: &Index,
+        request: &RangeRequest,
+        upto: Revision,
+        after: Option<Rank>,
+        most: usize,
+        pace: fn(),
+    ) -> (Self, usize) {
+        let found = sorted_batch(index, request, upto, after, most.min(BATCH_KEYS), pace);
         // Only a full batch can have a successor.
         let next_batch = found.keys.get(BATCH_KEYS - 1).map(|(rank, _)| Arc::new((request.clone(), *rank)));
-        let batch = Arc::new(found.keys.iter().map(|(_, (key, _))| key.clone()).collect());
+        let batch = Arc::new(found.keys.iter().inspect(|_| pace()).map(|(_, (key, _))| key.clone()).collect());
         (ListedKeys { batch, read: 0, next_batch }, found.matching)
     }
 }

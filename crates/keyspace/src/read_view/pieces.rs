@@ -5,6 +5,7 @@ use super::listed::ListedKeys;
 use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::sizes::kvs_bytes;
+use crate::value_length::ValueLength;
 use crate::view::fetched;
 use crate::{
     Answer, DeferredAnswer, KeyList, KeyRange, KeyValue, KeyspaceError, OpAnswer, Query, RangeAnswer, RangeRequest, ReadValues,
@@ -154,43 +155,53 @@ impl<V: ReadValues> ReadView<V> {
         Ok(piece)
     }
 
-    /// Passes the next batch of keys to `measure`, in any order, and keeps none. Call it again until the cursor is done.
-    pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue)) -> Result<(), KeyspaceError> {
+    /// Passes the next batch of keys to `measure`, in any order: each without its value, and that value's length in the answer.
+    /// Call it again until the cursor is done. Only values whose length the index does not know are read.
+    pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue, usize)) -> Result<(), KeyspaceError> {
         let (mut wanted, mut read, keys_only) = (Vec::new(), self.values.reader(), cursor.keys_only);
         let mut keys = 0;
         self.advance(cursor, &mut |key, history, mark| {
-            match history.lease_at(mark).filter(|_| keys_only) {
-                Some(lease) => measure(mark.without_value(key, lease)),
-                None => wanted.push(mark.at),
+            let length = history.value_length_at(mark);
+            let bytes = if keys_only { Some(0) } else { length.and_then(ValueLength::get) };
+            match history.lease_at(mark).zip(bytes) {
+                Some((lease, bytes)) => measure(mark.without_value(key, lease), bytes),
+                None => wanted.push((mark.at, length)),
             }
             keys += 1;
             keys < MEASURED_AT_ONCE
         })?;
-        wanted.sort_unstable();
-        for at in wanted {
-            let kv = fetched(at, read(at));
-            measure(if keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv });
+        wanted.sort_unstable_by(|(one, _), (other, _)| {
+            V::pace();
+            one.cmp(other)
+        });
+        for (at, length) in wanted {
+            let mut kv = fetched(at, read(at));
+            let bytes = core::mem::take(&mut kv.value).len();
+            if let Some(length) = length.filter(|_| self.values.is_whole()) {
+                length.set(bytes);
+            }
+            measure(kv, if keys_only { 0 } else { bytes });
         }
         Ok(())
     }
 
     /// Moves the cursor past its next keys. `take` gets each, and says whether it wants another.
-    fn advance(
-        &self,
+    fn advance<'a>(
+        &'a self,
         cursor: &mut RangeCursor,
-        take: &mut dyn FnMut(&Bytes, &KeyHistory, KeyRevision) -> bool,
+        take: &mut dyn FnMut(&Bytes, &'a KeyHistory, KeyRevision) -> bool,
     ) -> Result<(), KeyspaceError> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
         let span;
-        let histories: &mut dyn Iterator<Item = &(Bytes, KeyHistory)> = match &mut cursor.keys {
+        let histories: &mut dyn Iterator<Item = &'a (Bytes, KeyHistory)> = match &mut cursor.keys {
             RemainingKeys::Span { next, end } => {
                 span = (next.clone(), end.clone());
                 &mut self.index.range(KeyRange::Span(&span.0, span.1.as_ref()))
             }
-            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index, upto)),
+            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index, upto, V::pace)),
         };
-        let found = histories.filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
+        let found = histories.inspect(|_| V::pace()).filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, mark) in found.take(cursor.left) {
             cursor.left -= 1;
             if !take(key, history, mark) {

@@ -22,6 +22,7 @@ use super::pages::{CheckedPages, FORMAT, PagesOpenError};
 use crate::disk::{Disk, fault};
 use crate::fault::DiskOperation;
 use crate::identity::Identity;
+use crate::pacing::pace;
 use bytes::Bytes;
 use consensus::Position;
 use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
@@ -432,6 +433,7 @@ impl FileView {
         let found = self.file.try_to(|| Ok(self.changes.get(number(at))?));
         let found = found.map_err(|source| DataError::Unreadable { at, source: Box::new(source) })?;
         let found = found.ok_or_else(|| DataError::Missing { file: self.file.describe(), at })?;
+        pace(found.value().len());
         self.decode(at, found.value())
     }
 
@@ -454,7 +456,7 @@ impl FileView {
     /// The next row.
     pub(super) fn next(&self, rows: &mut Rows) -> Option<Result<Row, DataError>> {
         let next = self.file.try_to(|| Ok(rows.next().transpose()?)).transpose()?;
-        Some(next.map(|(at, row)| (revision(at.value()), row)))
+        Some(next.inspect(|(_, row)| pace(row.value().len())).map(|(at, row)| (revision(at.value()), row)))
     }
 
     /// Shows every mark to `each`, in order.

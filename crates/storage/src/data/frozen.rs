@@ -3,6 +3,7 @@
 use super::error::DataError;
 use super::file::{FileView, Rows};
 use super::memory::RecentChanges;
+use crate::pacing::pace;
 use keyspace::{KeyChange, KeyValue, ReadValues, Revision};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -85,7 +86,12 @@ impl ReadValues for FrozenValues {
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         let floor = self.memory.floor();
         let rows = if from > floor { None } else { self.view.rows(from, floor).map_err(|error| self.note(error)).ok() };
-        OnDiskChangesIter { values: self, rows }.chain(self.memory.range(from).cloned())
+        let recent = self.memory.range(from).inspect(|(_, change)| pace(change.bytes() as usize));
+        OnDiskChangesIter { values: self, rows }.chain(recent.cloned())
+    }
+
+    fn pace() {
+        pace(0);
     }
 
     fn is_whole(&self) -> bool {

@@ -1,0 +1,78 @@
+//! Encodes answers with many keys a key at a time, so that a worker can yield its core in between. The bytes are prost's.
+
+use etcd::grpc::{Message as _, PREFIX_BYTES};
+use etcd::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse};
+use etcd::pb::mvccpb;
+use keyspace::KeyValue;
+use prost::Message;
+use prost::encoding::{encoded_len_varint, key_len, message};
+use storage::pace;
+
+/// The numbers of `RangeResponse.kvs`, `DeleteRangeResponse.prev_kvs` and `KeyValue.value`.
+const KVS: u32 = 2;
+const PREV_KVS: u32 = 3;
+const VALUE: u32 = 5;
+
+/// A range as a gRPC message. The caller sees to it that the length fits into four bytes.
+pub(super) fn framed_range(range: RangeResponse) -> Vec<u8> {
+    if range.kvs.len() <= 1 {
+        return range.framed();
+    }
+    let mut out = vec![0; PREFIX_BYTES];
+    encode_range(range, &mut out);
+    let length = (out.len() - PREFIX_BYTES) as u32;
+    out[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
+    out
+}
+
+pub(super) fn encode_range(range: RangeResponse, out: &mut Vec<u8>) {
+    out.reserve(range.encoded_len());
+    let RangeResponse { header, kvs, more, count } = range;
+    RangeResponse { header, ..Default::default() }.encode_raw(out);
+    encode_each(KVS, kvs, out);
+    RangeResponse { more, count, ..Default::default() }.encode_raw(out);
+}
+
+pub(super) fn encode_deletion(mut deletion: DeleteRangeResponse, out: &mut Vec<u8>) {
+    out.reserve(deletion.encoded_len());
+    let kvs = std::mem::take(&mut deletion.prev_kvs);
+    deletion.encode_raw(out);
+    encode_each(PREV_KVS, kvs, out);
+}
+
+/// How long a key is in either answer, once it has a value of so many bytes.
+pub(super) fn encoded_key_bytes(without_value: KeyValue, value_bytes: usize) -> usize {
+    let field = |number, length: usize| key_len(number) + encoded_len_varint(length as u64) + length;
+    // proto3 leaves an empty value out.
+    let value = if value_bytes == 0 { 0 } else { field(VALUE, value_bytes) };
+    field(KVS, mvccpb::KeyValue::from(without_value).encoded_len() + value)
+}
+
+fn encode_each(field: u32, kvs: Vec<mvccpb::KeyValue>, out: &mut Vec<u8>) {
+    for kv in kvs {
+        message::encode(field, &kv, out);
+        pace(kv.key.len() + kv.value.len());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use etcd::pb::etcdserverpb::ResponseHeader;
+
+    #[test]
+    fn bytes_and_lengths_are_those_of_the_generated_code() {
+        let bare =
+            KeyValue { key: "key".into(), create_revision: 2, mod_revision: 300, version: 4, lease: -1, ..Default::default() };
+        let header = || Some(ResponseHeader { revision: 300, ..Default::default() });
+        for bytes in (0..200).chain(16_300..16_400) {
+            let kv = mvccpb::KeyValue::from(KeyValue { value: vec![7; bytes].into(), ..bare.clone() });
+            assert_eq!(encoded_key_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
+            let range = RangeResponse { header: header(), kvs: vec![kv.clone(); bytes % 4], more: true, count: 9 };
+            assert_eq!(range.framed(), framed_range(range));
+            let (deletion, mut out) = (DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] }, Vec::new());
+            encode_deletion(deletion.clone(), &mut out);
+            assert_eq!(out, deletion.encode_to_vec());
+        }
+    }
+}
