@@ -162,7 +162,7 @@ fn an_answer_is_measured_from_the_index_but_for_replaced_values_and_once_after_a
             sum
         })
     };
-    let mut machine = Keyspace::new(Counting::default());
+    let mut machine = Keyspace::with(Counting::default());
     for (key, value) in [("a", "1"), ("b", "22"), ("c", ""), ("a", "4444")] {
         apply(&mut machine, Command::Put(put(key, value)));
     }
