@@ -45,7 +45,7 @@ async fn revisions(watching: &mut Watching, last: i64) -> Vec<i64> {
 
 #[tokio::test]
 async fn a_client_that_does_not_read_is_left_behind_and_hears_everything_when_it_does() {
-    const PUTS: i64 = 300;
+    const PUTS: i64 = 500;
     let cluster = Cluster::start(&[Kind::Quorate]);
     let member = &cluster.members[0];
     let mut slow = Watching::open(connect(member).await, false, ("a", "", 0)).await.expect("a stream");
@@ -58,7 +58,7 @@ async fn a_client_that_does_not_read_is_left_behind_and_hears_everything_when_it
     let all: Vec<i64> = (last - PUTS + 1..=last).collect();
     assert_eq!(revisions(&mut quick, last).await, all);
 
-    // 30 MB were written. The member holds the stream's room of it, HTTP/2 another half megabyte.
+    // 50 MB were written: more than stay in memory. The member holds the stream's room of it, HTTP/2 another half megabyte.
     assert_eq!(metric(member, "etcd_debugging_mvcc_slow_watcher_total"), 1.0);
     let pending = metric(member, "etcd_debugging_mvcc_pending_events_total");
     assert!((1.0..=12.0).contains(&pending), "a mebibyte and one response more: {pending} events");

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use consensus::{LongQueryId, Position, Restore, StateMachine};
 use keyspace::{
     Answer, AnswerOrError, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredAnswer,
-    DeleteRangeRequest, Keyspace, KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query,
+    DeleteRangeRequest, KeyValue, Keyspace, KeyspaceError, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query,
     RangeAnswer, RangeRequest, ReadView, SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
 };
 use proptest::prelude::*;
