@@ -62,7 +62,7 @@ pub trait ReadValues {
     /// All changes from `from` on, in order.
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
 
-    /// A long read calls this for each key that it looks at. The store may let other threads run.
+    /// The store may let other threads run. Reads call this for each key and each comparison of a sort, so it must be cheap.
     fn pace() {}
 
     /// Whether everything could be read so far. If not, what was answered since means nothing.

@@ -14,7 +14,7 @@
 //!
 //! [`open_keyspace`] reads all of that and gives back an [`OpenedMemberFolder`], whose parts the caller distributes: its [`Log`] goes to the thread that
 //! writes, its [`LogReader`]s to the code that fetches old entries, its [`Machine`] with its [`DataFile`] to the replica and to the code that flushes
-//! it, its [`DataFolder`] to the code that receives snapshots. Nothing here has a thread or a clock of its own, so that the simulator runs the same
+//! it, its [`DataFolder`] to the code that receives snapshots. Nothing here has a thread of its own, and only [`paced`] work has a clock, so that the simulator runs the same
 //! code on a disk of its making.
 //!
 //! The rules that hold it together:

@@ -9,13 +9,13 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-/// A read runs for so long between two yields.
+/// A read runs for at least so long between two yields.
 const SLICE: Duration = Duration::from_micros(150);
-/// A read waits at most so many times as long as it then runs. Otherwise it would starve beside threads that never sleep.
+/// After a yield, a read runs for its wait divided by this. Otherwise it would starve beside threads that never sleep.
 const WAIT_OVER_WORK: u32 = 8;
 /// The clock is read after the work for so many bytes …
 const CLOCK_BYTES: usize = 16 << 10;
-/// … and each step counts as so many more.
+/// … and each call of [`pace`] counts as so many more.
 const STEP_BYTES: usize = 128;
 
 thread_local! {

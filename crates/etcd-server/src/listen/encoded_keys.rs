@@ -40,8 +40,8 @@ pub(super) fn encode_deletion(mut deletion: DeleteRangeResponse, out: &mut Vec<u
     encode_each(PREV_KVS, kvs, out);
 }
 
-/// How long a key is in either answer, once it has a value of so many bytes.
-pub(super) fn encoded_key_bytes(without_value: KeyValue, value_bytes: usize) -> usize {
+/// The encoded size of an element of `kvs` or `prev_kvs`, once it has a value of so many bytes.
+pub(super) fn encoded_kv_bytes(without_value: KeyValue, value_bytes: usize) -> usize {
     let field = |number, length: usize| key_len(number) + encoded_len_varint(length as u64) + length;
     // proto3 leaves an empty value out.
     let value = if value_bytes == 0 { 0 } else { field(VALUE, value_bytes) };
@@ -67,7 +67,7 @@ mod tests {
         let header = || Some(ResponseHeader { revision: 300, ..Default::default() });
         for bytes in (0..200).chain(16_300..16_400) {
             let kv = mvccpb::KeyValue::from(KeyValue { value: vec![7; bytes].into(), ..bare.clone() });
-            assert_eq!(encoded_key_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
+            assert_eq!(encoded_kv_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
             let range = RangeResponse { header: header(), kvs: vec![kv.clone(); bytes % 4], more: true, count: 9 };
             assert_eq!(range.framed(), framed_range(range));
             let (deletion, mut out) = (DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] }, Vec::new());

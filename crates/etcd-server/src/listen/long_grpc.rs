@@ -10,7 +10,7 @@
 //! ```
 
 use super::context::{ClientServiceContext, mixed_up};
-use super::encoded_keys::{encode_deletion, encode_range, encoded_key_bytes};
+use super::encoded_keys::{encode_deletion, encode_range, encoded_kv_bytes};
 use super::long_range::{ResponseInPieces, ResponsePart, UnreadKeys, incomplete_answer};
 use super::reads::checked;
 use crate::views::ReadView;
@@ -100,7 +100,7 @@ async fn encoded_bytes(port: &ClientServiceContext, view: &Arc<ReadView>, mut cu
     while !cursor.is_done() {
         let view = view.clone();
         let measured = port.workers.background.run(move || {
-            let read = view.measure(&mut cursor, &mut |kv, value_bytes| bytes += encoded_key_bytes(kv, value_bytes));
+            let read = view.measure(&mut cursor, &mut |kv, value_bytes| bytes += encoded_kv_bytes(kv, value_bytes));
             checked(&view, read).map(|()| (cursor, bytes))
         });
         (cursor, bytes) = measured.await?;

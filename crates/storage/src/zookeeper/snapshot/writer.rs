@@ -9,7 +9,7 @@ use crate::fault::{DiskOperation, Fault};
 
 /// After so many bytes, what was written is synced: a sync of gigabytes at the end would hold up the log's.
 pub(super) const SYNC_BYTES: u64 = 8 << 20;
-/// The same for a server's own snapshot. Nobody waits for that, and clients wait for the log meanwhile.
+/// A server's own snapshot is synced more often: it is not urgent, and short syncs delay clients' writes less.
 const OWN_SYNC_BYTES: u64 = 1 << 20;
 
 /// Bytes gathered before they are written.
