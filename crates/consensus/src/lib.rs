@@ -42,7 +42,7 @@ pub use former_names::{AddressProbe, Difference, Home, How, Link, LongQuery, Not
 pub use gather::{EntrySink, GatherBuffer};
 pub use input::{Input, LinkKind, LinkLoss, ReadId, SessionNote, SideMessage};
 pub use log::{Entry, EntryKind, Position, Promise, Snapshot};
-pub use machine::{LongQueryId, Restore, RestoreError, StateMachine, WallTime};
+pub use machine::{DetachedSnapshot, LongQueryId, Restore, RestoreError, StateMachine, WallTime};
 pub use output::{Append, DropReason, Dropped, Fetch, FetchRecipient, Output, Persist, Role, Ticket};
 pub use quorum::{Configuration, Hierarchy, VoteResult};
 pub use small::{SmallMap, SmallSet};

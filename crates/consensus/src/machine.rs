@@ -1,6 +1,7 @@
 //! The state machine interface: it applies commands and returns responses.
 
 use crate::{Configuration, Instant, NodeId, Position, SessionNote};
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -133,6 +134,40 @@ pub trait StateMachine: Sized {
 
     /// The snapshot is whole, or no longer wanted.
     fn end_snapshot(&mut self, cursor: Self::Cursor);
+
+    /// A snapshot that another thread can write, in pieces of about `budget` bytes.
+    ///
+    /// The default makes all pieces at once, which suits a small machine only. A large one shares its state with the snapshot instead.
+    fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
+        let mut cursor = self.begin_snapshot();
+        let chunks: Vec<Bytes> = core::iter::from_fn(|| self.snapshot_chunk(&mut cursor, budget)).collect();
+        self.end_snapshot(cursor);
+        DetachedSnapshot::new(chunks.into_iter())
+    }
+}
+
+/// The pieces of a snapshot. It does not need its machine any more.
+pub struct DetachedSnapshot(Box<dyn Iterator<Item = Bytes> + Send>);
+
+impl DetachedSnapshot {
+    /// `chunks` may make each piece when it is asked for.
+    pub fn new(chunks: impl Iterator<Item = Bytes> + Send + 'static) -> DetachedSnapshot {
+        DetachedSnapshot(Box::new(chunks))
+    }
+}
+
+impl Iterator for DetachedSnapshot {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        self.0.next()
+    }
+}
+
+impl fmt::Debug for DetachedSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("DetachedSnapshot")
+    }
 }
 
 /// A state machine that can be restored from its snapshot alone. (A machine that keeps its data in its own file needs that file too, so the file's

@@ -215,7 +215,7 @@ impl ProtocolLoop {
                 ProtocolEffect::Fetch(fetch) => drop(self.outputs.reads.send(ReadCommand::Fetch(fetch))),
                 // Raft's links stand by themselves.
                 ProtocolEffect::Connect { .. } | ProtocolEffect::Disconnect { .. } => {}
-                ProtocolEffect::WriteSnapshot { .. } | ProtocolEffect::FinishSnapshot(_) => {
+                ProtocolEffect::SaveSnapshot { .. } => {
                     unreachable!("the data file is all the snapshot there is")
                 }
                 ProtocolEffect::CutLog { upto } => {

@@ -26,8 +26,6 @@ pub enum Event<Machine, Request, Query> {
     LocalQuery(RequestToken, Query),
     /// The driver requests a snapshot of the applied state. Nothing happens while one [is taken](crate::Replica::takes_snapshot) already.
     TakeSnapshot,
-    /// A piece of the snapshot that this replica takes was written; ready for the next.
-    SnapshotChunkWritten,
     /// The snapshot that this replica took is durable and can be found after a restart.
     SnapshotSaved(Snapshot),
     /// The machine keeps its own data on disk, and everything up to here is durable there: as good as a snapshot of it. `snapshot`

@@ -52,7 +52,6 @@ use due::TimerCommands;
 use read::PendingReads;
 use request::UnsentRequests;
 use respond::PendingWrites;
-use snapshot::SnapshotInProgress;
 use transfer::LeaderTransfer;
 
 /// The replica tells the protocol what it has taken of the backlog in so many steps, not after each report.
@@ -80,7 +79,7 @@ pub struct Options {
     pub snapshot_entries: u64,
     /// … or after this many bytes of entries, whichever comes first.
     pub snapshot_bytes: u64,
-    /// About how many bytes of a snapshot are made at a time, between other work.
+    /// About how many bytes of a snapshot are made at a time.
     pub snapshot_chunk_bytes: usize,
     /// Entries before a snapshot that stay in the log for followers that lag.
     pub entries_kept: u64,
@@ -182,7 +181,8 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     waiting: PendingWrites,
     reads: PendingReads<M::Query>,
     transfer: Option<LeaderTransfer>,
-    taking: Option<SnapshotInProgress<M::Cursor>>,
+    /// The snapshot that the driver is saving.
+    taking: Option<Snapshot>,
     /// What was applied since the last snapshot.
     since_snapshot: snapshot::SinceSnapshot,
 
@@ -265,7 +265,6 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             Event::Queries(queries) => self.on_queries(queries, effects),
             Event::LocalQuery(token, query) => self.on_local_query(token, query, effects),
             Event::TakeSnapshot => self.begin_snapshot(effects),
-            Event::SnapshotChunkWritten => self.continue_snapshot(effects),
             Event::SnapshotSaved(snapshot) => self.on_snapshot_saved(snapshot, effects),
             Event::Durable(snapshot) => effects.push(Effect::Command(ProtocolCommand::Durable(snapshot))),
             Event::Installed { snapshot, machine } => self.on_installed(snapshot, *machine, effects),

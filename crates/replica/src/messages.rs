@@ -10,7 +10,8 @@ use crate::request::{BOOKKEEPING_BYTES, weight};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Configuration, DropReason, Entry, EntryKind, Instant, NodeId, Position, ReadId, Role, SessionNote, SideMessage, Snapshot,
+    Configuration, DetachedSnapshot, DropReason, Entry, EntryKind, Instant, NodeId, Position, ReadId, Role, SessionNote,
+    SideMessage, Snapshot,
 };
 
 /// A message from the replica to the protocol.
@@ -63,10 +64,8 @@ pub enum ProtocolCommand {
     Applied(Position),
     /// An applied entry has changed the members.
     MembersChanged(Configuration),
-    /// See [`ProtocolEffect::WriteSnapshot`](crate::ProtocolEffect::WriteSnapshot).
-    WriteSnapshot(Snapshot, Bytes),
-    /// See [`ProtocolEffect::FinishSnapshot`](crate::ProtocolEffect::FinishSnapshot).
-    FinishSnapshot(Snapshot),
+    /// See [`ProtocolEffect::SaveSnapshot`](crate::ProtocolEffect::SaveSnapshot).
+    SaveSnapshot(Snapshot, DetachedSnapshot),
     /// The machine is durable up to this snapshot.
     Durable(Snapshot),
     /// The machine is that of a peer's snapshot now.

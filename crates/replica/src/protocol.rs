@@ -134,10 +134,8 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.consensus.reconfigure(now, configuration, &mut self.outputs);
                 self.carry_out(effects);
             }
-            ProtocolCommand::WriteSnapshot(..) | ProtocolCommand::FinishSnapshot(_) | ProtocolCommand::Durable(_)
-                if self.installing => {}
-            ProtocolCommand::WriteSnapshot(snapshot, chunk) => effects.push(ProtocolEffect::WriteSnapshot { snapshot, chunk }),
-            ProtocolCommand::FinishSnapshot(snapshot) => effects.push(ProtocolEffect::FinishSnapshot(snapshot)),
+            ProtocolCommand::SaveSnapshot(..) | ProtocolCommand::Durable(_) if self.installing => {}
+            ProtocolCommand::SaveSnapshot(snapshot, chunks) => effects.push(ProtocolEffect::SaveSnapshot { snapshot, chunks }),
             ProtocolCommand::Durable(snapshot) => {
                 // What the protocol holds back goes with a later cut.
                 let cut = snapshot.position.index.saturating_sub(self.options.entries_kept).min(self.consensus.log_held_after());

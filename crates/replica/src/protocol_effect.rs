@@ -2,8 +2,7 @@
 
 use crate::ProtocolReport;
 use alloc::vec::Vec;
-use bytes::Bytes;
-use consensus::{Consensus, Entry, Fetch, LinkKind, NodeId, Persist, Role, Snapshot};
+use consensus::{Consensus, DetachedSnapshot, Entry, Fetch, LinkKind, NodeId, Persist, Role, Snapshot};
 use core::time::Duration;
 
 /// An action that the protocol's half requests from its driver. The driver may run it at once. See [`consensus::Output`] for those of the same name.
@@ -36,15 +35,13 @@ pub enum ProtocolEffect<M, D> {
         /// Which.
         link: LinkKind,
     },
-    /// Write this piece of a new snapshot, then tell the replica `SnapshotChunkWritten`.
-    WriteSnapshot {
-        /// What the snapshot stands for; the same for all its pieces.
+    /// Write, sync and publish a new snapshot, then tell the replica `SnapshotSaved`. `InstallSnapshot` cancels this.
+    SaveSnapshot {
+        /// What it stands for.
         snapshot: Snapshot,
-        /// The piece.
-        chunk: Bytes,
+        /// Its pieces. The thread that takes them does the work of encoding.
+        chunks: DetachedSnapshot,
     },
-    /// All pieces were written: sync and publish the snapshot, then tell the replica `SnapshotSaved`.
-    FinishSnapshot(Snapshot),
     /// The log up to and including this index is covered by a durable snapshot and not needed for followers: cut it when
     /// convenient.
     CutLog {

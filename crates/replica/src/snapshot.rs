@@ -1,4 +1,4 @@
-//! Takes snapshots in pieces between other work, and installs received snapshots as a whole.
+//! Decides when a snapshot is taken and hands it to the driver. Installs received snapshots.
 
 use crate::apply::ApplyQueue;
 use crate::{Codec, Effect, Effects, ProtocolCommand, Replica};
@@ -18,13 +18,6 @@ impl SinceSnapshot {
     }
 }
 
-/// A snapshot in progress.
-pub(crate) struct SnapshotInProgress<Cursor> {
-    snapshot: Snapshot,
-    /// `None` once all pieces were given.
-    cursor: Option<Cursor>,
-}
-
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Begins a snapshot if enough has happened since the last one.
     pub(crate) fn consider_snapshot(&mut self, effects: &mut Effects<M>) {
@@ -42,31 +35,14 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         }
         self.since_snapshot = SinceSnapshot::default();
         let snapshot = self.standing();
-        let cursor = Some(self.machine.begin_snapshot());
-        self.taking = Some(SnapshotInProgress { snapshot, cursor });
-        self.continue_snapshot(effects);
-    }
-
-    /// Makes the next piece. One piece is on its way to the disk at a time, so a slow disk slows the snapshot and nothing else.
-    pub(crate) fn continue_snapshot(&mut self, effects: &mut Effects<M>) {
-        let Some(taking) = &mut self.taking else { return };
-        let Some(mut cursor) = taking.cursor.take() else { return };
-        let snapshot = taking.snapshot.clone();
-        match self.machine.snapshot_chunk(&mut cursor, self.options.snapshot_chunk_bytes) {
-            Some(chunk) => {
-                taking.cursor = Some(cursor);
-                effects.push(Effect::Command(ProtocolCommand::WriteSnapshot(snapshot, chunk)));
-            }
-            None => {
-                self.machine.end_snapshot(cursor);
-                effects.push(Effect::Command(ProtocolCommand::FinishSnapshot(snapshot)));
-            }
-        }
+        self.taking = Some(snapshot.clone());
+        let chunks = self.machine.detached_snapshot(self.options.snapshot_chunk_bytes);
+        effects.push(Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)));
     }
 
     /// The log before the snapshot may go, but for what followers that lag a little still need.
     pub(crate) fn on_snapshot_saved(&mut self, snapshot: Snapshot, effects: &mut Effects<M>) {
-        if self.taking.as_ref().is_none_or(|taking| taking.snapshot != snapshot) {
+        if self.taking.as_ref() != Some(&snapshot) {
             return;
         }
         self.taking = None;
@@ -75,9 +51,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// The leader's snapshot takes the place of everything here, also of a snapshot in progress.
     pub(crate) fn on_install(&mut self) {
-        if let Some(cursor) = self.taking.take().and_then(|taking| taking.cursor) {
-            self.machine.end_snapshot(cursor);
-        }
+        self.taking = None;
     }
 
     pub(crate) fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<M>) {

@@ -330,11 +330,10 @@ impl Cluster {
                         inputs.push_back(Input::Persisted { ticket });
                     }
                     ProtocolEffect::Send { to, message } => self.mail.push_back((id, to, message)),
-                    ProtocolEffect::WriteSnapshot { chunk, .. } => {
-                        member.chunks.push(chunk);
-                        member.events.push_back(Event::SnapshotChunkWritten);
+                    ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
+                        member.chunks.extend(chunks);
+                        member.events.push_back(Event::SnapshotSaved(snapshot));
                     }
-                    ProtocolEffect::FinishSnapshot(snapshot) => member.events.push_back(Event::SnapshotSaved(snapshot)),
                     ProtocolEffect::CutLog { upto } => member.cut = upto,
                     ProtocolEffect::SendSnapshot { to, message } => member.leaving.push((to, message)),
                     ProtocolEffect::NothingApplied(waited) => member.nothing_applied.push(waited.as_secs()),

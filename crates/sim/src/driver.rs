@@ -97,14 +97,13 @@ impl<P: SystemUnderTest> World<P> {
             ProtocolEffect::Persist(persist) => self.give_job(member, LogJob::Persist(persist)),
             ProtocolEffect::Send { to, message } => P::send(self, member, member_index(to), message),
             ProtocolEffect::Fetch(fetch) => self.fetch(member, &fetch),
-            ProtocolEffect::WriteSnapshot { snapshot, chunk } => self.write_snapshot(member, &snapshot, &chunk),
-            ProtocolEffect::FinishSnapshot(snapshot) => {
-                let latency = self.sync_latency(member);
-                self.schedule_disk_event(member, latency, DiskEvent::Publish(snapshot));
-            }
+            ProtocolEffect::SaveSnapshot { snapshot, chunks } => self.write_snapshot_chunk(member, snapshot, chunks),
             ProtocolEffect::CutLog { upto } => self.give_job(member, LogJob::Cut(upto)),
             ProtocolEffect::SendSnapshot { to, message } => P::send_snapshot(self, member, member_index(to), message),
-            ProtocolEffect::InstallSnapshot { entries, .. } => self.install(member, entries),
+            ProtocolEffect::InstallSnapshot { entries, .. } => {
+                self.process(member).saving = None;
+                self.install(member, entries);
+            }
             ProtocolEffect::DiscardSnapshot => P::discard_arrived(self, member),
             ProtocolEffect::ChangeRole { epoch, role } => {
                 if role == consensus::Role::Leader {

@@ -63,6 +63,7 @@ impl<P: SystemUnderTest> World<P> {
             log_jobs: VecDeque::new(),
             log_schedule: LogSchedule::default(),
             log_thread: LogThreadState::Idle,
+            saving: None,
             arrived_snapshot: None,
         });
         let it = &mut self.members[member];

@@ -7,7 +7,7 @@ use crate::registers::RegisterMachine;
 use crate::system_under_test::{Machine, Store, SystemUnderTest};
 use crate::world::World;
 use bytes::Bytes;
-use consensus::{Entry, Input, Persist, Restore, Snapshot, StateMachine, Ticket};
+use consensus::{DetachedSnapshot, Entry, Input, Persist, Restore, Snapshot, StateMachine, Ticket};
 use replica::Event;
 use std::time::Duration;
 use storage::LogStep;
@@ -23,8 +23,8 @@ impl<P: SystemUnderTest> World<P> {
             DiskEvent::Synced => self.finish_log_job(member),
             DiskEvent::Fetched(reader, entries) => self.step(member, Input::Fetched { reader, entries }),
             DiskEvent::ChunkWritten(position) => {
-                if self.process(member).store.taking() == Some(position) {
-                    self.feed(member, Event::SnapshotChunkWritten);
+                if let Some((snapshot, chunks)) = self.process(member).saving.take_if(|(saved, _)| saved.position == position) {
+                    self.write_snapshot_chunk(member, snapshot, chunks);
                 }
             }
             DiskEvent::Publish(snapshot) => self.publish(member, snapshot),
@@ -156,12 +156,18 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    pub(crate) fn write_snapshot(&mut self, member: usize, snapshot: &Snapshot, chunk: &Bytes) {
-        if let Err(fault) = self.process(member).store.write_chunk(snapshot, chunk) {
+    /// Writes the next chunk, while the machine goes on. After the last one the snapshot is synced.
+    pub(crate) fn write_snapshot_chunk(&mut self, member: usize, snapshot: Snapshot, mut chunks: DetachedSnapshot) {
+        let Some(chunk) = chunks.next() else {
+            let latency = self.sync_latency(member);
+            return self.schedule_disk_event(member, latency, DiskEvent::Publish(snapshot));
+        };
+        if let Err(fault) = self.process(member).store.write_chunk(&snapshot, &chunk) {
             return self.disk_failed(member, &fault);
         }
         let latency = self.chance.between(Duration::from_micros(10), Duration::from_millis(1));
         self.schedule_disk_event(member, latency, DiskEvent::ChunkWritten(snapshot.position));
+        self.process(member).saving = Some((snapshot, chunks));
     }
 
     fn publish(&mut self, member: usize, snapshot: Snapshot) {

@@ -76,6 +76,8 @@ pub(crate) struct Process<P: SystemUnderTest> {
     pub(crate) log_schedule: LogSchedule<LogJob<P>>,
     /// What the log's thread does now.
     pub(crate) log_thread: LogThreadState,
+    /// Its own snapshot, and the chunks that are not written yet.
+    pub(crate) saving: Option<(Snapshot, consensus::DetachedSnapshot)>,
     /// A snapshot that has arrived, and that the replica has not accepted or refused yet.
     pub(crate) arrived_snapshot: Option<ArrivedSnapshot<P>>,
 }

@@ -32,8 +32,6 @@ pub(crate) struct Acls {
     last: u32,
     open: Arc<[Acl]>,
     empty: Arc<[Acl]>,
-    /// A snapshot is under way that may still have to write lists which no node uses any more.
-    held: bool,
 }
 
 struct SharedAcl {
@@ -49,7 +47,6 @@ impl Acls {
             last: 0,
             open: vec![anyone(Permissions::ALL)].into(),
             empty: Vec::new().into(),
-            held: false,
         }
     }
 
@@ -93,19 +90,13 @@ impl Acls {
         }
         let list = self.lists.get_mut(&key).expect("a list in use is kept");
         list.uses -= 1;
-        if list.uses == 0 && !self.held {
+        if list.uses == 0 {
             self.remove(key);
         }
     }
 
-    /// From now on what is unused stays, until it is no longer held.
-    pub(crate) fn hold(&mut self) {
-        self.held = true;
-    }
-
-    /// Lets go of what nobody uses.
-    pub(crate) fn let_go(&mut self) {
-        self.held = false;
+    /// Removes the lists that came with a snapshot and that none of its nodes uses.
+    pub(crate) fn remove_unused(&mut self) {
         let unused: Vec<AclKey> = self.lists.iter().filter(|(_, list)| list.uses == 0).map(|(&key, _)| key).collect();
         for key in unused {
             self.remove(key);
@@ -131,9 +122,9 @@ impl Acls {
         self.lists.len()
     }
 
-    /// The lists from `first` on, in order.
-    pub(crate) fn from(&self, first: AclKey) -> impl Iterator<Item = (AclKey, &Arc<[Acl]>)> {
-        self.lists.range(first..).map(|(&key, list)| (key, &list.acl))
+    /// All lists, in order.
+    pub(crate) fn to_vec(&self) -> Vec<(AclKey, Arc<[Acl]>)> {
+        self.lists.iter().map(|(&key, list)| (key, list.acl.clone())).collect()
     }
 
     fn insert(&mut self, key: AclKey, acl: Arc<[Acl]>, uses: u32) {
@@ -165,16 +156,5 @@ mod tests {
         acls.release(key);
         assert_eq!(acls.len(), 0);
         assert!(acls.acquire(reading()) > key, "numbers are never used twice");
-    }
-
-    #[test]
-    fn what_a_snapshot_may_still_write_is_held() {
-        let mut acls = Acls::new();
-        let key = acls.acquire(vec![anyone(Permissions::READ)]);
-        acls.hold();
-        acls.release(key);
-        assert_eq!(acls.len(), 1);
-        acls.let_go();
-        assert_eq!(acls.len(), 0);
     }
 }

@@ -206,9 +206,6 @@ impl Tree {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let after = self.acls.acquire(acl);
         let before = core::mem::replace(&mut self.nodes.get_mut(slot).acl, after);
-        for walk in &mut self.walks {
-            walk.acl_changed(slot, before);
-        }
         self.acls.release(before);
         self.renumber(slot, |node| node.aversion = version);
         Ok(self.stat_of(slot))

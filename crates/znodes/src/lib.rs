@@ -49,6 +49,7 @@ mod restore;
 mod settings;
 mod share;
 mod sizes;
+mod slots;
 mod snapshot;
 mod stat;
 mod sweep;

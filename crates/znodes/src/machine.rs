@@ -9,7 +9,7 @@ use crate::tree::LeaderExpiryState;
 use crate::{ClientWriteRequest, Event, Query, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn, WriteOp};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Instant, NodeId, Position, Restore, RestoreError, SessionNote, StateMachine, WallTime};
+use consensus::{DetachedSnapshot, Instant, NodeId, Position, Restore, RestoreError, SessionNote, StateMachine, WallTime};
 
 impl StateMachine for Tree {
     type Request = ClientWriteRequest;
@@ -117,15 +117,18 @@ impl StateMachine for Tree {
     }
 
     fn begin_snapshot(&mut self) -> SnapshotCursor {
-        self.begin_walk()
+        SnapshotCursor::new(self)
     }
 
     fn snapshot_chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
-        self.walk_on(cursor, budget)
+        cursor.next_chunk(budget)
     }
 
-    fn end_snapshot(&mut self, cursor: SnapshotCursor) {
-        self.end_walk(&cursor);
+    fn end_snapshot(&mut self, _: SnapshotCursor) {}
+
+    fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
+        let mut cursor = SnapshotCursor::new(self);
+        DetachedSnapshot::new(core::iter::from_fn(move || cursor.next_chunk(budget)))
     }
 }
 

@@ -10,18 +10,16 @@
 //! A node costs one slot, its path, its data, and 8 bytes in the index; no node moves when the tree grows. Children are linked, the newest
 //! first, so that adding and removing one takes the same time however many there are. Each node knows how many are below it: counting them
 //! on request would take as long as the tree is large.
-//!
-//! While a snapshot walks the tree, a removed node is only *buried*: it keeps its links, so that a walk that stands on it finds the
-//! way on. A walk that follows the links (`after`) visits every node that was there when it began and still is, each path at most
-//! once, parents before children: new nodes go to the front of a list, which the walk has passed once it is in the list.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
+use crate::slots::Slots;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use core::cell::{Cell, RefCell};
+use core::cell::RefCell;
 use core::hash::BuildHasher;
+use core::sync::atomic::{AtomicBool, Ordering};
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
@@ -30,11 +28,11 @@ pub(crate) type NodeSlot = u32;
 
 /// No node.
 const NONE: NodeSlot = NodeSlot::MAX;
-const PAGE: usize = 512;
 /// Every tree has one.
 pub(crate) const ROOT: NodeSlot = 0;
 
 /// A node.
+#[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) path: Arc<str>,
     pub(crate) data: Option<Bytes>,
@@ -48,7 +46,17 @@ pub(crate) struct Node {
     next: NodeSlot,
     previous: NodeSlot,
     /// The node was shared, so its next change must be reported in `outdated`.
-    is_shared: Cell<bool>,
+    is_shared: Flag,
+}
+
+/// Only the tree's thread uses it. It is atomic because a snapshot's thread reads the node around it.
+#[derive(Default)]
+struct Flag(AtomicBool);
+
+impl Clone for Flag {
+    fn clone(&self) -> Flag {
+        Flag(self.0.load(Ordering::Relaxed).into())
+    }
 }
 
 impl Node {
@@ -68,7 +76,7 @@ impl Node {
             first_child,
             next,
             previous,
-            is_shared: Cell::new(false),
+            is_shared: Flag::default(),
         }
     }
 
@@ -87,13 +95,10 @@ impl Node {
 
 /// All nodes.
 pub(crate) struct Nodes {
-    pages: Vec<Vec<Node>>,
+    slots: Slots<Node>,
     index: HashTable<IndexEntry>,
     hasher: FixedState,
     free: Vec<NodeSlot>,
-    /// Removed while a snapshot is under way.
-    buried: Vec<NodeSlot>,
-    burying: bool,
     /// The path of slots that hold nothing.
     vacant: Arc<str>,
     /// Nodes that have changed since they were shared. `None` until the caller first asks for them.
@@ -114,12 +119,10 @@ impl Nodes {
     /// A tree of nothing but this root.
     pub(crate) fn new(seed: u64, root: Node) -> Nodes {
         let mut nodes = Nodes {
-            pages: Vec::new(),
+            slots: Slots::new(),
             index: HashTable::new(),
             hasher: FixedState::with_seed(seed),
             free: Vec::new(),
-            buried: Vec::new(),
-            burying: false,
             vacant: "".into(),
             outdated: RefCell::default(),
         };
@@ -144,13 +147,13 @@ impl Nodes {
     }
 
     pub(crate) fn get(&self, slot: NodeSlot) -> &Node {
-        &self.pages[slot as usize / PAGE][slot as usize % PAGE]
+        self.slots.get(slot as usize)
     }
 
     /// Every change that a client could see goes through here, so no copy of a node is forgotten.
     pub(crate) fn get_mut(&mut self, slot: NodeSlot) -> &mut Node {
-        let node = &mut self.pages[slot as usize / PAGE][slot as usize % PAGE];
-        if node.is_shared.take()
+        let node = self.slots.get_mut(slot as usize);
+        if core::mem::take(node.is_shared.0.get_mut())
             && let Some(outdated) = self.outdated.get_mut()
         {
             outdated.push(node.path.clone());
@@ -160,13 +163,13 @@ impl Nodes {
 
     /// A node, to change what no copy holds: its siblings and how many are below it.
     fn links_mut(&mut self, slot: NodeSlot) -> &mut Node {
-        &mut self.pages[slot as usize / PAGE][slot as usize % PAGE]
+        self.slots.get_mut(slot as usize)
     }
 
     /// A node of which a copy is made.
     pub(crate) fn share(&self, slot: NodeSlot) -> &Node {
         let node = self.get(slot);
-        node.is_shared.set(true);
+        node.is_shared.0.store(true, Ordering::Relaxed);
         node
     }
 
@@ -200,7 +203,6 @@ impl Nodes {
     /// Takes a node without children out of the tree.
     pub(crate) fn remove(&mut self, slot: NodeSlot) {
         let vacant = self.vacant.clone();
-        let burying = self.burying;
         let node = self.get_mut(slot);
         assert_eq!(node.children, 0, "{} still has children", node.path);
         let (parent, next, previous) = (node.parent, node.next, node.previous);
@@ -221,7 +223,7 @@ impl Nodes {
             Ok(entry) => drop(entry.remove()),
             Err(_) => unreachable!("{path} is not in the index"),
         }
-        if burying { self.buried.push(slot) } else { self.free.push(slot) }
+        self.free.push(slot);
     }
 
     /// The children of a node, the newest first.
@@ -240,43 +242,14 @@ impl Nodes {
         let mut at = Some(top);
         core::iter::from_fn(move || {
             let slot = at?;
-            at = self.after(slot, top, true);
+            at = self.slots.after(slot, top, true);
             Some(self.get(slot))
         })
     }
 
-    /// Where a walk through `top` and all below it goes from `slot`, which may have been buried since it was reached. Its children
-    /// are left out unless `enter`.
-    pub(crate) fn after(&self, slot: NodeSlot, top: NodeSlot, enter: bool) -> Option<NodeSlot> {
-        let node = self.get(slot);
-        if enter && node.first_child != NONE {
-            return Some(node.first_child);
-        }
-        let mut slot = slot;
-        while slot != top {
-            let node = self.get(slot);
-            if node.next != NONE {
-                return Some(node.next);
-            }
-            slot = node.parent;
-        }
-        None
-    }
-
-    /// Whether the node was removed.
-    pub(crate) fn is_buried(&self, slot: NodeSlot) -> bool {
-        self.get(slot).path.is_empty()
-    }
-
-    /// A walk begins: what is removed keeps its links.
-    pub(crate) fn begin_walk(&mut self) {
-        self.burying = true;
-    }
-
-    /// No walk is under way any more.
-    pub(crate) fn end_walks(&mut self) {
-        self.burying = false;
-        self.free.append(&mut self.buried);
+    /// The nodes as they are now. Later changes do not show in it.
+    pub(crate) fn freeze(&self) -> Slots<Node> {
+        self.slots.clone()
     }
 
     /// Something came or went below `slot`, and so below all above it. Those are no more than its path has parts.
@@ -297,19 +270,29 @@ impl Nodes {
     }
 
     fn take_slot(&mut self, node: Node) -> NodeSlot {
-        if let Some(slot) = self.free.pop() {
-            *self.get_mut(slot) = node;
-            return slot;
-        }
-        if self.pages.last().is_none_or(|page| page.len() == PAGE) {
-            self.pages.push(Vec::with_capacity(PAGE));
-        }
-        let last = self.pages.len() - 1;
-        let page = &mut self.pages[last];
-        page.push(node);
-        let slot = NodeSlot::try_from(last * PAGE + page.len() - 1).unwrap_or(NONE);
+        let vacant = || Node::new(self.vacant.clone(), None, StoredStat::default(), AclKey::OPEN);
+        let slot = self.free.pop().unwrap_or_else(|| NodeSlot::try_from(self.slots.grow(vacant)).unwrap_or(NONE));
         assert!(slot != NONE, "more nodes than there are slots");
+        *self.get_mut(slot) = node;
         slot
+    }
+}
+
+impl Slots<Node> {
+    /// Where a walk through `top` and all below it goes from `slot`. Its children are left out unless `enter`.
+    pub(crate) fn after(&self, mut slot: NodeSlot, top: NodeSlot, enter: bool) -> Option<NodeSlot> {
+        let node = self.get(slot as usize);
+        if enter && node.first_child != NONE {
+            return Some(node.first_child);
+        }
+        while slot != top {
+            let node = self.get(slot as usize);
+            if node.next != NONE {
+                return Some(node.next);
+            }
+            slot = node.parent;
+        }
+        None
     }
 }
 
@@ -359,12 +342,6 @@ mod tests {
         let mut chance = consensus::Chance::new(1);
         let mut nodes = tree(&[]);
         for step in 0..2_000 {
-            // Snapshots come and go meanwhile: what they bury counts no more, and its slot is used again.
-            match step % 100 {
-                30 => nodes.begin_walk(),
-                70 => nodes.end_walks(),
-                _ => {}
-            }
             let alive: Vec<Arc<str>> = nodes.below(ROOT).map(|node| node.path.clone()).collect();
             let path = &alive[chance.below(alive.len() as u64) as usize];
             let slot = nodes.find(path).unwrap();
@@ -382,20 +359,14 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_goes_on_from_a_node_that_was_removed_under_it() {
-        let mut nodes = tree(&["/a", "/b", "/c"]);
-        nodes.begin_walk();
-        let c = nodes.after(ROOT, ROOT, true).unwrap();
-        assert_eq!(&*nodes.get(c).path, "/c");
-        let (b, a) = (nodes.find("/b").unwrap(), nodes.find("/a").unwrap());
-        nodes.remove(c);
-        nodes.remove(b);
-        nodes.insert(node("/c"), ROOT);
-        assert_eq!(nodes.after(c, ROOT, true), Some(b));
-        assert!(nodes.is_buried(b));
-        assert_eq!(nodes.after(b, ROOT, true), Some(a));
-        assert_eq!(nodes.after(a, ROOT, true), None);
-        nodes.end_walks();
-        assert_eq!(nodes.free, vec![c, b]);
+    fn a_shared_node_is_reported_also_after_its_page_was_copied() {
+        let mut nodes = tree(&["/a", "/b"]);
+        let (a, b) = (nodes.find("/a").unwrap(), nodes.find("/b").unwrap());
+        nodes.take_outdated();
+        let _frozen = nodes.freeze();
+        nodes.share(a);
+        nodes.get_mut(b);
+        nodes.get_mut(a);
+        assert_eq!(nodes.take_outdated(), Some(vec!["/a".into()]));
     }
 }

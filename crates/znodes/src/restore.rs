@@ -32,7 +32,7 @@ impl Tree {
         }
         let mut lists = tree.restore_acls(&mut reader)?;
         tree.restore_nodes(&mut reader, &mut lists)?;
-        tree.acls.let_go();
+        tree.acls.remove_unused();
         tree.restore_quotas();
         tree.restore_digest(&mut reader)?;
         Ok(tree)
@@ -84,7 +84,6 @@ impl Tree {
                 return Err(SnapshotFieldReader::error_at(at, &format!("a path that did not come before, not {path:?}")));
             }
             let (data, acl, numbers) = self.restore_node(reader, &path, lists)?;
-            self.horizon = self.horizon.max(numbers.czxid);
             self.attach(Node::new(path.into(), data.as_deref(), numbers, acl), parent);
         }
     }
@@ -125,7 +124,6 @@ impl Tree {
         self.put_data(ROOT, data.as_deref());
         self.nodes.get_mut(ROOT).acl = acl;
         self.renumber(ROOT, |root| *root = StoredStat { content, ..numbers });
-        self.horizon = numbers.czxid;
     }
 
     /// What is used is counted anew (Java: `DataTree.setupQuota`).

@@ -1,4 +1,4 @@
-//! A snapshot, made in pieces while the tree goes on changing.
+//! A snapshot of one moment. Any thread can encode it, in pieces, while the tree goes on changing.
 //!
 //! ```text
 //!   zxid 8                                    when it was begun
@@ -6,152 +6,118 @@
 //!   count 4   { list 8, access list }*        │ exactly as in ZooKeeper's snapshot files, between header and seal
 //!   { path, data, list 8, numbers 60 }*       │ (Java: `SerializeUtils.serializeSnapshot`); the root's path is ""
 //!   "/"                                       ┘
-//!   zxid 8   version 4   digest 8             of the tree when it ended, if digests are kept
+//!   zxid 8   version 4   digest 8             the tree's digest at that zxid, if digests are kept
 //! ```
 //!
-//! It is *fuzzy*: sessions and access lists are those of the beginning, but each node is as it was when the walk came to it. A server that
-//! restores it applies the transactions after the first zxid again, and has at the last zxid a tree with that digest.
-//!
-//! A node's access list must be among those written: a list that changed since the beginning is written as it was, and a node that was
-//! made since is left out.
+//! Java's snapshots, and those of older releases, are *fuzzy*: each node is as it was when the walk came to it. A server that
+//! restores one applies the transactions after the first zxid again, and has at the last zxid a tree with that digest.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
-use crate::nodes::{NodeSlot, ROOT};
+use crate::nodes::{Node, NodeSlot, ROOT};
+use crate::slots::Slots;
 use crate::{Acl, Tree, TreeDigest};
-use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::{self, Vec};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::Position;
 
-/// The tree's state for a snapshot in progress.
-#[derive(Debug)]
-pub(crate) struct AclsAtSnapshotStart {
-    id: u64,
-    zxid: i64,
-    /// The last access list that there was.
-    last_acl: AclKey,
-    /// What lists changed since, and the list before.
-    acls_before: BTreeMap<NodeSlot, AclKey>,
-}
-
-impl AclsAtSnapshotStart {
-    /// The access list of the node in `slot` is no longer `before`.
-    pub(crate) fn acl_changed(&mut self, slot: NodeSlot, before: AclKey) {
-        self.acls_before.entry(slot).or_insert(before);
-    }
-}
-
-/// The position of a snapshot in progress.
-#[derive(Debug)]
+/// The tree of one moment, and how much of it is encoded.
 pub struct SnapshotCursor {
-    walk: u64,
+    zxid: u64,
+    sessions: vec::IntoIter<(i64, i32)>,
+    acls: vec::IntoIter<(AclKey, Arc<[Acl]>)>,
+    nodes: Slots<Node>,
+    /// See [`SnapshotCursor::make_fuzzy`].
+    later_nodes: Option<Slots<Node>>,
+    /// A zxid, and the digest that the tree has there.
+    digest: Option<(i64, u64)>,
     stage: Stage,
 }
 
 /// The part of the snapshot that is written next.
-#[derive(Debug)]
+#[derive(Clone, Copy)]
 enum Stage {
-    Head { sessions: Vec<(i64, i32)> },
-    Sessions { sessions: vec::IntoIter<(i64, i32)> },
-    Acls { count: usize, next: AclKey },
-    Nodes { slot: NodeSlot },
+    Head,
+    Sessions,
+    Acls,
+    Node(NodeSlot),
     End,
     Over,
 }
 
-impl Tree {
-    pub(crate) fn begin_walk(&mut self) -> SnapshotCursor {
-        self.walks_begun += 1;
-        let walk = self.walks_begun;
-        self.nodes.begin_walk();
-        self.acls.hold();
-        let (zxid, last_acl) = (self.applied.zxid() as i64, self.acls.last());
-        self.walks.push(AclsAtSnapshotStart { id: walk, zxid, last_acl, acls_before: BTreeMap::new() });
-        // The only part that is copied: 16 bytes a session.
-        let sessions = self.sessions.iter().map(|(&id, &timeout)| (id, timeout)).collect();
-        SnapshotCursor { walk, stage: Stage::Head { sessions } }
-    }
-
-    pub(crate) fn end_walk(&mut self, cursor: &SnapshotCursor) {
-        self.walks.retain(|walk| walk.id != cursor.walk);
-        if self.walks.is_empty() {
-            self.nodes.end_walks();
-            self.acls.let_go();
+impl SnapshotCursor {
+    /// Copies 16 bytes for each session and 24 for each distinct access list. The nodes are shared.
+    pub(crate) fn new(tree: &Tree) -> SnapshotCursor {
+        let sessions: Vec<_> = tree.sessions.iter().map(|(&id, &timeout)| (id, timeout)).collect();
+        SnapshotCursor {
+            zxid: tree.applied.zxid(),
+            sessions: sessions.into_iter(),
+            acls: tree.acls.to_vec().into_iter(),
+            nodes: tree.nodes.freeze(),
+            later_nodes: None,
+            digest: digest_of(tree),
+            stage: Stage::Head,
         }
     }
 
-    pub(crate) fn walk_on(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
-        let walk = self.walks.iter().find(|walk| walk.id == cursor.walk).expect("a snapshot that was begun and has not ended");
+    /// The next piece, of about `budget` bytes; `None` when all was given.
+    pub fn next_chunk(&mut self, budget: usize) -> Option<Bytes> {
         let mut out = BytesMut::with_capacity(budget.clamp(1 << 10, 1 << 20) + (1 << 10));
-        while out.len() < budget.max(1) && !matches!(cursor.stage, Stage::Over) {
-            self.write_some(walk, &mut cursor.stage, budget, &mut out);
+        while out.len() < budget.max(1) && !matches!(self.stage, Stage::Over) {
+            self.stage = self.write_one(&mut out);
         }
         (!out.is_empty()).then(|| out.freeze())
     }
 
-    fn write_some(&self, walk: &AclsAtSnapshotStart, stage: &mut Stage, budget: usize, out: &mut BytesMut) {
-        match stage {
-            Stage::Head { sessions } => {
-                out.put_i64(walk.zxid);
-                out.put_i32(count(sessions.len()));
-                *stage = Stage::Sessions { sessions: core::mem::take(sessions).into_iter() };
+    /// From here on, nodes are written with the data and numbers that they have now in `tree`, from which this snapshot was begun. Those
+    /// that were deleted are left out. No server calls this: it gives tests and the simulator the fuzzy snapshots that a server must read.
+    pub fn make_fuzzy(&mut self, tree: &Tree) {
+        (self.later_nodes, self.digest) = (Some(tree.nodes.freeze()), digest_of(tree));
+    }
+
+    /// Writes one record, and returns what comes after it.
+    fn write_one(&mut self, out: &mut BytesMut) -> Stage {
+        match self.stage {
+            Stage::Head => {
+                out.put_u64(self.zxid);
+                out.put_i32(count(self.sessions.len()));
+                Stage::Sessions
             }
-            Stage::Sessions { sessions } => {
-                for (id, timeout) in sessions {
-                    out.put_i64(id);
-                    out.put_i32(timeout);
-                    if out.len() >= budget {
-                        return;
-                    }
-                }
-                // Nothing leaves the table while a walk is under way, and what is new has a higher number.
-                let count = self.acls.from(AclKey(0)).take_while(|(key, _)| *key <= walk.last_acl).count();
-                *stage = Stage::Acls { count, next: AclKey(0) };
+            Stage::Sessions => {
+                let Some((id, timeout)) = self.sessions.next() else {
+                    out.put_i32(count(self.acls.len()));
+                    return Stage::Acls;
+                };
+                out.put_i64(id);
+                out.put_i32(timeout);
+                Stage::Sessions
             }
-            Stage::Acls { count: all, next } => {
-                if *next == AclKey(0) {
-                    out.put_i32(count(*all));
-                }
-                for (key, acl) in self.acls.from(*next).take_while(|(key, _)| *key <= walk.last_acl) {
-                    if out.len() >= budget {
-                        *next = key;
-                        return;
-                    }
-                    out.put_i64(key.number());
-                    put_acl(out, acl);
-                }
-                *stage = Stage::Nodes { slot: ROOT };
+            Stage::Acls => {
+                let Some((key, acl)) = self.acls.next() else { return Stage::Node(ROOT) };
+                out.put_i64(key.number());
+                put_acl(out, &acl);
+                Stage::Acls
             }
-            Stage::Nodes { slot } => {
-                let wanted = self.write_node(walk, *slot, out);
-                *stage = self.nodes.after(*slot, ROOT, wanted).map_or(Stage::End, |slot| Stage::Nodes { slot });
-            }
+            Stage::Node(slot) => self.nodes.after(slot, ROOT, self.write_node(slot, out)).map_or(Stage::End, Stage::Node),
             Stage::End => {
                 put_string(out, "/");
-                if let Some(TreeDigest { version, value }) = self.tree_digest() {
-                    out.put_u64(self.applied.zxid());
-                    out.put_i32(version);
-                    // Nothing was applied yet: Java says nothing then.
-                    out.put_u64(if self.applied == Position::ZERO { 0 } else { value });
+                if let Some((zxid, digest)) = self.digest {
+                    out.put_i64(zxid);
+                    out.put_i32(TreeDigest::VERSION);
+                    out.put_u64(digest);
                 }
-                *stage = Stage::Over;
+                Stage::Over
             }
-            Stage::Over => {}
+            Stage::Over => Stage::Over,
         }
     }
 
-    /// False if the node was made since the snapshot was begun: then so was everything below it.
-    fn write_node(&self, walk: &AclsAtSnapshotStart, slot: NodeSlot, out: &mut BytesMut) -> bool {
-        if self.nodes.is_buried(slot) {
-            return false;
-        }
-        let node = self.nodes.get(slot);
-        if node.numbers.czxid > walk.zxid.max(self.horizon) {
-            return false;
-        }
-        let acl = walk.acls_before.get(&slot).copied().unwrap_or(node.acl);
-        if acl != AclKey::OPEN && acl > walk.last_acl {
+    /// False if a fuzzy snapshot leaves the node out, and so everything below it.
+    fn write_node(&self, slot: NodeSlot, out: &mut BytesMut) -> bool {
+        let original = self.nodes.get(slot as usize);
+        let node = self.later_nodes.as_ref().map_or(original, |later| later.get(slot as usize));
+        if !Arc::ptr_eq(&node.path, &original.path) {
             return false;
         }
         put_string(out, if slot == ROOT { "" } else { &node.path });
@@ -159,10 +125,17 @@ impl Tree {
             Some(data) => put_buffer(out, data),
             None => out.put_i32(-1),
         }
-        out.put_i64(acl.number());
+        out.put_i64(original.acl.number());
         put_numbers(out, &node.numbers);
         true
     }
+}
+
+/// A tree that is still catching up with a fuzzy snapshot has no digest that others know. It passes on the one that it expects.
+fn digest_of(tree: &Tree) -> Option<(i64, u64)> {
+    // Nothing was applied yet: Java says nothing then.
+    let own = if tree.applied == Position::ZERO { 0 } else { tree.digest };
+    tree.settings.digest.then(|| tree.verify.fuzzy_until.unwrap_or((tree.applied.zxid() as i64, own)))
 }
 
 fn put_numbers(out: &mut BytesMut, numbers: &StoredStat) {

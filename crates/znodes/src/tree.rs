@@ -9,7 +9,6 @@ use crate::path::{self, CONFIG, QUOTA, ZOOKEEPER};
 use crate::paths::PathSet;
 use crate::pending::PendingChanges;
 use crate::quota::PathsWithQuota;
-use crate::snapshot::AclsAtSnapshotStart;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::verify::DigestCheck;
@@ -50,11 +49,6 @@ pub struct Tree {
     pub(crate) prepared_reconfig: Position,
     /// How many requests of the leader's own there were.
     pub(crate) own_requests: i32,
-    /// The latest transaction that created any of the nodes that were restored: later than `applied` in a fuzzy snapshot.
-    pub(crate) horizon: i64,
-    /// Snapshots under way.
-    pub(crate) walks: Vec<AclsAtSnapshotStart>,
-    pub(crate) walks_begun: u64,
 }
 
 /// State that only the leader keeps.
@@ -105,9 +99,6 @@ impl Tree {
             servers: None,
             prepared_reconfig: Position::ZERO,
             own_requests: 0,
-            horizon: 0,
-            walks: Vec::new(),
-            walks_begun: 0,
             settings,
         }
     }

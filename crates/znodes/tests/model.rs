@@ -183,6 +183,7 @@ proptest! {
         while let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, budget) {
             chunks.push(chunk);
             step(&mut leader, between.next().unwrap());
+            cursor.make_fuzzy(&leader.tree);
         }
         leader.tree.end_snapshot(cursor);
         step(&mut leader, 60);
@@ -193,6 +194,24 @@ proptest! {
         }
         prop_assert_eq!(restored.digest_mismatches(), (0, None));
         assert_same(&restored, &leader.tree);
+    }
+
+    #[test]
+    fn a_snapshot_is_of_its_moment_while_another_thread_encodes_it(history in history(), begin in 0..30_usize) {
+        let mut leader = leader();
+        let mut history = history.into_iter();
+        let mut step = |leader: &mut Leader, count: usize| {
+            for ask in history.by_ref().take(count) {
+                let _outcome = leader.ask_as(ask.session, &[], ask.op);
+            }
+        };
+        step(&mut leader, begin);
+        let expected = crate::support::snapshot(&mut leader.tree, 1_000).concat();
+        let (during, after) = (leader.tree.detached_snapshot(1), leader.tree.detached_snapshot(100));
+        let during = std::thread::spawn(|| during.collect::<Vec<_>>());
+        step(&mut leader, usize::MAX);
+        prop_assert_eq!(&during.join().unwrap().concat(), &expected);
+        prop_assert_eq!(&after.collect::<Vec<_>>().concat(), &expected);
     }
 
     #[test]

@@ -102,6 +102,7 @@ fn a_snapshot_that_was_overtaken_comes_out_right() {
                     let session = if matches!(op, WriteOp::CloseSession) { 7 } else { SESSION };
                     let _outcome = leader.ask_as(session, &super_user, op.clone());
                 }
+                cursor.make_fuzzy(&leader.tree);
             }
             leader.tree.end_snapshot(cursor);
             let mut restored = restore(chunks).unwrap();
@@ -111,6 +112,22 @@ fn a_snapshot_that_was_overtaken_comes_out_right() {
             assert_eq!(restored.digest_mismatches(), (0, None), "budget {budget}, offset {offset}");
         }
     }
+}
+
+#[test]
+fn a_snapshot_of_a_tree_that_is_still_fuzzy_is_no_alarm() {
+    let mut leader = grown();
+    let mut cursor = leader.tree.begin_snapshot();
+    for data in ["1", "2"] {
+        leader.ask(set("/a", data, -1)).unwrap();
+    }
+    leader.ask(set("/a/b", "3", -1)).unwrap();
+    cursor.make_fuzzy(&leader.tree);
+    let mut fuzzy = restore(core::iter::from_fn(|| cursor.next_chunk(100)).collect()).unwrap();
+    let mut restored = restore(snapshot(&mut fuzzy, 100)).unwrap();
+    replay(&mut restored, &leader.log);
+    assert_same(&restored, &leader.tree);
+    assert_eq!(restored.digest_mismatches(), (0, None));
 }
 
 #[test]
@@ -173,6 +190,7 @@ fn a_fuzzy_snapshot_without_a_digest_is_no_alarm_once_it_has_settled() {
         chunks.push(chunk);
         leader.ask(set("/a", "once more", -1)).unwrap();
         leader.ask(set("/a/s0000000002", "once more", -1)).unwrap();
+        cursor.make_fuzzy(&leader.tree);
     }
     leader.tree.end_snapshot(cursor);
     let whole = Bytes::from(chunks.concat());

@@ -83,7 +83,9 @@ fn measure() {
     each("getChildren, each child", NODES, begun.elapsed());
     drop(children);
 
+    let begun = Instant::now();
     let mut cursor = leader.tree.begin_snapshot();
+    println!("snapshot: begun in {:?}", begun.elapsed());
     let (mut longest, mut bytes, mut chunks) = (Duration::ZERO, 0, Vec::new());
     let begun = Instant::now();
     loop {

@@ -41,8 +41,6 @@ pub(crate) enum DiskEvent {
     },
     /// Old entries.
     Fetched { reader: FetchRecipient, entries: Vec<Entry> },
-    /// A piece of the snapshot was written.
-    ChunkWritten,
     /// The snapshot being taken is durable.
     Saved(PublishedSnapshot),
     /// The snapshot that arrived is in force, with what followed it, and this is the tree that it holds.

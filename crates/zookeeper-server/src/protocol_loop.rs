@@ -258,7 +258,6 @@ impl ProtocolLoop {
                 self.handle(Input::Persisted { ticket });
             }
             DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
-            DiskEvent::ChunkWritten => self.for_replica.push(MessageFromProtocol::ChunkWritten),
             DiskEvent::Saved(durable) => {
                 self.tally.on_saved(&mut lock(&self.status.metrics), self.now);
                 self.newest = Some(durable.clone());
@@ -323,11 +322,10 @@ impl ProtocolLoop {
                 self.forget(peer, LinkKind::Quorum, LinkLoss::Lost);
             }
             ProtocolEffect::Disconnect { .. } => {}
-            ProtocolEffect::WriteSnapshot { snapshot, chunk } => {
+            ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
                 self.tally.on_snapshot(self.now);
-                self.tell_data(SnapshotAndFetchCommand::Write { position: snapshot.position, chunk });
+                self.tell_data(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
             }
-            ProtocolEffect::FinishSnapshot(snapshot) => self.tell_data(SnapshotAndFetchCommand::Finish(snapshot.position)),
             ProtocolEffect::CutLog { .. } => {
                 if let Some(covered) = self.newest.clone() {
                     self.persist(persists);

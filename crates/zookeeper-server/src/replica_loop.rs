@@ -41,8 +41,6 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 pub(crate) enum MessageFromProtocol {
     /// See [`ProtocolReport`].
     Report(ProtocolReport),
-    /// A piece of the snapshot was written; the next may follow.
-    ChunkWritten,
     /// The snapshot being taken is durable.
     Saved(PublishedSnapshot),
     /// The leader's snapshot is in force, and this is the tree that it holds.
@@ -177,7 +175,6 @@ impl ReplicaLoop {
     fn on_protocol(&mut self, message: MessageFromProtocol) -> Result<(), FatalError> {
         match message {
             MessageFromProtocol::Report(report) => self.handle(Event::Report(report)),
-            MessageFromProtocol::ChunkWritten => self.handle(Event::SnapshotChunkWritten),
             MessageFromProtocol::Saved(durable) => {
                 self.orders.done(&durable);
                 self.handle(Event::SnapshotSaved(self.snapshot(durable.position())));

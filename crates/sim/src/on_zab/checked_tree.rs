@@ -19,11 +19,12 @@ use crate::system_under_test::ResponseOf;
 use crate::world::World;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{
-    Configuration, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionNote, SmallMap, SmallSet,
-    StateMachine, WallTime,
+    Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionNote, SmallMap,
+    SmallSet, StateMachine, WallTime,
 };
 use replica::{Answer, Codec, DecodedEntry, RequestId, Undecodable};
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use zab::Membership;
 use znodes::{
@@ -127,6 +128,8 @@ pub(crate) struct CheckedTree {
     tree: Tree,
     /// The tree was restored from a fuzzy snapshot, and is consistent from this position on.
     consistent_from: Position,
+    /// The fuzzy snapshot that is being written, if there is one.
+    fuzzy_snapshot: Weak<Mutex<znodes::SnapshotCursor>>,
     listener: Option<(usize, Rc<dyn ApplyListener>)>,
     now: Instant,
     /// While it leads: when each session was last heard from, and its timeout. Sessions that it is closing are not updated.
@@ -317,6 +320,9 @@ impl StateMachine for CheckedTree {
     fn apply(&mut self, position: Position, command: znodes::Txn, events: &mut Vec<znodes::Event>) -> Response {
         let (header, ends) = (command.header, matches!(command.change, Txn::CloseSession { .. }));
         let response = self.tree.apply(position, command, events);
+        if let Some(cursor) = self.fuzzy_snapshot.upgrade() {
+            cursor.lock().expect("one thread").make_fuzzy(&self.tree);
+        }
         if ends {
             assert!(!self.tree.ephemerals().contains_key(&header.session), "a session leaves nothing at {position}");
             assert!(!self.tree.sessions().contains_key(&header.session), "a session that ended is gone at {position}");
@@ -392,6 +398,16 @@ impl StateMachine for CheckedTree {
     fn end_snapshot(&mut self, cursor: znodes::SnapshotCursor) {
         self.tree.end_snapshot(cursor);
     }
+
+    /// Half of the snapshots are the server's own. The others are fuzzy, like those that it gets from Java.
+    fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
+        if self.tree.digest().is_multiple_of(2) {
+            return self.tree.detached_snapshot(budget);
+        }
+        let cursor = Arc::new(Mutex::new(self.tree.begin_snapshot()));
+        self.fuzzy_snapshot = Arc::downgrade(&cursor);
+        DetachedSnapshot::new(std::iter::from_fn(move || cursor.lock().expect("one thread").next_chunk(budget)))
+    }
 }
 
 impl Restore for CheckedTree {
@@ -406,7 +422,16 @@ impl Restore for CheckedTree {
         let consistent_from = if marked { Position::from_zxid((&whole[end..]).get_u64()) } else { Position::ZERO };
         let tree = Tree::restore_with(settings(), &mut [whole].into_iter())?;
         let (last_heard, closing, expired_sessions) = (SmallMap::new(), SmallSet::new(), Vec::new());
-        Ok(CheckedTree { tree, consistent_from, listener: None, now: Instant::ZERO, last_heard, closing, expired_sessions })
+        Ok(CheckedTree {
+            tree,
+            consistent_from,
+            fuzzy_snapshot: Weak::new(),
+            listener: None,
+            now: Instant::ZERO,
+            last_heard,
+            closing,
+            expired_sessions,
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 //! last ([`seal`]): nothing that was read of it is certain before all of it was. Java may have packed it ([`source`]); what is
 //! written here is not.
 //!
-//! It is *fuzzy*: the tree goes on changing while it is written, so it may hold more than the transactions up to its zxid. Those after
+//! It may be *fuzzy*: Java's tree goes on changing while it is written, so it may hold more than the transactions up to its zxid. Those after
 //! it are applied again, which changes nothing that was there already. A server applies only what its own log has synced, so its
 //! snapshots never hold more than its log.
 //!

@@ -3,13 +3,13 @@
 use super::super::engine::Tree;
 use super::super::error::FatalError;
 use super::{DiskEvent, LogCommand, ReceivedSnapshot, failed};
-use bytes::Bytes;
-use consensus::{Entry, Fetch, Position, StateMachine};
+use consensus::{DetachedSnapshot, Entry, Fetch, Position, StateMachine};
 use server::disk_thread::DiskThread;
 use server::journal_queue::{JournalNote, JournalWriter};
-use std::sync::mpsc::{Receiver, Sender};
-use storage::Journal;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::time::Instant;
 use storage::zookeeper::{LogReader, SnapshotWriter, Snapshots, merge};
+use storage::{Journal, pace, paced};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::info;
 use zookeeper::{Malformed, txn};
@@ -21,10 +21,8 @@ const READ_BYTES: usize = 8 << 20;
 pub(crate) enum SnapshotAndFetchCommand {
     /// Read old entries.
     Fetch(Fetch),
-    /// Write a piece of the snapshot that this server takes.
-    Write { position: Position, chunk: Bytes },
-    /// That was the last piece.
-    Finish(Position),
+    /// Begin to save this server's own snapshot. Later commands run between its pieces; `Merge` and `Replace` cancel it.
+    Save { position: Position, chunks: DetachedSnapshot },
     /// Make one snapshot of the leader's and of what followed it, and put it into force.
     Merge { arrived: ReceivedSnapshot, entries: Vec<Entry> },
     /// Put an operator's snapshot into force, and set aside all that was there.
@@ -44,7 +42,7 @@ pub(crate) fn start(
     let journal = JournalWriter::new(journal);
     let mut worker = SnapshotAndFetchWorker { reader, snapshots, journal, taking: None, log, events: events.clone() };
     DiskThread::start("data".to_owned(), failed(events.clone()), move |commands| {
-        if let Err(stop) = worker.run(commands) {
+        if let Err(stop) = paced(|| worker.run(commands)) {
             failed(events)(Some(stop));
             worker.journal.write_last(commands, |command| {
                 if let SnapshotAndFetchCommand::Note(note) = command { Some(note) } else { None }
@@ -59,20 +57,48 @@ struct SnapshotAndFetchWorker {
     snapshots: Snapshots,
     journal: JournalWriter,
     /// The snapshot that this server takes.
-    taking: Option<(Position, SnapshotWriter)>,
+    taking: Option<(DetachedSnapshot, SnapshotWriter)>,
     log: Sender<LogCommand>,
     events: UnboundedSender<DiskEvent>,
 }
 
 impl SnapshotAndFetchWorker {
     fn run(&mut self, commands: &Receiver<SnapshotAndFetchCommand>) -> Result<(), FatalError> {
-        while let Some(command) = self.journal.next(commands) {
-            if let Some(event) = self.carry_out(command)? {
-                // A member that is gone needs no answer.
-                let _ = self.events.send(event);
+        loop {
+            match self.journal.next_before(commands, self.taking.is_some().then(Instant::now)) {
+                Ok(command) => {
+                    let event = self.carry_out(command)?;
+                    self.report(event);
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
             }
+            let saved = self.continue_snapshot()?;
+            self.report(saved);
         }
-        Ok(())
+    }
+
+    fn report(&self, event: Option<DiskEvent>) {
+        if let Some(event) = event {
+            // A member that is gone needs no answer.
+            let _ = self.events.send(event);
+        }
+    }
+
+    /// Encodes and writes one piece of the snapshot that this server takes. After the last one, publishes it.
+    fn continue_snapshot(&mut self) -> Result<Option<DiskEvent>, FatalError> {
+        let Some((mut chunks, mut writer)) = self.taking.take() else { return Ok(None) };
+        if let Some(chunk) = chunks.next() {
+            writer.write(&chunk)?;
+            pace(chunk.len());
+            self.taking = Some((chunks, writer));
+            return Ok(None);
+        }
+        // From here on the tree's writes copy nothing.
+        drop(chunks);
+        let durable = writer.finish()?.publish()?;
+        info!(zxid = format_args!("{:x}", durable.position().zxid()), "took a snapshot");
+        Ok(Some(DiskEvent::Saved(durable)))
     }
 
     fn carry_out(&mut self, command: SnapshotAndFetchCommand) -> Result<Option<DiskEvent>, FatalError> {
@@ -81,16 +107,9 @@ impl SnapshotAndFetchWorker {
                 let entries = self.reader.read(first, last, budget)?;
                 Ok(Some(DiskEvent::Fetched { reader, entries }))
             }
-            SnapshotAndFetchCommand::Write { position, chunk } => {
-                self.writer(position)?.write(&chunk)?;
-                Ok(Some(DiskEvent::ChunkWritten))
-            }
-            SnapshotAndFetchCommand::Finish(position) => {
-                self.writer(position)?;
-                let (_, writer) = self.taking.take().expect("the writer was there a moment ago");
-                let durable = writer.finish()?.publish()?;
-                info!(zxid = format_args!("{:x}", position.zxid()), "took a snapshot");
-                Ok(Some(DiskEvent::Saved(durable)))
+            SnapshotAndFetchCommand::Save { position, chunks } => {
+                self.taking = Some((chunks, self.snapshots.take(position)?));
+                Ok(None)
             }
             SnapshotAndFetchCommand::Merge { arrived: ReceivedSnapshot { sealed, tree }, entries } => {
                 self.taking = None;
@@ -135,15 +154,6 @@ impl SnapshotAndFetchWorker {
             }
         }
         shared
-    }
-
-    /// The writer of the snapshot of `position`; a new one takes the place of another's.
-    fn writer(&mut self, position: Position) -> Result<&mut SnapshotWriter, FatalError> {
-        if self.taking.as_ref().is_none_or(|(taken, _)| *taken != position) {
-            self.taking = Some((position, self.snapshots.take(position)?));
-        }
-        let (_, writer) = self.taking.as_mut().expect("made a moment ago");
-        Ok(writer)
     }
 }
 

@@ -33,11 +33,7 @@ impl TreeFactory {
 
     /// What the first snapshot of a new server holds.
     pub(crate) fn first_snapshot(&self) -> Vec<Bytes> {
-        let mut tree = Tree::new(Settings::clone(&self.settings));
-        let mut cursor = tree.begin_snapshot();
-        let chunks = std::iter::from_fn(|| tree.snapshot_chunk(&mut cursor, 1 << 20)).collect();
-        tree.end_snapshot(cursor);
-        chunks
+        Tree::new(Settings::clone(&self.settings)).detached_snapshot(1 << 20).collect()
     }
 
     /// The tree that these pieces of a snapshot make.
