@@ -1,6 +1,7 @@
 //! Implements the replica's codec with etcd's encoding.
 
 use super::engine::Machine;
+use super::peer::blocks::BLOCK_BYTES;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId};
 use etcd::codec;
@@ -62,7 +63,8 @@ impl replica::Codec for EtcdCodec {
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
         let codec::DecodedEntry { id, mut command } = applicable(entry)?;
         if let Some(command) = &mut command {
-            command.unshare_minor_values(entry.data.len());
+            // An entry from a peer may keep a whole block alive.
+            command.unshare_minor_values(entry.data.len().max(BLOCK_BYTES));
         }
         Ok(DecodedEntry { id: id.map(|id| RequestId(id.into())), command })
     }

@@ -12,6 +12,7 @@
 //! ```
 
 mod address_check;
+pub(crate) mod blocks;
 mod body;
 mod caller;
 mod cuttable;
@@ -35,6 +36,7 @@ mod probe;
 pub(crate) mod seen;
 pub(crate) mod snapshot;
 mod stream;
+mod stream_reader;
 mod urls;
 mod watchdog;
 

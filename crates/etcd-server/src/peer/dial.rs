@@ -3,11 +3,12 @@
 use super::super::address::{authority, connect};
 use super::super::codec;
 use super::super::rejected_peers::RejectionKind;
+use super::blocks::Blocks;
 use super::framing::Decoder;
-use super::http::with_causes;
 use super::identity::incarnation;
 use super::known_members::{BirthCheckFailure, COPY};
 use super::link::{OpenStream, StreamEnd};
+use super::stream_reader::{StreamReader, get};
 use super::{Peer, TransportState};
 use bytes::Bytes;
 use consensus::NodeId;
@@ -16,17 +17,13 @@ use etcd::peer::ReceivedMessage;
 use etcd::peer::http::{RAFT_TO, Refusal, SERVER_VERSION, StreamType};
 use etcd::url::Url;
 use etcd::version::Version;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper::{HeaderMap, Response, StatusCode};
 use replica::Undecodable;
-use std::error::Error;
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tls::Stream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
@@ -38,6 +35,8 @@ const REFUSALS: u32 = 10;
 /// A stream on which nothing arrives for so long is given up: link heartbeats come three times as often.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
+type Answer = Response<StreamReader<Stream>>;
+
 /// The reason why a stream could not be opened.
 #[derive(Debug, thiserror::Error)]
 enum DialError {
@@ -47,8 +46,8 @@ enum DialError {
     Connect(std::io::Error),
     #[error("no connection within {0:?}")]
     TimedOut(Duration),
-    #[error("{}", with_causes(.0))]
-    Http(hyper::Error),
+    #[error("{0}")]
+    Http(std::io::Error),
     #[error("this member was removed from the cluster")]
     Removed,
     #[error("{status}: {text}")]
@@ -76,18 +75,7 @@ impl DialError {
     /// Whether one of the two does not accept the other's certificate, or the other speaks no TLS: people have to mend that. A server may say so only
     /// after the handshake.
     fn is_distrust(&self) -> bool {
-        let mut cause: Option<&(dyn Error + 'static)> = match self {
-            DialError::Tls(error) => Some(error),
-            DialError::Http(error) => error.source(),
-            _ => None,
-        };
-        while let Some(error) = cause {
-            if error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == ErrorKind::InvalidData) {
-                return true;
-            }
-            cause = error.source();
-        }
-        false
+        matches!(self, DialError::Tls(error) | DialError::Http(error) if error.kind() == ErrorKind::InvalidData)
     }
 }
 
@@ -143,41 +131,28 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
         .map_err(|_| DialError::TimedOut(shared.dial_timeout))?
         .map_err(DialError::Connect)?;
     let stream = shared.client.speak(url, socket).await.map_err(DialError::Tls)?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(DialError::Http)?;
-    let request = request(shared, peer, kind, url);
-    let mut reading = pin!(async move {
-        let answer = timeout(SILENCE_MAX, sender.send_request(request))
-            .await
-            .map_err(|_| DialError::TimedOut(SILENCE_MAX))?
-            .map_err(DialError::Http)?;
-        shared.look_at_answer(peer.id, url, answer.headers());
-        let answer = accept(shared, peer, answer).await?;
-        read(shared, peer, kind, answer).await;
-        Ok(())
-    });
-    // The connection is driven from here, so that a frame's way from the socket to the protocol wakes one task, not two. When it
-    // ends, what it has read is still to be taken.
-    tokio::select! {
-        biased;
-        _ = connection => reading.await,
-        done = &mut reading => done,
-    }
+    let (path, headers) = (kind.path(shared.identity.me), headers(shared, peer, url));
+    let answer = timeout(SILENCE_MAX, get(stream, &path, &headers))
+        .await
+        .map_err(|_| DialError::TimedOut(SILENCE_MAX))?
+        .map_err(DialError::Http)?;
+    shared.look_at_answer(peer.id, url, answer.headers());
+    read(shared, peer, kind, accept(shared, peer, answer).await?).await;
+    Ok(())
 }
 
-fn request(shared: &TransportState, peer: &Peer, kind: StreamType, url: &Url) -> Request<Empty<Bytes>> {
-    let mut request = Request::new(Empty::new());
-    *request.uri_mut() = kind.path(shared.identity.me).parse().expect("hex digits make a path");
-    let headers = request.headers_mut();
-    shared.introduce(headers);
+fn headers(shared: &TransportState, peer: &Peer, url: &Url) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    shared.introduce(&mut headers);
     headers.insert(RAFT_TO, peer.id.to_string().parse().expect("hex digits make a header"));
     if let Ok(host) = authority(url).parse() {
         headers.insert(hyper::header::HOST, host);
     }
-    request
+    headers
 }
 
 /// Whether the peer agreed to the stream.
-async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>) -> Result<Response<Incoming>, DialError> {
+async fn accept(shared: &TransportState, peer: &Peer, answer: Answer) -> Result<Answer, DialError> {
     // Before 3.0 streams spoke another way; the version decides even before the status (etcd's streamReader.dial).
     // A refusal that names none, as of a member that is still starting, says nothing of versions.
     let version = answer.headers().get(SERVER_VERSION).and_then(|value| value.to_str().ok());
@@ -192,15 +167,14 @@ async fn accept(shared: &TransportState, peer: &Peer, answer: Response<Incoming>
         StatusCode::OK => Ok(answer),
         StatusCode::GONE => Err(DialError::Removed),
         status => {
-            let text = Limited::new(answer.into_body(), 4096).collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-            let text = String::from_utf8_lossy(&text).trim_end().to_owned();
+            let text = timeout(SILENCE_MAX, answer.into_body().text()).await.unwrap_or_default();
             Err(if status == COPY { BirthCheckFailure::Copy(text).into() } else { DialError::Refused { status, text } })
         }
     }
 }
 
 /// Reads frames until the stream ends.
-async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answer: Response<Incoming>) {
+async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answer: Answer) {
     let standing = peer.link.stand(incarnation(answer.headers()));
     peer.outbox(StreamType::Message).expect_probe();
     info!(peer = %peer.id, stream = ?kind, "reading from peer");
@@ -212,16 +186,16 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
     let mut silence = pin!(sleep(SILENCE_MAX));
     let end = loop {
         silence.as_mut().reset(Instant::now() + SILENCE_MAX);
-        let data = tokio::select! {
+        let (count, data) = tokio::select! {
             biased;
-            frame = body.frame() => match frame {
-                None | Some(Err(_)) => break StreamEnd::Closed,
-                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+            read = body.read(decoder.unfinished()) => match read {
+                Ok(read) => read,
+                Err(_) => break StreamEnd::Closed,
             },
             () = &mut silence => break StreamEnd::Abandoned,
         };
-        received.inc_by(data.len() as u64);
-        match deliver(shared, &standing, &mut decoder, &data, &mut refused).await {
+        received.inc_by(count as u64);
+        match deliver(shared, &standing, &mut decoder, data, &mut body.blocks, &mut refused).await {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,
             Err(error) => {
@@ -257,21 +231,25 @@ async fn deliver(
     shared: &TransportState,
     standing: &OpenStream,
     decoder: &mut Decoder,
-    mut arrived: &[u8],
+    mut arrived: Bytes,
+    blocks: &mut Blocks,
     refused: &mut RefusedMessageLog,
 ) -> Result<bool, Malformed> {
     while let Some(received) = decoder.decode(&mut arrived)? {
         match received {
             ReceivedMessage::LinkHeartbeat => {}
             ReceivedMessage::Ignored { kind } => debug!(kind, "ignored a message of a type that members do not send"),
-            ReceivedMessage::Message(envelope) => {
+            ReceivedMessage::Message(mut envelope) => {
                 if !shared.takes(&envelope) {
                     continue;
                 }
                 if let Err(why) = codec::check(&envelope.message) {
                     // The stream stays: heartbeats may come over it.
                     refused.note(shared, envelope.from, &why);
-                } else if !standing.deliver(envelope).await {
+                    continue;
+                }
+                blocks.limit_sharing(&mut envelope.message);
+                if !standing.deliver(envelope).await {
                     return Ok(false);
                 }
             }

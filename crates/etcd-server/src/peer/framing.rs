@@ -1,5 +1,7 @@
 //! The two kinds of stream, behind one interface.
 
+use bytes::Bytes;
+use bytes::buf::Limit;
 use consensus::{GatherBuffer, NodeId};
 use etcd::Malformed;
 use etcd::peer::http::StreamType;
@@ -50,7 +52,14 @@ impl Decoder {
         }
     }
 
-    pub(crate) fn decode(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
+    pub(crate) fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        match self {
+            Decoder::MsgApp(decoder) => decoder.unfinished(),
+            Decoder::Message(decoder) => decoder.unfinished(),
+        }
+    }
+
+    pub(crate) fn decode(&mut self, arrived: &mut Bytes) -> Result<Option<ReceivedMessage>, Malformed> {
         match self {
             Decoder::MsgApp(decoder) => decoder.decode(arrived),
             Decoder::Message(decoder) => decoder.decode(arrived),

@@ -7,7 +7,8 @@
 use super::message::{self, Envelope, ReceivedMessage, link_heartbeat};
 use super::reassembly::Reassembly;
 use crate::Malformed;
-use bytes::BufMut;
+use bytes::buf::Limit;
+use bytes::{Buf, BufMut};
 use consensus::{EntrySink, NodeId};
 
 /// The longest message that a receiver takes: what Go etcd takes, too. Nothing is set aside on the word of a length; a buffer
@@ -43,8 +44,13 @@ impl MessageStreamDecoder {
         MessageStreamDecoder { remote, reassembly: Reassembly::default() }
     }
 
+    /// Room for the next bytes of the stream, if a frame has begun. The caller may read them straight into it, and then calls `decode`.
+    pub fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        self.reassembly.unfinished()
+    }
+
     /// Takes the next message off `arrived`. `None`: all was taken, and more has to come. After an error the connection is to be closed.
-    pub fn decode(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
-        self.reassembly.frame(arrived, "message")?.map(|frame| message::decode_frame(self.remote, frame)).transpose()
+    pub fn decode(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
+        self.reassembly.frame(arrived, "message")?.map(|frame| message::decode_frame(self.remote, &frame)).transpose()
     }
 }

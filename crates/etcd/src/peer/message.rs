@@ -14,15 +14,14 @@
 //! | 15, 16 | ReadIndex, ReadIndexResp | `ReadIndex`, `ReadIndexReady` | the data of the only entry; index |
 
 use super::raftpb::{BorrowedMessage, EntriesFieldContents, kind};
-use super::reassembly::detach;
+use super::reassembly::Frame;
 use crate::Malformed;
 use crate::pb::raftpb as pb;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use consensus::{Configuration, Entry, EntryKind, EntrySink, NodeId, Position, Snapshot};
 use prost::Message as _;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use raft::{Body, Message};
-use std::borrow::Cow;
 
 /// What the context of a vote request says when the leader itself told the sender to stand.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
@@ -130,22 +129,22 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
 
 /// Reads a raftpb.Message as 3.5, 3.6 or 3.7 write it. `remote` is whose connection it came over.
 pub fn decode(remote: NodeId, data: &[u8]) -> Result<ReceivedMessage, Malformed> {
-    decode_frame(remote, Cow::Borrowed(data))
+    received(remote, parse(data)?)
 }
 
 /// The same for a frame of a [stream](super::reassembly).
-pub(super) fn decode_frame(remote: NodeId, frame: Cow<'_, [u8]>) -> Result<ReceivedMessage, Malformed> {
-    count_entries(&frame)?;
-    let length = frame.len();
-    let message = match frame {
-        Cow::Borrowed(frame) => pb::Message::decode(frame),
-        Cow::Owned(frame) => pb::Message::decode(Bytes::from(frame)).map(|mut message| {
-            message.entries.iter_mut().for_each(|entry| detach(&mut entry.data, length));
-            detach(&mut message.context, length);
-            message
-        }),
-    };
-    let message = message.map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })?;
+pub(super) fn decode_frame(remote: NodeId, frame: &Frame) -> Result<ReceivedMessage, Malformed> {
+    let mut message = parse(frame.bytes.clone())?;
+    message.entries.iter_mut().for_each(|entry| frame.detach(&mut entry.data));
+    received(remote, message)
+}
+
+fn parse(data: impl Buf + AsRef<[u8]>) -> Result<pb::Message, Malformed> {
+    count_entries(data.as_ref())?;
+    pb::Message::decode(data).map_err(|source| Malformed::Protobuf { what: "raftpb.Message", source })
+}
+
+fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Malformed> {
     let (from, to) = (NodeId(message.from()), NodeId(message.to()));
     if message.r#type() == kind::HEARTBEAT && from.0 == 0 && to.0 == 0 {
         return Ok(ReceivedMessage::LinkHeartbeat);
@@ -181,7 +180,7 @@ fn count_entries(mut data: &[u8]) -> Result<(), Malformed> {
 fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
     let last = Position::new(message.log_term(), message.index());
     let granted = !message.reject();
-    let context = message.context.clone().unwrap_or_default();
+    let context = own_context(message.context.as_deref());
     Ok(Some(match message.r#type() {
         kind::PRE_VOTE => Body::RequestPreVote { last },
         kind::PRE_VOTE_RESP => Body::PreVote { granted },
@@ -252,9 +251,14 @@ pub(crate) fn entry_kind(position: Position, kind: u32) -> Result<EntryKind, Mal
 fn only_entry(mut message: pb::Message) -> Result<Bytes, Malformed> {
     let kind = message.r#type();
     match message.entries.pop() {
-        Some(entry) if message.entries.is_empty() => Ok(entry.data.unwrap_or_default()),
+        Some(entry) if message.entries.is_empty() => Ok(own_context(entry.data.as_deref())),
         _ => Err(Malformed::Lacks { kind, what: "the one entry that names the read" }),
     }
+}
+
+/// A context is a few bytes, and must not keep the memory that it came in.
+fn own_context(context: Option<&[u8]>) -> Bytes {
+    context.map_or(Bytes::new(), Bytes::copy_from_slice)
 }
 
 fn snapshot(message: pb::Message) -> Result<Snapshot, Malformed> {

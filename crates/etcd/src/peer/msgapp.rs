@@ -12,14 +12,14 @@
 use super::frame::LIMIT;
 use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, follow};
 use super::raftpb::{entry_size, write_entry};
-use super::reassembly::{Reassembly, detach};
+use super::reassembly::Reassembly;
 use crate::Malformed;
 use crate::pb::raftpb as pb;
-use bytes::{BufMut, Bytes};
+use bytes::buf::Limit;
+use bytes::{Buf, BufMut};
 use consensus::{Entry, EntrySink, NodeId, Position};
 use prost::Message as _;
 use raft::{Body, Message};
-use std::borrow::Cow;
 
 const LINK_HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
@@ -111,16 +111,21 @@ impl Decoder {
         Decoder { local, remote, told: Position::ZERO, stage: Stage::FrameType, reassembly: Reassembly::default() }
     }
 
+    /// Room for the next bytes of the stream, if a frame has begun. The caller may read them straight into it, and then calls `decode`.
+    pub fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        self.reassembly.unfinished()
+    }
+
     /// Takes the next message off `arrived`. `None`: all was taken, and more has to come. After an error the connection is to be closed.
-    pub fn decode(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
+    pub fn decode(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
         loop {
             self.stage = match &mut self.stage {
-                Stage::FrameType => match arrived.split_off_first() {
+                Stage::FrameType => match arrived.try_get_u8().ok() {
                     None => return Ok(None),
-                    Some(&LINK_HEARTBEAT) => return Ok(Some(ReceivedMessage::LinkHeartbeat)),
-                    Some(&ENTRIES) => Stage::Count,
-                    Some(&MESSAGE) => Stage::Message,
-                    Some(&other) => return Err(Malformed::FrameType(other)),
+                    Some(LINK_HEARTBEAT) => return Ok(Some(ReceivedMessage::LinkHeartbeat)),
+                    Some(ENTRIES) => Stage::Count,
+                    Some(MESSAGE) => Stage::Message,
+                    Some(other) => return Err(Malformed::FrameType(other)),
                 },
                 Stage::Message => return self.message(arrived),
                 Stage::Count => match self.reassembly.number(arrived) {
@@ -138,10 +143,10 @@ impl Decoder {
         }
     }
 
-    fn message(&mut self, arrived: &mut &[u8]) -> Result<Option<ReceivedMessage>, Malformed> {
+    fn message(&mut self, arrived: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
         let Some(frame) = self.reassembly.frame(arrived, "append")? else { return Ok(None) };
         self.stage = Stage::FrameType;
-        let received = message::decode_frame(self.remote, frame)?;
+        let received = message::decode_frame(self.remote, &frame)?;
         match &received {
             ReceivedMessage::LinkHeartbeat => {}
             ReceivedMessage::Message(Envelope {
@@ -167,11 +172,13 @@ impl PartialFrame {
     }
 
     /// Reads on. Returns the append once it is whole.
-    fn read(&mut self, reassembly: &mut Reassembly, arrived: &mut &[u8]) -> Result<Option<Body>, Malformed> {
+    fn read(&mut self, reassembly: &mut Reassembly, arrived: &mut impl Buf) -> Result<Option<Body>, Malformed> {
         while self.missing > 0 {
             let Some(frame) = reassembly.frame(arrived, "entry")? else { return Ok(None) };
-            self.bytes += frame.len() as u64;
-            let entry = decode_entry(frame).map_err(|source| Malformed::Protobuf { what: "raftpb.Entry", source })?;
+            self.bytes += frame.bytes.len() as u64;
+            let mut entry =
+                pb::Entry::decode(frame.bytes.clone()).map_err(|source| Malformed::Protobuf { what: "raftpb.Entry", source })?;
+            frame.detach(&mut entry.data);
             if self.bytes > LIMIT {
                 return Err(Malformed::TooLong { what: "an append", unit: "bytes", length: self.bytes, limit: LIMIT });
             }
@@ -182,16 +189,5 @@ impl PartialFrame {
         }
         let append = |commit| Body::Append { previous: self.previous, entries: std::mem::take(&mut self.entries), commit };
         Ok(reassembly.number(arrived).map(append))
-    }
-}
-
-fn decode_entry(frame: Cow<'_, [u8]>) -> Result<pb::Entry, prost::DecodeError> {
-    let length = frame.len();
-    match frame {
-        Cow::Borrowed(frame) => pb::Entry::decode(frame),
-        Cow::Owned(frame) => pb::Entry::decode(Bytes::from(frame)).map(|mut entry| {
-            detach(&mut entry.data, length);
-            entry
-        }),
     }
 }

@@ -1,16 +1,23 @@
 //! Finds numbers and frames in a connection's bytes, however those are cut.
 //!
-//! An entry needs memory of its own: it may live long, and would keep the connection's whole buffer. A frame that arrives whole is decoded
-//! where it lies, which copies its entries out. One that arrives in pieces is collected in memory of its own size. An entry that is nearly
-//! all of that frame keeps this memory; others are copied out.
+//! A frame that arrives whole is decoded where it lies, and its entries refer to that memory. One that arrives in pieces is collected in memory
+//! of its own size. An entry that is nearly all of such a frame keeps this memory; others are copied out.
 
 use super::frame::LIMIT;
 use crate::Malformed;
-use bytes::{Buf, Bytes};
-use std::borrow::Cow;
+use bytes::buf::Limit;
+use bytes::{Buf, BufMut, Bytes};
 
 /// A length is not believed: the memory for a frame is at most so many times what has arrived of it.
 const GROWTH: usize = 8;
+
+/// A whole frame.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct Frame {
+    pub(super) bytes: Bytes,
+    /// It came in pieces, and has memory of its own.
+    is_collected: bool,
+}
 
 /// The beginning of a number or a frame.
 #[derive(Debug, Default)]
@@ -22,12 +29,17 @@ pub(super) struct Reassembly {
 
 impl Reassembly {
     /// Takes a number off `arrived`: 8 bytes, big-endian. `None`: all was taken, and more has to come.
-    pub(super) fn number(&mut self, arrived: &mut &[u8]) -> Option<u64> {
-        self.take(arrived, size_of::<u64>()).map(|bytes| (&bytes[..]).get_u64())
+    pub(super) fn number(&mut self, arrived: &mut impl Buf) -> Option<u64> {
+        if self.begun.is_empty()
+            && let Ok(number) = arrived.try_get_u64()
+        {
+            return Some(number);
+        }
+        self.take(arrived, size_of::<u64>()).map(|mut frame| frame.bytes.get_u64())
     }
 
     /// The same for a length and the frame behind it.
-    pub(super) fn frame<'a>(&mut self, arrived: &mut &'a [u8], what: &'static str) -> Result<Option<Cow<'a, [u8]>>, Malformed> {
+    pub(super) fn frame(&mut self, arrived: &mut impl Buf, what: &'static str) -> Result<Option<Frame>, Malformed> {
         let length = match self.length {
             Some(length) => length,
             None => match self.number(arrived) {
@@ -41,25 +53,40 @@ impl Reassembly {
         Ok(frame)
     }
 
-    fn take<'a>(&mut self, arrived: &mut &'a [u8], length: usize) -> Option<Cow<'a, [u8]>> {
-        let (part, rest) = arrived.split_at(arrived.len().min(length - self.begun.len()));
-        *arrived = rest;
-        if part.len() == length {
-            return Some(Cow::Borrowed(part));
+    /// Room behind the beginning of a frame, if one has begun. It never reaches beyond the frame's end.
+    pub(super) fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        let length = self.length?;
+        self.reserve(1, length);
+        let room = length.min(self.begun.capacity()) - self.begun.len();
+        Some((&mut self.begun).limit(room))
+    }
+
+    fn take(&mut self, arrived: &mut impl Buf, length: usize) -> Option<Frame> {
+        let count = arrived.remaining().min(length - self.begun.len());
+        if count == length {
+            self.begun = Vec::new();
+            return Some(Frame { bytes: arrived.copy_to_bytes(length), is_collected: false });
         }
-        let collected = self.begun.len() + part.len();
+        self.reserve(count, length);
+        self.begun.put(arrived.take(count));
+        (self.begun.len() == length).then(|| Frame { bytes: std::mem::take(&mut self.begun).into(), is_collected: true })
+    }
+
+    fn reserve(&mut self, count: usize, length: usize) {
+        let collected = self.begun.len() + count;
         if collected > self.begun.capacity() {
             self.begun.reserve_exact(length.min(collected.saturating_mul(GROWTH)) - self.begun.len());
         }
-        self.begun.extend_from_slice(part);
-        (collected == length).then(|| Cow::Owned(std::mem::take(&mut self.begun)))
     }
 }
 
-/// Copies a field out of a collected frame, unless it is nearly all of it. Queues and caches count the field's bytes only.
-pub(super) fn detach(field: &mut Option<Bytes>, frame_bytes: usize) {
-    if let Some(data) = field.as_mut().filter(|data| data.len() < frame_bytes - frame_bytes / 8) {
-        *data = Bytes::copy_from_slice(data);
+impl Frame {
+    /// Copies a field out of a collected frame, unless it is nearly all of it. Queues and caches count the field's bytes only.
+    pub(super) fn detach(&self, field: &mut Option<Bytes>) {
+        let length = self.bytes.len();
+        if let Some(data) = field.as_mut().filter(|data| self.is_collected && data.len() < length - length / 8) {
+            *data = Bytes::copy_from_slice(data);
+        }
     }
 }
 
@@ -77,7 +104,7 @@ mod tests {
             assert!(reassembly.begun.capacity() <= GROWTH * 1000 * pieces);
         }
         let mut last = &[7; 1003][..];
-        let Ok(Some(Cow::Owned(frame))) = reassembly.frame(&mut last, "frame") else { panic!("it is whole") };
+        let frame = Vec::from(reassembly.frame(&mut last, "frame").unwrap().unwrap().bytes);
         assert_eq!((frame.len(), frame.capacity(), last.len()), (100_000, 100_000, 3));
     }
 
@@ -86,7 +113,7 @@ mod tests {
         let frame = Bytes::from(vec![7; 1000]);
         for (length, is_shared) in [(1, false), (800, false), (980, true)] {
             let mut field = Some(frame.slice(..length));
-            detach(&mut field, frame.len());
+            Frame { bytes: frame.clone(), is_collected: true }.detach(&mut field);
             assert_eq!(field.map(|data| (data.len(), data.as_ptr() == frame.as_ptr())), Some((length, is_shared)));
         }
     }

@@ -1,0 +1,273 @@
+//! The HTTP/1.1 exchange of a stream that this member opens: one request, and a response whose body is read into [`Blocks`].
+//!
+//! hyper cannot be given a buffer. It takes a new one for each read while entries still refer to the old one.
+
+use super::blocks::Blocks;
+use bytes::buf::Limit;
+use bytes::{Buf, BufMut, Bytes};
+use httparse::Status;
+use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
+use hyper::{Response, StatusCode};
+use std::io::{Error, ErrorKind, Result};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+const HEADERS_MAX: usize = 100;
+/// The most bytes of a response's head, or of the line before a chunk.
+const HEAD_BYTES_MAX: usize = 32 << 10;
+/// So much of a refusal's text is read.
+const TEXT_BYTES_MAX: usize = 4 << 10;
+/// A shorter rest of a frame is not worth a read of its own.
+const DIRECT_BYTES_MIN: usize = 32 << 10;
+
+/// The body of a response.
+pub(super) struct StreamReader<S> {
+    socket: S,
+    pub(super) blocks: Blocks,
+    /// Bytes that are still to come of the current chunk, or of a body without chunks.
+    left: usize,
+    /// What stands before the next chunk's size. `None`: no chunk follows.
+    separator: Option<&'static [u8]>,
+}
+
+/// Sends a GET and reads the head of its response.
+pub(super) async fn get<S>(mut socket: S, path: &str, headers: &HeaderMap) -> Result<Response<StreamReader<S>>>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let mut request = format!("GET {path} HTTP/1.1\r\n").into_bytes();
+    for (name, value) in headers {
+        request.extend([name.as_ref(), &b": "[..], value.as_bytes(), b"\r\n"].concat());
+    }
+    request.extend(b"\r\n");
+    socket.write_all(&request).await?;
+    socket.flush().await?;
+    let mut body = StreamReader { socket, blocks: Blocks::default(), left: 0, separator: None };
+    let head = loop {
+        match body.take_head()? {
+            Some(head) if head.status().is_informational() => {}
+            Some(head) => break head,
+            None => body.fill().await?,
+        }
+    };
+    // RFC 9112 §6.3: chunks, or a length, or all until the connection ends.
+    match (head.headers().get(TRANSFER_ENCODING), head.headers().get(CONTENT_LENGTH)) {
+        (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => body.separator = Some(b""),
+        (Some(coding), _) => return Err(malformed(format!("transfer encoding {coding:?} instead of chunked"))),
+        (None, Some(length)) => {
+            let number = length.to_str().ok().and_then(|length| length.parse().ok());
+            body.left = number.ok_or_else(|| malformed(format!("content length {length:?} is no number")))?;
+        }
+        (None, None) => body.left = usize::MAX,
+    }
+    Ok(head.map(|()| body))
+}
+
+impl<S: AsyncRead + Unpin> StreamReader<S> {
+    /// Reads on, and returns how many bytes of the body came. The body's end is an error, too.
+    ///
+    /// If much is missing of an `unfinished` frame, the bytes go straight there. Otherwise they are returned.
+    pub(super) async fn read(&mut self, unfinished: Option<Limit<&mut Vec<u8>>>) -> Result<(usize, Bytes)> {
+        while self.left == 0 {
+            if !self.take_chunk_size()? {
+                self.fill().await?;
+            }
+        }
+        if self.blocks.unread.is_empty() {
+            if let Some(frame) = unfinished.filter(|frame| frame.remaining_mut().min(self.left) >= DIRECT_BYTES_MIN) {
+                let count = not_ended(self.socket.read_buf(&mut frame.limit(self.left)).await?)?;
+                self.left -= count;
+                return Ok((count, Bytes::new()));
+            }
+            self.fill().await?;
+        }
+        let count = self.left.min(self.blocks.unread.len());
+        self.left -= count;
+        Ok((count, self.blocks.unread.split_to(count).freeze()))
+    }
+
+    /// The beginning of the body, as text.
+    pub(super) async fn text(mut self) -> String {
+        let mut text = Vec::new();
+        while text.len() < TEXT_BYTES_MAX
+            && let Ok((_, piece)) = self.read(None).await
+        {
+            text.extend_from_slice(&piece);
+        }
+        text.truncate(TEXT_BYTES_MAX);
+        String::from_utf8_lossy(&text).trim_end().to_owned()
+    }
+
+    fn take_head(&mut self) -> Result<Option<Response<()>>> {
+        let mut fields = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut parsed = httparse::Response::new(&mut fields);
+        let Status::Complete(length) = parsed.parse(&self.blocks.unread).map_err(malformed)? else { return Ok(None) };
+        let mut head = Response::new(());
+        *head.status_mut() = StatusCode::from_u16(parsed.code.unwrap_or(0)).map_err(malformed)?;
+        for field in parsed.headers {
+            let name = HeaderName::try_from(field.name).map_err(malformed)?;
+            head.headers_mut().append(name, HeaderValue::from_bytes(field.value).map_err(malformed)?);
+        }
+        self.blocks.unread.advance(length);
+        Ok(Some(head))
+    }
+
+    /// False if more has to come first (RFC 9112 §7.1).
+    fn take_chunk_size(&mut self) -> Result<bool> {
+        let separator = self.separator.ok_or_else(ended)?;
+        let Some((before, line)) = self.blocks.unread.split_at_checked(separator.len()) else { return Ok(false) };
+        if before != separator {
+            return Err(malformed("a chunk is longer than its size says"));
+        }
+        let Status::Complete((length, size)) = httparse::parse_chunk_size(line).map_err(malformed)? else { return Ok(false) };
+        self.blocks.unread.advance(separator.len() + length);
+        self.left = size.try_into().map_err(malformed)?;
+        self.separator = (size > 0).then_some(b"\r\n");
+        Ok(true)
+    }
+
+    async fn fill(&mut self) -> Result<()> {
+        if self.blocks.unread.len() > HEAD_BYTES_MAX {
+            return Err(malformed(format!("its head, or a chunk's, has more than {HEAD_BYTES_MAX} bytes")));
+        }
+        self.blocks.make_room();
+        not_ended(self.socket.read_buf(&mut self.blocks.unread).await?).map(drop)
+    }
+}
+
+fn not_ended(count: usize) -> Result<usize> {
+    if count == 0 { Err(ended()) } else { Ok(count) }
+}
+
+fn ended() -> Error {
+    Error::new(ErrorKind::UnexpectedEof, "the peer has closed the stream")
+}
+
+/// Not `InvalidData`, which stands for a failure of TLS.
+fn malformed(why: impl std::fmt::Display) -> Error {
+    Error::other(format!("the answer is not valid HTTP/1.1: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::blocks::BLOCK_BYTES;
+    use super::super::framing::{Decoder, Encoder};
+    use super::*;
+    use consensus::{Entry, EntryKind, GatherBuffer, NodeId, Position};
+    use etcd::peer::http::StreamType;
+    use etcd::peer::{Envelope, ReceivedMessage};
+    use raft::{Body, Message};
+    use tokio::io::{duplex, join, sink};
+
+    const CHUNKED: &str = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
+
+    /// A response whose bytes arrive at most `step` at a time.
+    async fn response(bytes: Vec<u8>, step: usize) -> Result<Response<StreamReader<impl AsyncRead + Unpin>>> {
+        let (ours, mut theirs) = duplex(step);
+        tokio::spawn(async move { theirs.write_all(&bytes).await });
+        get(join(ours, sink()), "/", &HeaderMap::new()).await
+    }
+
+    /// The body, and why it ended.
+    async fn outcome(bytes: &[u8], step: usize) -> (Vec<u8>, String) {
+        let mut all = Vec::new();
+        let mut body = match response(bytes.to_vec(), step).await {
+            Ok(response) => response.into_body(),
+            Err(error) => return (all, error.to_string()),
+        };
+        loop {
+            match body.read(None).await {
+                Ok((_, piece)) => all.extend(piece),
+                Err(error) => return (all, error.to_string()),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn each_kind_of_body_is_read_to_its_end() {
+        for text in [
+            &format!("{CHUNKED}2\r\nab\r\n01;x=y\r\nc\r\n0\r\n\r\n1\r\nd\r\n"),
+            "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 404 Not Found\r\ncontent-length: 3\r\n\r\nabcd",
+            "HTTP/1.0 200 OK\r\n\r\nabc",
+        ] {
+            for step in 1..text.len() {
+                assert_eq!(response(text.into(), step).await.unwrap().into_body().text().await, "abc", "{text}, {step}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn what_is_wrong_is_named() {
+        let long = "x".repeat(100_000);
+        for (text, expected) in [
+            ("SSH-2.0\r\n", "invalid HTTP version"),
+            ("HTTP/1.1 200", "has closed"),
+            ("HTTP/1.1 200 OK\r\ncontent-length: -1\r\n\r\n", "no number"),
+            ("HTTP/1.1 200 OK\r\ntransfer-encoding: gzip\r\n\r\n", "instead of chunked"),
+            (&format!("HTTP/1.1 200 OK\r\na: {long}"), "more than 32768"),
+            (&format!("{CHUNKED}1;{long}"), "more than 32768"),
+            (&format!("{CHUNKED}1\r\nab\r\n"), "longer than its size"),
+            (&format!("{CHUNKED}fffffffffffffffff\r\n"), "invalid chunk size"),
+        ] {
+            let (_, error) = outcome(text.as_bytes(), 1000).await;
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_damaged_response_gives_the_same_however_it_is_cut() {
+        let whole = format!("{CHUNKED}2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n").into_bytes();
+        for (at, byte) in (0..whole.len()).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+            let mut damaged = whole.clone();
+            damaged[at] = byte;
+            assert_eq!(outcome(&damaged, 3).await.0, outcome(&damaged, 1000).await.0, "{at}, {byte}");
+        }
+    }
+
+    /// Sends entries of these lengths. Returns how many bytes of them lie where the socket put them.
+    async fn uncopied(lengths: &[usize], chunk_bytes: usize, step: usize) -> usize {
+        let (from, to) = (NodeId(1), NodeId(2));
+        let (mut encoder, mut out, mut sent) = (Encoder::new(StreamType::MsgApp), GatherBuffer::default(), Vec::new());
+        for (index, &length) in (1..).zip(lengths) {
+            let data = (0..length).map(|at| (at % 251) as u8).collect();
+            let entries = vec![Entry { position: Position::new(1, index + 1), kind: EntryKind::Command, data }];
+            sent.extend(entries.clone());
+            let body = Body::Append { previous: Position::new(1, index), entries, commit: 0 };
+            encoder.encode(&Envelope { from, to, message: Message { term: 1, body } }, &mut out);
+        }
+        let mut wire = Vec::from(CHUNKED);
+        for chunk in out.into_pieces().concat().chunks(chunk_bytes) {
+            wire.extend([format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat());
+        }
+        let mut body = response(wire, step).await.unwrap().into_body();
+        let (mut decoder, mut received, mut uncopied) = (Decoder::new(StreamType::MsgApp, to, from), Vec::new(), 0);
+        while let Ok((count, mut piece)) = body.read(decoder.unfinished()).await {
+            uncopied += count - piece.len();
+            let read = piece.as_ptr_range();
+            while let Some(ReceivedMessage::Message(Envelope { mut message, .. })) = decoder.decode(&mut piece).unwrap() {
+                body.blocks.limit_sharing(&mut message);
+                let Body::Append { entries, .. } = message.body else { panic!("only appends were sent") };
+                uncopied += if read.contains(&entries[0].data.as_ptr()) { entries[0].data.len() } else { 0 };
+                received.extend(entries);
+            }
+        }
+        assert!(received == sent, "in chunks of {chunk_bytes}, {step} at a time");
+        uncopied
+    }
+
+    #[tokio::test]
+    async fn entries_stay_where_the_socket_put_them() {
+        for (length, count) in [(250, 4000), (2000, 500), (1_000_000, 1)] {
+            let uncopied = uncopied(&vec![length; count], usize::MAX, BLOCK_BYTES).await;
+            assert!(uncopied > 850_000, "{length}: {uncopied} of a million bytes");
+        }
+    }
+
+    #[tokio::test]
+    async fn entries_arrive_whole_across_chunks_reads_and_blocks() {
+        for chunk_bytes in [7, 2048, 100_000, usize::MAX] {
+            for step in [100, 40_000, 1 << 20] {
+                uncopied(&[300_000, 0, 1, 70_000, 200_000, 30_000, 30_000, 30_000, 5], chunk_bytes, step).await;
+            }
+        }
+    }
+}
