@@ -190,15 +190,17 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
     let snapshot = Snapshot { position: head.applied, configuration: configuration(head.members.iter()) };
     let (feed, pieces) = mpsc::channel(PIECES);
     let leaving = OutgoingSnapshot { snapshot, format: SnapshotFormat::Quorate { bytes: stream.content_bytes() }, pieces };
-    spawn_blocking(move || {
+    let read = move || {
         while let Some(piece) = stream.next_chunk(PIECE_BYTES).transpose() {
+            storage::pace(PIECE_BYTES);
             let failed = piece.is_err();
             let piece: Result<Bytes, String> = piece.map_err(|error| error.to_string());
             if feed.blocking_send(piece).is_err() || failed {
                 return;
             }
         }
-    });
+    };
+    spawn_blocking(|| storage::paced(read));
     Ok(leaving)
 }
 

@@ -1,25 +1,36 @@
 //! Encodes answers with many keys a key at a time, so that a worker can yield its core in between. The bytes are prost's.
 
 use etcd::grpc::{Message as _, PREFIX_BYTES};
-use etcd::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse};
+use etcd::pb::etcdserverpb::response_op::Response;
+use etcd::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
 use etcd::pb::mvccpb;
 use keyspace::KeyValue;
 use prost::Message;
-use prost::encoding::{encoded_len_varint, key_len, message};
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 use storage::pace;
 
 /// The numbers of `RangeResponse.kvs`, `DeleteRangeResponse.prev_kvs` and `KeyValue.value`.
 const KVS: u32 = 2;
 const PREV_KVS: u32 = 3;
 const VALUE: u32 = 5;
+/// The numbers of `TxnResponse.responses`, and of three kinds of `ResponseOp`.
+const RESPONSES: u32 = 3;
+const RANGE: u32 = 1;
+const DELETION: u32 = 3;
+const TXN: u32 = 4;
 
 /// A range as a gRPC message. The caller sees to it that the length fits into four bytes.
 pub(super) fn framed_range(range: RangeResponse) -> Vec<u8> {
     if range.kvs.len() <= 1 {
         return range.framed();
     }
+    framed(range, encode_range)
+}
+
+/// The same for any answer, with its function below.
+pub(super) fn framed<M>(answer: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
     let mut out = vec![0; PREFIX_BYTES];
-    encode_range(range, &mut out);
+    encode(answer, &mut out);
     let length = (out.len() - PREFIX_BYTES) as u32;
     out[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
     out
@@ -38,6 +49,30 @@ pub(super) fn encode_deletion(mut deletion: DeleteRangeResponse, out: &mut Vec<u
     let kvs = std::mem::take(&mut deletion.prev_kvs);
     deletion.encode_raw(out);
     encode_each(PREV_KVS, kvs, out);
+}
+
+pub(super) fn encode_txn(mut txn: TxnResponse, out: &mut Vec<u8>) {
+    out.reserve(txn.encoded_len());
+    let responses = std::mem::take(&mut txn.responses);
+    txn.encode_raw(out);
+    for op in responses {
+        encode_field(RESPONSES, op, encode_op, out);
+    }
+}
+
+fn encode_op(op: ResponseOp, out: &mut Vec<u8>) {
+    match op.response {
+        Some(Response::ResponseRange(range)) => encode_field(RANGE, range, encode_range, out),
+        Some(Response::ResponseDeleteRange(deletion)) => encode_field(DELETION, deletion, encode_deletion, out),
+        Some(Response::ResponseTxn(txn)) => encode_field(TXN, txn, encode_txn, out),
+        Some(Response::ResponsePut(_)) | None => op.encode_raw(out),
+    }
+}
+
+fn encode_field<M: Message>(field: u32, message: M, encode: fn(M, &mut Vec<u8>), out: &mut Vec<u8>) {
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(message.encoded_len() as u64, out);
+    encode(message, out);
 }
 
 /// The encoded size of an element of `kvs` or `prev_kvs`, once it has a value of so many bytes.
@@ -69,10 +104,18 @@ mod tests {
             let kv = mvccpb::KeyValue::from(KeyValue { value: vec![7; bytes].into(), ..bare.clone() });
             assert_eq!(encoded_kv_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
             let range = RangeResponse { header: header(), kvs: vec![kv.clone(); bytes % 4], more: true, count: 9 };
-            assert_eq!(range.framed(), framed_range(range));
+            assert_eq!(range.framed(), framed_range(range.clone()));
             let (deletion, mut out) = (DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] }, Vec::new());
             encode_deletion(deletion.clone(), &mut out);
             assert_eq!(out, deletion.encode_to_vec());
+            let txn = |responses: [Response; 2]| TxnResponse {
+                header: header(),
+                succeeded: true,
+                responses: responses.map(|response| ResponseOp { response: Some(response) }).into(),
+            };
+            let inner = txn([Response::ResponseRange(range), Response::ResponsePut(Default::default())]);
+            let outer = txn([Response::ResponseTxn(inner), Response::ResponseDeleteRange(deletion)]);
+            assert_eq!(outer.framed(), framed(outer, encode_txn));
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
-use super::encoded_keys::framed_range;
+use super::encoded_keys::{encode_deletion, encode_txn, framed, framed_range};
 use super::grpc::{LEASE, Services};
 use super::kv::{self, KvReply};
 use super::long_grpc::{LongGrpcResponse, too_long};
@@ -16,7 +16,7 @@ use crate::workers::make;
 use bytes::{Bytes, BytesMut};
 use etcd::grpc::server::{CallHandler, UnaryHandler, typed};
 use etcd::grpc::{Message, OutgoingMessage, PREFIX_BYTES, outgoing};
-use etcd::pb::etcdserverpb::RangeResponse;
+use etcd::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, TxnResponse};
 use flate2::bufread::MultiGzDecoder;
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
@@ -55,6 +55,8 @@ enum WholeOrLongReply {
 /// A response that is there as a whole, and not yet encoded.
 enum WholeResponse {
     Range(RangeResponse),
+    Txn(TxnResponse),
+    Deletion(DeleteRangeResponse),
     Other(OutgoingMessage),
 }
 
@@ -66,6 +68,8 @@ impl WholeResponse {
     fn framed(self) -> Vec<u8> {
         match self {
             WholeResponse::Range(range) => framed_range(range),
+            WholeResponse::Txn(txn) => framed(txn, encode_txn),
+            WholeResponse::Deletion(deletion) => framed(deletion, encode_deletion),
             WholeResponse::Other(message) => message.framed(),
         }
     }
@@ -140,9 +144,9 @@ impl FastPathCall<'_> {
             ("etcdserverpb.KV", "Put") => {
                 KvReply::Whole(Box::pin(kv::put(port, typed(request)?)).await?.map(WholeResponse::other))
             }
-            ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(WholeResponse::other),
+            ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(WholeResponse::Txn),
             ("etcdserverpb.KV", "DeleteRange") => {
-                Box::pin(kv::delete_range(port, typed(request)?, true)).await?.map(WholeResponse::other)
+                Box::pin(kv::delete_range(port, typed(request)?, true)).await?.map(WholeResponse::Deletion)
             }
             _ => KvReply::Whole(self.method()?(request).await?.map(WholeResponse::Other)),
         };

@@ -41,7 +41,7 @@ impl ListedKeys {
             let (_, (_, history)) = found[place];
             view.fetch(history.get_upto(upto).expect("it was found")).value
         };
-        let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES);
+        let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES, V::pace);
         let batch = order.take(limit).map(|place| found[place]).map(|(_, (key, _))| key.clone()).collect();
         (ListedKeys { batch: Arc::new(batch), read: 0, next_batch: None }, found.len())
     }

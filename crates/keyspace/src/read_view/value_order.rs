@@ -21,6 +21,7 @@ pub(super) fn sorted_by_value(
     value: &dyn Fn(usize) -> Bytes,
     descends: bool,
     run_bytes: usize,
+    pace: fn(),
 ) -> impl Iterator<Item = usize> {
     let directed = move |value| if descends { ValueSortKey::Descending(Reverse(value)) } else { ValueSortKey::Ascending(value) };
     let (mut runs, mut run, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -29,7 +30,10 @@ pub(super) fn sorted_by_value(
         bytes += size_of::<(ValueSortKey, usize)>() + value.len();
         run.push((directed(value), place));
         if bytes >= run_bytes || place + 1 == count {
-            run.sort_unstable();
+            run.sort_unstable_by(|one, other| {
+                pace();
+                one.cmp(other)
+            });
             runs.push(run.drain(..).map(|(_, place)| place).collect::<Vec<_>>().into_iter());
             bytes = 0;
         }
@@ -60,8 +64,8 @@ mod tests {
             let (mut up, mut down): (Vec<usize>, Vec<usize>) = ((0..count).collect(), (0..count).collect());
             up.sort_by_key(|&place| value(place));
             down.sort_by_key(|&place| Reverse(value(place)));
-            assert_eq!(sorted_by_value(count, &value, false, run_bytes).collect::<Vec<_>>(), up);
-            assert_eq!(sorted_by_value(count, &value, true, run_bytes).collect::<Vec<_>>(), down);
+            assert_eq!(sorted_by_value(count, &value, false, run_bytes, || ()).collect::<Vec<_>>(), up);
+            assert_eq!(sorted_by_value(count, &value, true, run_bytes, || ()).collect::<Vec<_>>(), down);
         }
     }
 }

@@ -61,10 +61,14 @@ impl ReadValues for FrozenValues {
         }
         // Keys' order is none to the file: read in its own, so that each page is read once and not once for each row.
         let mut order: Vec<usize> = (0..ats.len()).collect();
-        order.sort_unstable_by_key(|number| ats[*number]);
+        order.sort_unstable_by_key(|number| {
+            pace(0);
+            ats[*number]
+        });
         let mut read = self.reader();
         let mut found: Vec<Option<KeyChange>> = ats.iter().map(|_| None).collect();
         for number in order {
+            pace(0);
             found[number] = read(ats[number]);
         }
         found
