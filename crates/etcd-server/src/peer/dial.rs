@@ -190,7 +190,12 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
             biased;
             read = body.read(decoder.unfinished()) => match read {
                 Ok(read) => read,
-                Err(_) => break StreamEnd::Closed,
+                Err(error) => {
+                    if error.kind() == ErrorKind::Other {
+                        warn!(peer = %peer.id, stream = ?kind, %error, "cannot read a stream");
+                    }
+                    break StreamEnd::Closed;
+                }
             },
             () = &mut silence => break StreamEnd::Abandoned,
         };

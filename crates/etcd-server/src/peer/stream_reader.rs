@@ -142,7 +142,7 @@ fn ended() -> Error {
     Error::new(ErrorKind::UnexpectedEof, "the peer has closed the stream")
 }
 
-/// Not `InvalidData`, which stands for a failure of TLS.
+/// Its kind is `Other`: `InvalidData` stands for a failure of TLS.
 fn malformed(why: impl std::fmt::Display) -> Error {
     Error::other(format!("the answer is not valid HTTP/1.1: {why}"))
 }
