@@ -12,7 +12,7 @@
 //!
 //! `messages` has what the halves say to each other, and `protocol` runs the protocol. For a write, `request` asks it to propose or forward,
 //! `apply` turns the committed entry into a response, and `respond` knows whose it is. `read` does the same for reads. `due` holds commands
-//! from timers, such as expiries. `snapshot` takes snapshots in pieces. `stall` notices a replica that stands still.
+//! from timers, such as expiries. `snapshot` begins snapshots. `stall` notices a replica that stands still.
 //! `batching` lets proposals share a round of replication.
 
 #![no_std]

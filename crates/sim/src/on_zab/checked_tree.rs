@@ -399,7 +399,7 @@ impl StateMachine for CheckedTree {
         self.tree.end_snapshot(cursor);
     }
 
-    /// Half of the snapshots are the server's own. The others are fuzzy, like those that it gets from Java.
+    /// Half of the snapshots are the server's own. The others are fuzzy, since a server must read such ones, too.
     fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
         if self.tree.digest().is_multiple_of(2) {
             return self.tree.detached_snapshot(budget);

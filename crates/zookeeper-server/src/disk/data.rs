@@ -162,3 +162,47 @@ fn apply(tree: &mut Tree, entry: &Entry) -> Result<(), Malformed> {
     let _ = tree.apply(entry.position, txn::decode(&entry.data)?, &mut Vec::new());
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use consensus::FetchRecipient;
+    use std::sync::mpsc::channel;
+    use storage::zookeeper::{Options, open};
+    use tokio::sync::mpsc::unbounded_channel;
+    use znodes::Settings;
+
+    /// Begins a snapshot, gives one other command, and then 20 fetches. Returns after how many fetches the snapshot was saved.
+    fn saved_after(other: impl FnOnce(ReceivedSnapshot) -> Option<SnapshotAndFetchCommand>) -> Option<usize> {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = storage::Disk::real(folder.path());
+        let tree = |index| {
+            let mut tree = Tree::new(Settings::default());
+            (1..=index).for_each(|index| tree.skip(Position::new(1, index)));
+            tree
+        };
+        let store = open(disk.clone(), disk, Options::default(), || tree(0).detached_snapshot(1).collect()).unwrap();
+        let mut writer = store.snapshots.take(Position::new(1, 2)).unwrap();
+        tree(2).detached_snapshot(1).for_each(|chunk| writer.write(&chunk).unwrap());
+        let arrived = ReceivedSnapshot { sealed: writer.finish().unwrap(), tree: Box::new(tree(2)) };
+
+        let save = SnapshotAndFetchCommand::Save { position: Position::new(1, 1), chunks: tree(1).detached_snapshot(1) };
+        let fetch = |_| SnapshotAndFetchCommand::Fetch(Fetch { reader: FetchRecipient::Machine, first: 0, last: 1, budget: 1 });
+        let ((tell, commands), (events, mut told)) = (channel(), unbounded_channel());
+        [save].into_iter().chain(other(arrived)).chain((0..20).map(fetch)).for_each(move |command| tell.send(command).unwrap());
+        let (reader, snapshots, journal) = (store.log.reader(), store.snapshots, JournalWriter::new(store.journal));
+        SnapshotAndFetchWorker { reader, snapshots, journal, taking: None, log: channel().0, events }.run(&commands).unwrap();
+        std::iter::from_fn(|| told.try_recv().ok()).position(|event| matches!(event, DiskEvent::Saved(_)))
+    }
+
+    #[test]
+    fn fetches_and_a_snapshot_take_turns() {
+        assert!(matches!(saved_after(|_| None), Some(2..19)));
+    }
+
+    #[test]
+    fn another_tree_cancels_a_snapshot() {
+        assert_eq!(saved_after(|arrived| Some(SnapshotAndFetchCommand::Replace(arrived))), None);
+        assert_eq!(saved_after(|arrived| Some(SnapshotAndFetchCommand::Merge { arrived, entries: Vec::new() })), None);
+    }
+}
