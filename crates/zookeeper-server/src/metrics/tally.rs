@@ -60,7 +60,7 @@ impl MetricsTransitionTracker {
 
     /// A snapshot is begun …
     pub(crate) fn on_snapshot(&mut self, now: Instant) {
-        self.snapshot_since.get_or_insert(now);
+        self.snapshot_since = Some(now);
     }
 
     /// … and durable.
