@@ -1,6 +1,6 @@
 //! Applies transactions to the tree (Java: `DataTree.processTxn`).
 //!
-//! Every rule holds up when it is applied again: a snapshot is made while the tree changes, and the transactions since it was begun
+//! Every rule holds up when it is applied again: a fuzzy snapshot is made while the tree changes, and the transactions since it was begun
 //! are applied to what came out. So versions are set rather than counted, a parent's numbers only grow, and a node that is already
 //! there, or already gone, is no fault.
 

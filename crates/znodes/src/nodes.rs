@@ -49,7 +49,7 @@ pub(crate) struct Node {
     is_shared: Flag,
 }
 
-/// Only the tree's thread uses it. It is atomic because a snapshot's thread reads the node around it.
+/// Only the tree's thread uses it. It is atomic so that `Node` is `Sync`, for a snapshot's thread.
 #[derive(Default)]
 struct Flag(AtomicBool);
 

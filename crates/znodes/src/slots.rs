@@ -1,11 +1,12 @@
 //! A growing array whose clones share their memory, so that another thread can read the tree of one moment.
 //!
-//! A clone costs one count for each shelf. While it lives, the first change in a page copies that page. Without a clone nothing is copied.
+//! Slots lie in pages, and pages on shelves, each behind an `Arc`. A clone raises one reference count for each shelf.
+//! While it lives, the first change in a page copies that page. Without a clone nothing is copied.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Slots of a page. So many nodes and the page's counts fill 2 KiB, a size that the allocator has.
+/// Slots of a page. So many nodes and the `Arc`'s counts fit the allocator's size class of 2 KiB.
 const PAGE: usize = 14;
 /// Pages of a shelf.
 const SHELF: usize = 128;

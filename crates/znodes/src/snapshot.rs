@@ -6,11 +6,12 @@
 //!   count 4   { list 8, access list }*        │ exactly as in ZooKeeper's snapshot files, between header and seal
 //!   { path, data, list 8, numbers 60 }*       │ (Java: `SerializeUtils.serializeSnapshot`); the root's path is ""
 //!   "/"                                       ┘
-//!   zxid 8   version 4   digest 8             the tree's digest at that zxid, if digests are kept
+//!   zxid 8   version 4   digest 8             a zxid (the first, unless fuzzy) and the tree's digest there, if digests are kept
 //! ```
 //!
 //! Java's snapshots, and those of older releases, are *fuzzy*: each node is as it was when the walk came to it. A server that
-//! restores one applies the transactions after the first zxid again, and has at the last zxid a tree with that digest.
+//! restores one applies the transactions after the first zxid again, and has at the last zxid a tree with that digest. A snapshot that it
+//! takes before then is fuzzy, too.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;

@@ -27,7 +27,7 @@ pub(super) fn framed_range(range: RangeResponse) -> Vec<u8> {
     framed(range, encode_range)
 }
 
-/// The same for any answer, with its function below.
+/// The same for any answer, written by `encode`, such as [`encode_txn`].
 pub(super) fn framed<M>(answer: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
     let mut out = vec![0; PREFIX_BYTES];
     encode(answer, &mut out);

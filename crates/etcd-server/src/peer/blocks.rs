@@ -1,7 +1,7 @@
 //! The memory into which a peer's stream is read. Entries stay there on their way to the log and to other peers.
 //!
-//! An entry keeps its whole block alive, and the bounds of queues and caches count the entry only. So blocks are filled without gaps,
-//! and a stream may leave one block to entries for each half block of entries that it brings. Other entries are copied out: a rare proposal
+//! An entry keeps its whole block alive, and the bounds of queues and caches count the entry only. So blocks are filled without gaps.
+//! Each byte of an entry earns two bytes of credit, and sharing a block costs its size. Without credit, entries are copied out: a rare proposal
 //! among many heartbeats, for example.
 
 use bytes::{Bytes, BytesMut};
@@ -11,6 +11,7 @@ use raft::{Body, Message};
 pub(crate) const BLOCK_BYTES: usize = 64 << 10;
 /// With less room than this, the next block is begun.
 const ROOM_MIN: usize = 4 << 10;
+/// A burst pays for at most two later blocks.
 const CREDIT_MAX: usize = 2 * BLOCK_BYTES;
 
 /// The read buffer of one stream.

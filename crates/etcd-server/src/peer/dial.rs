@@ -188,7 +188,7 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, answe
         silence.as_mut().reset(Instant::now() + SILENCE_MAX);
         let (count, data) = tokio::select! {
             biased;
-            read = body.read(decoder.unfinished()) => match read {
+            read = body.read(decoder.room_in_frame()) => match read {
                 Ok(read) => read,
                 Err(error) => {
                     if error.kind() == ErrorKind::Other {

@@ -52,10 +52,10 @@ impl Decoder {
         }
     }
 
-    pub(crate) fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+    pub(crate) fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         match self {
-            Decoder::MsgApp(decoder) => decoder.unfinished(),
-            Decoder::Message(decoder) => decoder.unfinished(),
+            Decoder::MsgApp(decoder) => decoder.room_in_frame(),
+            Decoder::Message(decoder) => decoder.room_in_frame(),
         }
     }
 

@@ -63,7 +63,7 @@ where
 }
 
 impl<S: AsyncRead + Unpin> StreamReader<S> {
-    /// Reads on, and returns how many bytes of the body came. The body's end is an error, too.
+    /// Reads on, and returns how many bytes of the body came. The body's end is `UnexpectedEof`.
     ///
     /// If much is missing of an `unfinished` frame, the bytes go straight there. Otherwise they are returned.
     pub(super) async fn read(&mut self, unfinished: Option<Limit<&mut Vec<u8>>>) -> Result<(usize, Bytes)> {
@@ -240,7 +240,7 @@ mod tests {
         }
         let mut body = response(wire, step).await.unwrap().into_body();
         let (mut decoder, mut received, mut uncopied) = (Decoder::new(StreamType::MsgApp, to, from), Vec::new(), 0);
-        while let Ok((count, mut piece)) = body.read(decoder.unfinished()).await {
+        while let Ok((count, mut piece)) = body.read(decoder.room_in_frame()).await {
             uncopied += count - piece.len();
             let read = piece.as_ptr_range();
             while let Some(ReceivedMessage::Message(Envelope { mut message, .. })) = decoder.decode(&mut piece).unwrap() {

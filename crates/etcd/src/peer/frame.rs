@@ -45,8 +45,8 @@ impl MessageStreamDecoder {
     }
 
     /// Room for the next bytes of the stream, if a frame has begun. The caller may read them straight into it, and then calls `decode`.
-    pub fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
-        self.reassembly.unfinished()
+    pub fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+        self.reassembly.room_in_frame()
     }
 
     /// Takes the next message off `arrived`. `None`: all was taken, and more has to come. After an error the connection is to be closed.

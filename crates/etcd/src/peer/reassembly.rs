@@ -54,7 +54,7 @@ impl Reassembly {
     }
 
     /// Room behind the beginning of a frame, if one has begun. It never reaches beyond the frame's end.
-    pub(super) fn unfinished(&mut self) -> Option<Limit<&mut Vec<u8>>> {
+    pub(super) fn room_in_frame(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         let length = self.length?;
         self.reserve(1, length);
         let room = length.min(self.begun.capacity()) - self.begun.len();
