@@ -14,6 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 const HEADERS_MAX: usize = 100;
 /// The most bytes of a response's head, or of the line before a chunk.
 const HEAD_BYTES_MAX: usize = 32 << 10;
+/// Bytes of framing that each byte of a chunk allows. A chunk of one byte needs five.
+const FRAMING_PER_BYTE: usize = 8;
 /// So much of a refusal's text is read.
 const TEXT_BYTES_MAX: usize = 4 << 10;
 /// A shorter rest of a frame is not worth a read of its own.
@@ -27,6 +29,8 @@ pub(super) struct StreamReader<S> {
     left: usize,
     /// What stands before the next chunk's size. `None`: no chunk follows.
     separator: Option<&'static [u8]>,
+    /// Framing beyond what the chunks allow. It fills blocks that an unfinished append keeps, and that append's limit does not count it.
+    padding: usize,
 }
 
 /// Sends a GET and reads the head of its response.
@@ -41,7 +45,7 @@ where
     request.extend(b"\r\n");
     socket.write_all(&request).await?;
     socket.flush().await?;
-    let mut body = StreamReader { socket, blocks: Blocks::default(), left: 0, separator: None };
+    let mut body = StreamReader { socket, blocks: Blocks::default(), left: 0, separator: None, padding: 0 };
     let head = loop {
         match body.take_head()? {
             Some(head) if head.status().is_informational() => {}
@@ -121,6 +125,12 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
         let Status::Complete((length, size)) = httparse::parse_chunk_size(line).map_err(malformed)? else { return Ok(false) };
         self.blocks.unread.advance(separator.len() + length);
         self.left = size.try_into().map_err(malformed)?;
+        self.padding = (self.padding + separator.len() + length).saturating_sub(self.left.saturating_mul(FRAMING_PER_BYTE));
+        if self.padding > HEAD_BYTES_MAX {
+            return Err(malformed(format!(
+                "its chunks have more than {FRAMING_PER_BYTE} bytes of framing for each byte of data"
+            )));
+        }
         self.separator = (size > 0).then_some(b"\r\n");
         Ok(true)
     }
@@ -200,6 +210,8 @@ mod tests {
         let long = "x".repeat(100_000);
         for (text, expected) in [
             ("SSH-2.0\r\n", "invalid HTTP version"),
+            (&format!("{CHUNKED}{}", format!("1;{}\r\na\r\n", &long[..1000]).repeat(40)), "bytes of framing"),
+            (&format!("{CHUNKED}{}", "1\r\na\r\n".repeat(40_000)), "has closed"),
             ("HTTP/1.1 200", "has closed"),
             ("HTTP/1.1 200 OK\r\ncontent-length: -1\r\n\r\n", "no number"),
             ("HTTP/1.1 200 OK\r\ntransfer-encoding: gzip\r\n\r\n", "instead of chunked"),
