@@ -112,6 +112,12 @@ fn assert_same(tree: &Tree, other: &Tree) {
     assert_eq!((tree.container_count(), tree.acl_count()), (other.container_count(), other.acl_count()));
 }
 
+fn ask_all(leader: &mut Leader, asks: impl Iterator<Item = Ask>) {
+    for ask in asks {
+        let _outcome = leader.ask_as(ask.session, &[], ask.op);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
@@ -170,23 +176,18 @@ proptest! {
     ) {
         let mut leader = leader();
         let mut history = history.into_iter();
-        let mut step = |leader: &mut Leader, count: usize| {
-            for ask in history.by_ref().take(count) {
-                let _outcome = leader.ask_as(ask.session, &[], ask.op);
-            }
-        };
-        step(&mut leader, begin);
+        ask_all(&mut leader, history.by_ref().take(begin));
         let begun = leader.tree.applied();
         let mut cursor = leader.tree.begin_snapshot();
         let mut between = between.into_iter().cycle();
         let mut chunks = Vec::new();
         while let Some(chunk) = leader.tree.snapshot_chunk(&mut cursor, budget) {
             chunks.push(chunk);
-            step(&mut leader, between.next().unwrap());
+            ask_all(&mut leader, history.by_ref().take(between.next().unwrap()));
             cursor.make_fuzzy(&leader.tree);
         }
         leader.tree.end_snapshot(cursor);
-        step(&mut leader, 60);
+        ask_all(&mut leader, history.by_ref().take(60));
         let mut restored = Tree::restore_with(leader.tree.settings().clone(), &mut chunks.into_iter()).unwrap();
         prop_assert_eq!(restored.applied(), begun);
         for txn in leader.log.iter().filter(|txn| txn.header.position > begun) {
@@ -200,16 +201,11 @@ proptest! {
     fn a_snapshot_is_of_its_moment_while_another_thread_encodes_it(history in history(), begin in 0..30_usize) {
         let mut leader = leader();
         let mut history = history.into_iter();
-        let mut step = |leader: &mut Leader, count: usize| {
-            for ask in history.by_ref().take(count) {
-                let _outcome = leader.ask_as(ask.session, &[], ask.op);
-            }
-        };
-        step(&mut leader, begin);
+        ask_all(&mut leader, history.by_ref().take(begin));
         let expected = crate::support::snapshot(&mut leader.tree, 1_000).concat();
         let (during, after) = (leader.tree.detached_snapshot(1), leader.tree.detached_snapshot(100));
         let during = std::thread::spawn(|| during.collect::<Vec<_>>());
-        step(&mut leader, usize::MAX);
+        ask_all(&mut leader, history);
         prop_assert_eq!(&during.join().unwrap().concat(), &expected);
         prop_assert_eq!(&after.collect::<Vec<_>>().concat(), &expected);
     }
