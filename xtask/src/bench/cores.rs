@@ -4,10 +4,12 @@
 //! server's. What the server's own thread does, no other can: its share of the processor time is the serial part of Amdahl's law.
 
 mod replay;
+mod socket;
 
 use super::{which_binary, write};
 use crate::shell::root;
 use replay::{ReplayedConnection, replay};
+use socket::{KEY_STORE, certify, connect};
 use std::fmt::Write as _;
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -23,15 +25,25 @@ const SPAN: Duration = Duration::from_secs(3);
 const CONNECTIONS: usize = 4;
 
 const HEAD: &str = "# One server on more cores\n\n\
-    Reads of one Quorate server alone, pinned to the first cores. `cargo xtask bench cores` writes this page anew, with a row for 1, 2, 4, … cores.\n\n\
+    Reads of one Quorate server alone, pinned to the first cores. `cargo xtask bench cores` writes this page anew, with a row for 1, 2, 4, … cores.\n\
+    It needs `taskset` and `openssl`.\n\n\
     The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
     run on the cores that the server leaves, or share the server's. A server on all cores has to share, so one core is measured both ways.\n\
-    Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\n\
+    Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\
+    With TLS the generators also decrypt each answer, and so leave less of shared cores to the server.\n\n\
     The last row has a separate server on each core. They share nothing, so their speed-up is what the machine's cores give.\n\
     A speed-up compares runs of the same round, because a machine's speed varies.\n\n\
     With three threads or more the server's own thread has no clients. Its share of the server's processor time is then the serial part: by Amdahl's\n\
     law the server can use at most 100 % divided by that share of cores. A thread sleeps when it has no work or waits long for a lock. Shorter waits,\n\
     also for shared cache lines, show as more CPU for a request.\n";
+
+/// The title of each table, its server, and whether clients use TLS.
+const TABLES: [(&str, Product, bool); 4] = [
+    ("serializable range", Product::Etcd, false),
+    ("getData", Product::ZooKeeper, false),
+    ("serializable range, TLS", Product::Etcd, true),
+    ("getData, TLS", Product::ZooKeeper, true),
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Product {
@@ -88,7 +100,7 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
     }
     rows.push(Placement { servers: all, is_shared: true, ..place(1) });
     let mut text = HEAD.to_owned();
-    for (product, title) in [(Product::Etcd, "serializable range"), (Product::ZooKeeper, "getData")] {
+    for (title, product, has_tls) in TABLES {
         let _ = write!(
             text,
             "\n## {title}\n\n| cores | threads | generators | requests a second | speed-up over one core | of each round | over one shared core | \
@@ -99,7 +111,8 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
         for round in 1..=ROUNDS {
             eprintln!("xtask: round {round} of {ROUNDS}: {title}");
             for (&placement, rounds) in rows.iter().zip(&mut measured) {
-                rounds.push(run(program, product, placement, all).map_err(|error| format!("cannot measure {title}: {error}"))?);
+                let round = run(program, product, has_tls, placement, all);
+                rounds.push(round.map_err(|error| format!("cannot measure {title}: {error}"))?);
             }
         }
         for (&Placement { servers, cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
@@ -136,15 +149,19 @@ fn median<T>(rounds: &[T], figure: fn(&T) -> f64) -> f64 {
     values[values.len() / 2]
 }
 
-fn run(program: &Path, product: Product, placement: Placement, all: usize) -> std::io::Result<Round> {
+fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, all: usize) -> std::io::Result<Round> {
     let Placement { servers: count, cores, threads, is_shared } = placement;
     let folder = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     let serving = if threads < 3 { threads } else { threads - 1 };
     let (mut servers, mut loads) = (Vec::new(), Vec::new());
     for number in 0..count {
         let own = number * cores..(number + 1) * cores;
-        let (server, address) = start(program, product, &own, threads, &folder.join(number.to_string()))?;
-        let open = |number| ReplayedConnection::open(product, &address, &format!("quorate-bench-{number}"));
+        let folder = folder.join(number.to_string());
+        fs::create_dir_all(&folder)?;
+        let tls = has_tls.then(|| certify(&folder)).transpose()?;
+        let (server, address) = start(program, product, has_tls, &own, threads, &folder)?;
+        let open =
+            |number| ReplayedConnection::open(product, connect(&address, tls.clone())?, &format!("quorate-bench-{number}"));
         let connections = (0..CONNECTIONS * serving).map(open).collect::<Result<Vec<_>, _>>()?;
         servers.push(server);
         loads.push((connections, if is_shared { own } else { cores..all }));
@@ -184,11 +201,11 @@ fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std
 fn start(
     program: &Path,
     product: Product,
+    has_tls: bool,
     cores: &Range<usize>,
     threads: usize,
     folder: &Path,
 ) -> std::io::Result<(Server, String)> {
-    fs::create_dir_all(folder)?;
     let free = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
     drop(free);
@@ -196,11 +213,19 @@ fn start(
     command.args(["--cpu-list", &cpu_list(cores)]).arg(program);
     if product == Product::Etcd {
         command.args(["etcd", "--name=m", &format!("--threads={threads}"), &format!("--initial-cluster=m=http://{peer}")]);
-        command.args(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://{client}")));
+        let scheme = if has_tls { "https" } else { "http" };
+        if has_tls {
+            command.args(["--cert-file", KEY_STORE, "--key-file", KEY_STORE]);
+        }
+        command.args(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls={scheme}://{client}")));
         command.args(["listen-peer", "initial-advertise-peer"].map(|flag| format!("--{flag}-urls=http://{peer}")));
     } else {
-        let keys = "dataDir=data\nclientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false";
-        fs::write(folder.join("zoo.cfg"), format!("{keys}\nclientPort={}\nthreads={threads}\n", client.port()))?;
+        let port = if has_tls { "secureClientPort" } else { "clientPort" };
+        let mut keys = format!("dataDir=data\n{port}Address=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false");
+        if has_tls {
+            keys += &format!("\nssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none");
+        }
+        fs::write(folder.join("zoo.cfg"), format!("{keys}\n{port}={}\nthreads={threads}\n", client.port()))?;
         command.args(["zookeeper", "zoo.cfg"]);
     }
     let server = Server(command.current_dir(folder).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);

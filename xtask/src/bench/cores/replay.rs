@@ -3,8 +3,8 @@
 //! A client library takes more processor time for a read than the server does. On cores that the two share, the library would be measured.
 
 use super::Product;
+use super::socket::Socket;
 use std::io::{Error, Read, Result, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// Each connection has so many reads under way. Their answers fit into the server's buffer of 64 KiB, so none comes in two frames.
@@ -25,7 +25,7 @@ const FRAME_HEAD: usize = 9;
 /// A connection with its own keys or its own node.
 pub(super) struct ReplayedConnection {
     product: Product,
-    socket: TcpStream,
+    socket: Box<dyn Socket>,
     /// The reads, encoded.
     requests: Vec<u8>,
     /// etcd: where the frames in `requests` name their stream, and the last stream that was opened.
@@ -57,11 +57,8 @@ pub(super) fn replay(connections: &mut [ReplayedConnection], span: Duration) -> 
 }
 
 impl ReplayedConnection {
-    /// Connects, and writes what it will read under `name`.
-    pub(super) fn open(product: Product, address: &str, name: &str) -> Result<ReplayedConnection> {
-        let socket = TcpStream::connect(address)?;
-        socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(Duration::from_secs(30)))?;
+    /// Writes what it will read under `name`.
+    pub(super) fn open(product: Product, socket: Box<dyn Socket>, name: &str) -> Result<ReplayedConnection> {
         let (requests, stream_places, received) = (Vec::new(), Vec::new(), vec![0; 256 << 10]);
         let mut it = ReplayedConnection { product, socket, requests, stream_places, stream: 1, received, filled: 0 };
         match product {
