@@ -30,6 +30,7 @@ const HEAD: &str = "# One server on more cores\n\n\
     The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
     run on the cores that the server leaves, or share the server's. A server on all cores has to share, so one core is measured both ways.\n\
     Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\
+    Where generators and serving threads are equally many, each generator feeds one thread. That is the best case: feeding several costs the server more.\n\
     With TLS the generators also decrypt each answer, and so leave less of shared cores to the server.\n\n\
     The last row has a separate server on each core. They share nothing, so their speed-up is what the machine's cores give.\n\
     A speed-up compares runs of the same round, because a machine's speed varies.\n\n\
@@ -162,17 +163,18 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, al
         let (server, address) = start(program, product, has_tls, &own, threads, &folder)?;
         let open =
             |number| ReplayedConnection::open(product, connect(&address, tls.clone())?, &format!("quorate-bench-{number}"));
-        let connections = (0..CONNECTIONS * serving).map(open).collect::<Result<Vec<_>, _>>()?;
+        let free = if is_shared { own } else { cores..all };
+        // The server deals connections to its threads in turn, too.
+        let mut shares: Vec<_> = free.clone().take(CONNECTIONS * serving).map(|_| Vec::new()).collect();
+        for number in 0..CONNECTIONS * serving {
+            shares[number % free.len()].push(open(number)?);
+        }
         servers.push(server);
-        loads.push((connections, if is_shared { own } else { cores..all }));
+        loads.extend(shares.into_iter().map(|share| (share, free.clone())));
     }
     let (before, begun) = (usage(&servers)?, Instant::now());
     let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
-        let mut generators = Vec::new();
-        for (connections, free) in &mut loads {
-            let (share, free) = (connections.len().div_ceil(free.len()), &*free);
-            generators.extend(connections.chunks_mut(share).map(|own| scope.spawn(move || generate(own, free))));
-        }
+        let generators: Vec<_> = loads.iter_mut().map(|(share, free)| scope.spawn(|| generate(share, free))).collect();
         generators.into_iter().map(|generator| generator.join().expect("a generator does not panic")).collect()
     });
     let (seconds, after) = (begun.elapsed().as_secs_f64(), usage(&servers)?);
