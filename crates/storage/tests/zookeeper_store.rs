@@ -194,6 +194,21 @@ fn a_log_without_a_snapshot_is_refused_unless_it_is_trusted() {
 }
 
 #[test]
+fn a_leftover_snapshot_trust_empty_does_not_hide_lost_snapshots() {
+    let (disk, trusting) = (MemoryDisk::new(), Options { trust_empty_snapshot: true, ..SMALL });
+    let written = write(&mut open(&disk.disk(), trusting).unwrap(), &[(1, 1), (1, 2)]);
+    storage::zookeeper::keep_servers(&disk.disk(), b"version=0").unwrap();
+    for _ in 0..2 {
+        disk.remove("version-2/snapshot.0").unwrap();
+        assert!(matches!(refusal(&disk, trusting), OpenError::SnapshotsLost { .. }));
+        disk.put("initialize", b"");
+        let store = open(&disk.disk(), trusting).unwrap();
+        assert_eq!(history(&store), written);
+        assert!(matches!(store.warnings[..], [Warning::MissingSnapshotTrusted]));
+    }
+}
+
+#[test]
 fn a_bad_snapshot_is_passed_over_only_if_nothing_is_lost() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();

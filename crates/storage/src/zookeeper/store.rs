@@ -104,6 +104,10 @@ pub struct Lock {
 /// An unexpected but harmless finding.
 #[derive(Debug)]
 pub enum Warning {
+    /// `snapshot.trust.empty` took effect.
+    MissingSnapshotTrusted,
+    /// `snapshot.trust.empty` is set, but was not needed.
+    TrustEmptyUnused,
     /// A snapshot that cannot be read was passed over: older ones and the log hold everything that it held.
     SnapshotSkipped(SnapshotError),
     /// A snapshot that cannot be read was removed: a leader began to send it, and this server never said that it has it.
@@ -138,6 +142,10 @@ pub enum Warning {
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Warning::MissingSnapshotTrusted => f.write_str(
+                "snapshot.trust.empty=true: found no snapshot, and assumed that the transaction log is complete. Remove the setting now",
+            ),
+            Warning::TrustEmptyUnused => f.write_str("snapshot.trust.empty=true is not needed, and can hide lost snapshots: remove it"),
             Warning::SnapshotSkipped(why) => write!(f, "passed over a snapshot: {why}"),
             Warning::SnapshotRemoved(why) => write!(f, "removed a leader's snapshot that had not come whole: {why}"),
             Warning::LogSkipped(why) => {
@@ -207,6 +215,17 @@ pub enum OpenError {
     NoSnapshot {
         /// The folder.
         folder: String,
+    },
+    /// `snapshot.trust.empty` is set, but the directory had a snapshot before.
+    #[error(
+        "{folder} has lost its snapshots, and snapshot.trust.empty=true applies only to the first start. Restore them, or empty the data \
+         directories to sync from the leader. If the transaction log is complete, create the file {marker} and start again"
+    )]
+    SnapshotsLost {
+        /// The snapshot directory.
+        folder: String,
+        /// The file that permits one start.
+        marker: String,
     },
     /// A file that should hold a number does not.
     #[error("{file} holds no number")]
@@ -280,6 +299,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     // What begins at nothing holds nothing.
     wrong.retain(|(position, _)| *position > Position::ZERO);
     let mut trusted = true;
+    let mut trust_warning = options.trust_empty_snapshot.then_some(Warning::TrustEmptyUnused);
     if newest.is_none() {
         if let Some((_, error)) = wrong.into_iter().next() {
             return Err(error.into());
@@ -289,6 +309,11 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
             trusted = options.autocreate || options.alone || folder::read_small(&data, INITIALIZE, 0)?.is_some();
         } else if !options.trust_empty_snapshot {
             return Err(OpenError::NoSnapshot { folder: data.describe(FOLDER) });
+        } else if super::read_servers(&data)?.is_some() && folder::read_small(&data, INITIALIZE, 0)?.is_none() {
+            // An earlier start wrote a snapshot, so the setting is left over, and the log may have been purged since.
+            return Err(OpenError::SnapshotsLost { folder: data.describe(FOLDER), marker: data.describe(INITIALIZE) });
+        } else {
+            trust_warning = Some(Warning::MissingSnapshotTrusted);
         }
     }
     let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
@@ -318,7 +343,7 @@ pub fn open(data: Disk, log: Disk, options: Options, empty: impl FnOnce() -> Vec
     let snapshot_warning = |(position, error)| {
         if position > last { Warning::SnapshotRemoved(error) } else { Warning::SnapshotSkipped(error) }
     };
-    let warnings = wrong.into_iter().map(snapshot_warning).chain(of_log).collect();
+    let warnings = wrong.into_iter().map(snapshot_warning).chain(of_log).chain(trust_warning).collect();
     let lock = Lock { _data: data_lock, _log: log_lock };
     Ok(OpenedStoreParts { recovered, log, newest, snapshots, journal, warnings, lock })
 }
