@@ -17,6 +17,7 @@ mod logins;
 mod members;
 mod properties;
 mod sources;
+mod stored_membership;
 mod value;
 
 use crate::{ending, logging, signals, zk};

@@ -12,7 +12,7 @@
 //! the old list has a server with the change, whose log is fresher.
 
 use crate::role::RoleState;
-use crate::{Decision, LeaveReason, Message, Packet, Vote, Zab};
+use crate::{Decision, EPOCH_LEAP_MAX, LeaveReason, Message, Packet, Vote, Zab};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Configuration, Entry, NodeId, Position, SmallMap};
@@ -210,6 +210,12 @@ impl Zab {
     /// Whose word counts from now on.
     pub(crate) fn count_by_memberships(&mut self) {
         let Some(memberships) = &self.memberships else { return };
+        // After a restore the membership is newer than the log, and a reconfig with a lower zxid than its version would be ignored
+        // (`QuorumPeer.setQuorumVerifier`). So a new epoch must exceed the version's, unless learners would reject that leap.
+        let epoch = memberships.latest().version.epoch;
+        if epoch < self.accepted + EPOCH_LEAP_MAX / 2 {
+            self.epoch_floor = self.epoch_floor.max(epoch);
+        }
         let present = memberships.present.configuration.clone();
         self.config.configuration_version = memberships.present.version.zxid();
         self.config.configuration = present.clone();
@@ -244,7 +250,9 @@ impl Zab {
         let is_meant =
             |pending: &&PendingReconfig| pending.membership.version == announced && announced <= beginning.max(committed);
         let meant = memberships.pending.iter().find(is_meant).map(|pending| pending.membership.clone());
-        memberships.pending.retain(|pending| pending.is_logged || pending.membership.version > beginning);
+        // A version from a later epoch is left over from before a restore.
+        let is_of_this_epoch = |version: Position| version > beginning && version.epoch == epoch;
+        memberships.pending.retain(|pending| pending.is_logged || is_of_this_epoch(pending.membership.version));
         match meant {
             Some(membership) => self.adopt(membership),
             None => self.count_by_memberships(),

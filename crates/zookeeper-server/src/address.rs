@@ -50,6 +50,12 @@ pub(crate) async fn connect(places: &[HostPort], patience: Duration) -> Result<T
     if places.is_empty() { Err(LinkLoss::Lost) } else { Err(how) }
 }
 
+/// The addresses at which to try a peer: those in the membership, then the one that it connected from. A wildcard leads to this machine, so it is
+/// used only if the peer's source address is unknown.
+pub(crate) fn candidates<'a>(listed: &'a [HostPort], source: Option<&'a HostPort>) -> impl Iterator<Item = &'a HostPort> {
+    listed.iter().filter(move |address| source.is_none() || !address.is_wildcard()).chain(source)
+}
+
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     cuts::passable(address).await;
     TcpStream::connect(address).await

@@ -10,7 +10,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use zookeeper::config::Ensemble;
+use zookeeper::config::{Ensemble, Server};
 use zookeeper_member::LoginSettings;
 
 /// One server's settings, already validated. They are those of a zoo.cfg, whose keys are named with each.
@@ -24,6 +24,8 @@ pub struct Config {
     pub data_log_dir: PathBuf,
     /// `server.N`, `group.G` and `weight.N`: everybody, this server among them. Without servers: it stands alone.
     pub ensemble: Ensemble,
+    /// The addresses to listen on, in place of this server's line in `ensemble`. They may be wildcards, and the server may not be a member.
+    pub local_server: Option<Server>,
     /// `reconfigEnabled`: clients may change that list. `None`: it stays until this server is started with another one.
     pub reconfig: Option<ReconfigSettings>,
     /// `quorumListenOnAllIPs`: listen for other servers on every address of this machine and not only on the one in `server.N`.
@@ -161,6 +163,7 @@ impl Config {
             data_log_dir: data_dir.clone(),
             data_dir,
             ensemble: Ensemble::default(),
+            local_server: None,
             reconfig: None,
             quorum_listen_on_all_ips: false,
             observer_master_port: None,
@@ -224,6 +227,11 @@ impl Config {
             file: None,
             lossy_disk: false,
         }
+    }
+
+    /// The line with the addresses that this server listens on.
+    pub fn own_server(&self) -> Option<&Server> {
+        self.local_server.as_ref().or_else(|| self.ensemble.servers.get(&self.me()))
     }
 
     /// Whether this server stands alone.

@@ -17,6 +17,7 @@ mod listen;
 #[cfg(test)]
 mod tests;
 
+use super::address::candidates;
 use super::config::Config;
 use super::encryption::PeerTls;
 use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
@@ -103,11 +104,11 @@ impl ElectionTransport {
         let others = lists.servers().filter(|&(id, _)| id != config.me());
         // Ids are checked when they are configured: they are Java's longs.
         let peers =
-            others.map(|(id, server)| (id.0 as i64, Peer { places: places(server), configured: true, ..Peer::default() }));
+            others.map(|(id, server)| (id.0 as i64, Peer { places: places(&server), configured: true, ..Peer::default() }));
         config.peer_logins.iter().for_each(|logins| logins.learn(lists));
         Rc::new(ElectionTransport {
             me: config.id as i64,
-            address: config.ensemble.servers.get(&config.me()).and_then(|server| places(server).into_iter().next()),
+            address: config.own_server().and_then(|server| places(server).into_iter().next()),
             configuration: RefCell::new(lists.said()),
             connect_timeout: config.election_connect_timeout,
             greeting_timeout: config.sync_timeout(),
@@ -167,7 +168,7 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.places.is_empty()) else { return };
         peer.dialing = true;
-        let places = peer.places.iter().chain(&peer.called_from).cloned().collect();
+        let places = candidates(&peer.places, peer.called_from.as_ref()).cloned().collect();
         drop(peers);
         spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, places)));
     }

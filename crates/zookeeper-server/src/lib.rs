@@ -43,6 +43,7 @@ pub use clients::ClientKerberosSettings;
 pub use config::Config;
 pub use encryption::{ClientTls, PeerTls, PeerTlsOptions};
 pub use error::{FatalError, StartError, StartOrFatalError};
+pub use lists::stored_memberships;
 pub use peer_login::{AcceptedPeerCredentials, OwnLoginCredentials, PeerAcceptor, PeerInitiator, PeerLogins};
 pub use reconfig::ReconfigSettings;
 pub use zookeeper_member::LoginSettings;

@@ -4,6 +4,7 @@
 use super::error::StartError;
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, SmallMap};
+use std::path::Path;
 use storage::Disk;
 use storage::zookeeper::{keep_servers, read_servers, servers_file};
 use tracing::{info, warn};
@@ -33,14 +34,7 @@ impl ServerLists {
     ///
     /// If the log changes the list, it says which ones count: see `reconfig`.
     pub(crate) fn open(disk: Disk, present: Ensemble, has_history: bool, by_log: bool) -> Result<ServerLists, StartError> {
-        let kept = read_servers(&disk)?.map(|text| parse(&text)).unwrap_or(Ok(Vec::new()));
-        let kept = kept.map_err(|why| {
-            let file = servers_file(&disk);
-            StartError::Data(format!(
-                "{file} says by which servers this one went before, and cannot be understood: {why}. If no server.N line was changed \
-                 lately, remove it"
-            ))
-        })?;
+        let kept = read(&disk)?;
         let configuration = present.configuration();
         let mut earlier: Vec<Ensemble> = Vec::new();
         // A server that stood alone has gone its own way since.
@@ -48,21 +42,17 @@ impl ServerLists {
         if let Some(later) = kept.first().filter(|later| by_log && owes && later.version > present.version) {
             // By the old list, servers could elect a leader that lacks what the new ones have committed.
             return Err(StartError::Data(format!(
-                "zoo.cfg has an old list of servers: it was changed to version {:x} ({}) since. Let dynamicConfigFile name the file \
-                 zoo.cfg.dynamic.{:x}, or write these servers and version={:x} into zoo.cfg. If this server was removed and is to join again, remove {}",
-                later.version,
-                names(&later.configuration()),
-                later.version,
-                later.version,
-                servers_file(&disk)
+                "{} has a later membership (version {:x}) than the one that this server was started with: start it again",
+                servers_file(&disk),
+                later.version
             )));
         }
         let is_open = |list: &Ensemble| !by_log || list.version == present.version;
-        for list in kept.into_iter().filter(|list| owes && is_open(list)) {
+        for list in kept.iter().filter(|list| owes && is_open(list)) {
             let counts = list.configuration();
             let known = |one: &Configuration| (&one.voters, &one.hierarchy) == (&counts.voters, &counts.hierarchy);
             if !known(&configuration) && !earlier.iter().any(|earlier| known(&earlier.configuration())) {
-                earlier.push(list);
+                earlier.push(list.clone());
             }
         }
         if by_log && !earlier.is_empty() {
@@ -72,9 +62,11 @@ impl ServerLists {
                 names(&earlier[0].configuration())
             )));
         }
+        // The file may have the only copy of a pending membership.
+        earlier.extend(kept.into_iter().skip(1).filter(|list| by_log && list.version > present.version));
         let lists = ServerLists { disk, present, earlier, heard: Vec::new(), theirs: SmallMap::new() };
         keep_servers(&lists.disk, lists.text().as_bytes())?;
-        for earlier in &lists.earlier {
+        for earlier in lists.earlier.iter().filter(|_| !by_log) {
             warn!(
                 earlier = names(&earlier.configuration()),
                 present = names(&configuration),
@@ -90,7 +82,7 @@ impl ServerLists {
     #[cfg(test)]
     pub(crate) fn only(present: &Ensemble) -> ServerLists {
         ServerLists {
-            disk: Disk::real(std::path::Path::new("")),
+            disk: Disk::real(Path::new("")),
             present: present.clone(),
             earlier: Vec::new(),
             heard: Vec::new(),
@@ -110,12 +102,22 @@ impl ServerLists {
 
     /// Where servers are found: by the present list, or else by the latest earlier one that has them, or else by what others go by: one of
     /// those may lead (see `zab`'s `lists`).
-    pub(crate) fn servers(&self) -> impl Iterator<Item = (NodeId, &Server)> {
-        let lists = || std::iter::once(&self.present).chain(&self.earlier).chain(&self.heard);
-        lists().enumerate().flat_map(move |(index, list)| {
-            let known = move |id: &NodeId| lists().take(index).any(|list| list.servers.contains_key(id));
-            list.servers.iter().filter(move |(id, _)| !known(id)).map(|(&id, server)| (id, server))
-        })
+    pub(crate) fn servers(&self) -> impl Iterator<Item = (NodeId, Server)> {
+        let mut merged = Ensemble::default();
+        for (&id, server) in self.known().flat_map(|list| &list.servers) {
+            merged.servers.entry(id).or_insert_with(|| server.clone());
+        }
+        self.resolve_wildcards(merged).servers.into_iter()
+    }
+
+    /// Replaces the wildcard hosts in `list` with hosts from the known lists. A server learns its own host from its peers' lists.
+    pub(crate) fn resolve_wildcards(&self, mut list: Ensemble) -> Ensemble {
+        list.resolve_wildcards(self.known());
+        list
+    }
+
+    fn known(&self) -> impl Iterator<Item = &Ensemble> {
+        std::iter::once(&self.present).chain(&self.earlier).chain(&self.heard)
     }
 
     /// The hosts whose servers may log in: those of this server's lists, and of the lists that the servers on them have now. A leader that
@@ -210,6 +212,21 @@ impl ServerLists {
     }
 }
 
+/// The memberships in a data directory, the active one first. Writes nothing and takes no lock.
+pub fn stored_memberships(data_dir: &Path) -> Result<Vec<Ensemble>, StartError> {
+    read(&Disk::real(data_dir))
+}
+
+fn read(disk: &Disk) -> Result<Vec<Ensemble>, StartError> {
+    parse(&read_servers(disk)?.unwrap_or_default()).map_err(|why| {
+        let file = servers_file(disk);
+        StartError::Data(format!(
+            "{file} says by which servers this one went before, and cannot be understood: {why}. If no server.N line was changed \
+             lately, remove it"
+        ))
+    })
+}
+
 fn parse(text: &[u8]) -> Result<Vec<Ensemble>, String> {
     let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
     let lists = text.split("\n\n").filter(|list| !list.trim().is_empty());
@@ -239,7 +256,7 @@ mod tests {
         assert!(open(&[1, 2, 3]).earlier().is_empty());
         let mut lists = open(&[1, 2, 4]);
         assert_eq!(lists.earlier(), [ensemble(&[1, 2, 3]).configuration()]);
-        assert_eq!(lists.servers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2, 4, 3]);
+        assert_eq!(lists.servers().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
         assert!(!lists.keep(&lists.earlier()).unwrap());
         assert_eq!(open(&[1, 2, 4]).earlier().len(), 1, "a restart does not forget it");
         lists.hear(&[ensemble(&[2, 5])]);
@@ -259,7 +276,7 @@ mod tests {
         let newer = Ensemble { version: 0x1_0000_0003, ..ensemble(&[1, 2, 3, 4, 5]) };
         open(newer.clone(), true).unwrap();
         let refused = open(ensemble(&[1, 2, 3]), true).unwrap_err().to_string();
-        assert!(refused.contains("zoo.cfg.dynamic.100000003"), "{refused}");
+        assert!(refused.contains("version 100000003"), "{refused}");
         assert!(open(newer, true).is_ok() && open(ensemble(&[1, 2, 3]), false).is_ok(), "who has no history owes nothing");
     }
 

@@ -104,10 +104,12 @@ struct ProtocolLoop {
     unheard: SmallSet<NodeId>,
     effects: Vec<ProtocolEffect>,
     tally: MetricsTransitionTracker,
-    /// The files for the list of servers, if the log may change it.
+    /// The files for the list of servers, if the log may change it and they are writable.
     files: Option<DynamicConfigFiles>,
     /// The versions of the lists in those files.
     stored_versions: Vec<Position>,
+    /// The active membership with its wildcards resolved: the base of the next reconfig.
+    membership_text: Bytes,
     /// The lists that each peer has sent over its current connection for elections.
     peer_lists: SmallMap<NodeId, Vec<Ensemble>>,
     /// To be put into force when this turn is over.
@@ -153,6 +155,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         effects: Vec::new(),
         tally: MetricsTransitionTracker::default(),
         stored_versions: Vec::new(),
+        membership_text: Bytes::new(),
         peer_lists: SmallMap::new(),
         restore: None,
         drops_old_commands: false,
@@ -235,7 +238,8 @@ impl ProtocolLoop {
         self.quorum.traffic(&mut status.traffic);
         drop(status);
         if let Some(reconfig) = &self.config.reconfig {
-            *lock(&self.status.ensemble) = servers(protocol, reconfig.voters_min);
+            *lock(&self.status.ensemble) = servers(protocol, reconfig.voters_min)
+                .map(|state| znodes::EnsembleState { list: self.membership_text.clone(), ..state });
         }
     }
 
@@ -294,11 +298,11 @@ impl ProtocolLoop {
             ProtocolEffect::Send { to, message: Message::Notification(notification) } => {
                 self.election.send(to.0 as i64, &notification);
             }
-            ProtocolEffect::Send { to, message: Message::Packet(packet) } if self.files.is_none() => {
+            ProtocolEffect::Send { to, message: Message::Packet(packet) } if self.config.reconfig.is_none() => {
                 self.quorum.send(to, &packet)
             }
             ProtocolEffect::Send { to, message } => {
-                let beside = self.protocol.consensus().beside(&message);
+                let beside = self.reconfig_info(&message);
                 if let Message::Packet(packet) = message {
                     self.quorum.send_with(to, &packet, &beside);
                 }

@@ -23,7 +23,7 @@ mod wire;
 pub(crate) use incoming_snapshot::{BeginSnapshot, IncomingSnapshot};
 pub(crate) use outbox::OutgoingSnapshot;
 
-use super::address::connect;
+use super::address::{candidates, connect};
 use super::config::Config;
 use super::encryption::PeerTls;
 use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
@@ -152,7 +152,7 @@ impl QuorumTransport {
         let known = self.places.borrow();
         let Some(places) = known.get(&peer) else { return };
         let at_port = |place: &HostPort| HostPort { host: place.host.clone(), port: port.unwrap_or(place.port) };
-        let places = places.iter().chain(self.moved.borrow().get(&peer)).map(at_port).collect();
+        let places = candidates(places, self.moved.borrow().get(&peer)).map(at_port).collect();
         let task = spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, places))).abort_handle();
         self.dialing.borrow_mut().insert(peer, task);
     }
@@ -179,7 +179,7 @@ impl QuorumTransport {
     /// A server calls from `from`, and names this port for its learners. That is tried once it is not found where the lists say.
     pub(crate) fn learn_place(&self, peer: NodeId, from: IpAddr, server: &Server) {
         let Some(place) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else { return };
-        if self.places.borrow().get(&peer).is_some_and(|places| !places.contains(&place)) {
+        if self.places.borrow().get(&peer).is_some_and(|places| place.is_wildcard() || !places.contains(&place)) {
             self.moved.borrow_mut().insert(peer, HostPort { host: from.to_string(), port: place.port });
         } else {
             self.moved.borrow_mut().remove(&peer);

@@ -7,6 +7,8 @@
 //!   zoo.cfg.dynamic.next       a list that may not be committed yet
 //!   zoo.cfg.bak                zoo.cfg as it was when it had the list itself
 //! ```
+//!
+//! The data directory has the same memberships (see `lists`), so these files may be regenerated or read-only.
 
 use super::config::Config;
 use consensus::NodeId;
@@ -14,15 +16,18 @@ use std::fs::{File, canonicalize, remove_file, rename};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
+use tracing::warn;
 use zab::ReconfigSetup;
-use zookeeper::config::{Ensemble, membership, read_membership};
+use zookeeper::config::{Ensemble, Server, membership, read_membership};
 
 /// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReconfigSettings {
-    /// zoo.cfg, which this server rewrites when the list changes.
-    pub file: PathBuf,
-    /// What `zoo.cfg.dynamic.next` says: a list that may not be committed.
+    /// zoo.cfg, which this server rewrites when the list changes. `None`: only the data directory stores the list.
+    pub file: Option<PathBuf>,
+    /// The version of the list that zoo.cfg has or names.
+    pub file_version: u64,
+    /// A list that may not be committed, from `zoo.cfg.dynamic.next` or the data directory.
     pub pending: Option<Ensemble>,
     /// A new list has to have so many voters: with `standaloneEnabled` two, since a server alone has no other to join it.
     pub voters_min: usize,
@@ -35,11 +40,23 @@ pub(crate) fn reconfiguration(config: &Config) -> Option<ReconfigSetup> {
     Some(ReconfigSetup { read: read_membership, present: membership(&config.ensemble), pending })
 }
 
+/// Disables the files beside zoo.cfg if they cannot be written, as in a mounted ConfigMap.
+pub(crate) fn skip_read_only_files(config: &mut Config) {
+    if let Some(Err(error)) = DynamicConfigFiles::new(config).map(|files| files.check())
+        && let Some(reconfig) = &mut config.reconfig
+    {
+        warn!(%error, "cannot rewrite zoo.cfg: the membership is stored only in the data directory, where Java ZooKeeper does not read it");
+        reconfig.file = None;
+    }
+}
+
 /// The dynamic configuration files beside zoo.cfg.
 #[derive(Debug)]
 pub(crate) struct DynamicConfigFiles {
     zoo_cfg: PathBuf,
     me: NodeId,
+    /// The addresses that this server listens on.
+    local: Server,
     /// The version that zoo.cfg leads to.
     version: u64,
     pending: Option<Ensemble>,
@@ -47,12 +64,13 @@ pub(crate) struct DynamicConfigFiles {
 
 impl DynamicConfigFiles {
     pub(crate) fn new(config: &Config) -> Option<DynamicConfigFiles> {
-        let ReconfigSettings { file, pending, .. } = config.reconfig.clone()?;
-        Some(DynamicConfigFiles { zoo_cfg: file, me: config.me(), version: config.ensemble.version, pending })
+        let ReconfigSettings { file, file_version, pending, .. } = config.reconfig.clone()?;
+        let local = config.own_server()?.clone();
+        Some(DynamicConfigFiles { zoo_cfg: file?, me: config.me(), local, version: file_version, pending })
     }
 
     /// Whether they can be written. Better now than when the first leader wants it of all servers at once.
-    pub(crate) fn check(&self) -> io::Result<()> {
+    fn check(&self) -> io::Result<()> {
         let file = self.beside(".dynamic.check");
         self.write(&file, b"")?;
         remove_file(&file)?;
@@ -64,15 +82,17 @@ impl DynamicConfigFiles {
     pub(crate) fn keep(&mut self, present: &Ensemble, pending: Option<&Ensemble>) -> io::Result<()> {
         let next = self.beside(".dynamic.next");
         if let Some(pending) = pending
-            && self.pending.as_ref() != Some(pending)
+            && (self.pending.as_ref() != Some(pending) || !next.exists())
         {
             self.write(&next, &lines(pending, true))?;
             self.pending = Some(pending.clone());
         }
         if present.version > self.version {
+            let mut present = present.clone();
+            present.servers.entry(self.me).and_modify(|own| *own = own.for_listening(&self.local));
             let dynamic = self.beside(&format!(".dynamic.{:x}", present.version));
-            self.write(&dynamic, &lines(present, false))?;
-            self.rewrite(&dynamic, present)?;
+            self.write(&dynamic, &lines(&present, false))?;
+            self.rewrite(&dynamic, &present)?;
             self.version = present.version;
         }
         if pending.is_none() && self.pending.take().is_some() {
@@ -120,7 +140,7 @@ impl DynamicConfigFiles {
         file.set_permissions(like.permissions())?;
         file.write_all(text)?;
         file.sync_all()?;
-        rename(&aside, &path)?;
+        rename(&aside, &path).inspect_err(|_| drop(remove_file(&aside)))?;
         sync_folder(&path)
     }
 
@@ -180,7 +200,8 @@ mod tests {
         let zoo_cfg = folder.path().join("zoo.cfg");
         let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
-        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), version: 0, pending: None };
+        let local = Server::parse("a:1:2;3").unwrap();
+        let mut files = DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(1), local, version: 0, pending: None };
         let read = |name: &str| fs::read_to_string(folder.path().join(name));
         let list =
             |version: u64| -> Ensemble { format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap() };

@@ -16,7 +16,7 @@ use super::journal::DecisionLog;
 use super::lists::ServerLists;
 use super::member::ReplicaThreadState;
 use super::protocol_loop::{self, ProtocolLoopParts};
-use super::reconfig::DynamicConfigFiles;
+use super::reconfig::skip_read_only_files;
 use super::replica_loop::ReplicaLoop;
 use super::status::SharedStatus;
 use super::words::report;
@@ -73,7 +73,7 @@ async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityReportRequ
     let log = if config.data_log_dir == config.data_dir { data.clone() } else { disk(&config.data_log_dir) };
     let (kept, id) = (data.clone(), config.id);
     let local = LocalSet::new();
-    let lived = local.run_until(live(data, log, Rc::new(config), stop, questions)).await;
+    let lived = local.run_until(live(data, log, config, stop, questions)).await;
     // Closes every socket at once; then nobody sends to the disk's threads any more, and they end.
     drop(local);
     let (stopped, threads) = lived.inspect_err(|why| {
@@ -93,19 +93,14 @@ type StopResultAndThreads = (Result<(), FatalError>, Vec<JoinHandle<()>>);
 async fn live(
     data: Disk,
     log: Disk,
-    config: Rc<Config>,
+    mut config: Config,
     stop: StopSignal<'_>,
     questions: ActivityReportRequests,
 ) -> Result<StopResultAndThreads, StartError> {
     // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
     let ports = Ports::bind(&config).await?;
-    if let Some(files) = DynamicConfigFiles::new(&config) {
-        files.check().map_err(|error| {
-            StartError::Data(format!(
-                "reconfigEnabled=true, so this server should be able to write files beside its zoo.cfg, and cannot: {error}"
-            ))
-        })?;
-    }
+    skip_read_only_files(&mut config);
+    let config = Rc::new(config);
     let restorer = TreeFactory::new(&config, settings(&config));
     let kept = data.clone();
     let reading = format!("reading the log in {}", config.data_log_dir.display());
@@ -154,7 +149,7 @@ impl Ports {
         if config.is_standalone() {
             return Ok(Ports { election: Vec::new(), quorum: Vec::new(), clients });
         }
-        let me = config.ensemble.servers.get(&config.me()).ok_or(StartError::NotAServer { id: config.id })?;
+        let me = config.own_server().ok_or(StartError::NotAServer { id: config.id })?;
         let places = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
         let take = async |places: Vec<_>| take_in_time(&places, config.quorum_listen_on_all_ips, config.port_attempts).await;
         Ok(Ports {

@@ -17,6 +17,7 @@ mod membership;
 mod reconfig;
 mod server;
 mod text;
+mod wildcards;
 
 pub use address::HostPort;
 pub use membership::{list_in, list_of, membership, read_membership, servers};

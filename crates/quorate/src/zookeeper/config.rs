@@ -5,7 +5,7 @@ use super::fault::Fault;
 use super::keys::{SASL_PROVIDER, X509_PROVIDER};
 use super::logins::{logins, peer_logins};
 use super::sources::ConfiguredValues;
-use super::{folder, members};
+use super::{folder, members, stored_membership};
 use crate::member::resolved;
 use consensus::NodeId;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
@@ -56,6 +56,7 @@ pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -
         config.ensemble = ensemble;
     }
     folder::check(&config.data_dir, &config.data_log_dir, given.is("datadir.autocreate"))?;
+    recover_membership(given, &mut config, warnings)?;
     times_and_limits(given, &mut config)?;
     files(given, &mut config, warnings);
     operators(given, &mut config, warnings)?;
@@ -78,6 +79,20 @@ pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -
     config.sasl_in_lists = given.has_provider(SASL_PROVIDER);
     config.sasl_anyone = Some(given.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
     Ok(config)
+}
+
+/// With `reconfigEnabled`, applies the membership in the data directory, and the addresses that it gives this server.
+fn recover_membership(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), Fault> {
+    let (Some(configured), Some(reconfig)) = (config.own_server().cloned(), &mut config.reconfig) else { return Ok(()) };
+    config.ensemble = stored_membership::recover(&config.data_dir, &config.ensemble, reconfig, warnings)?;
+    let local = config.own_server().unwrap_or(&configured).for_listening(&configured);
+    if let Some(client) = &local.client
+        && (config.client_address.is_none_or(|address| address.port() != client.port) || local.addresses != configured.addresses)
+    {
+        config.client_address = Some(resolve(client, given, "server.N")?);
+    }
+    config.local_server = Some(local);
+    Ok(())
 }
 
 /// Who this server is among the others.

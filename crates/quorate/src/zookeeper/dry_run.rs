@@ -51,7 +51,7 @@ const LOCK: &str = "quorate.lock";
 
 /// Where it will listen, as far as that has an address now.
 fn listens(config: &Config) -> Vec<SocketAddr> {
-    let own = config.ensemble.servers.get(&NodeId(config.id)).into_iter().flat_map(|server| &server.addresses);
+    let own = config.own_server().into_iter().flat_map(|server| &server.addresses);
     let peers = own.flat_map(|address| [address.quorum_port, address.election_port].map(|port| (address.host.as_str(), port)));
     let everywhere = config.quorum_listen_on_all_ips;
     let peers = peers.filter_map(|(host, port)| {
@@ -71,7 +71,8 @@ fn role(config: &Config) -> String {
     match config.ensemble.servers.get(&NodeId(config.id)) {
         Some(server) if server.observer => format!("{}, an observer", config.id),
         Some(_) => format!("{}, which votes", config.id),
-        None => "stands alone".to_owned(),
+        None if config.is_standalone() => "stands alone".to_owned(),
+        None => format!("{}, not a member: it follows without a vote", config.id),
     }
 }
 

@@ -74,11 +74,13 @@ pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<O
     let pending = next.as_ref().filter(|next| next.exists()).map(|next| pending(next)).transpose()?;
     let pending = pending.filter(|pending| pending.version > present.version);
     if given.is("reconfigEnabled") {
-        let Some(file) = given.file() else {
-            return Err(given.wrong("reconfigEnabled", "needs a zoo.cfg, in which the list of servers is changed"));
-        };
         let voters_min = if given.is("standaloneEnabled") { 2 } else { 1 };
-        return Ok(Some(ReconfigSettings { file: file.to_owned(), pending, voters_min }));
+        return Ok(Some(ReconfigSettings {
+            file: given.file().map(PathBuf::from),
+            file_version: present.version,
+            pending,
+            voters_min,
+        }));
     }
     // Only a server with reconfig enabled can find out which of the two lists is in force.
     match (next, pending) {

@@ -97,7 +97,7 @@ impl ProtocolLoop {
         let protocol = self.protocol.consensus();
         let owns_zxid = protocol.established() == Some(*led) && protocol.last() < snapshot.sealed.position();
         // A reconfig may have been committed since the replica compared the snapshot's list with its own.
-        let has_list = self.files.is_none() || self.status.servers().version as i64 <= list_version;
+        let has_list = self.config.reconfig.is_none() || self.status.servers().version as i64 <= list_version;
         if self.protocol.state().serving && owns_zxid && has_list { Ok(()) } else { Err(PreparedRestore::outdated()) }
     }
 

@@ -15,7 +15,7 @@ use zookeeper::quorum::PacketExtras;
 impl ProtocolLoop {
     /// What goes with a message says which servers there are, or who leads next.
     pub(super) fn hear_beside(&mut self, peer: NodeId, message: &mut Message, also: Option<PacketExtras>) {
-        if self.files.is_none() {
+        if self.config.reconfig.is_none() {
             // Without reconfigEnabled a change of the servers is ignored, whichever packet announces it.
             if let (Message::Packet(Packet::Inform { entry }), Some(PacketExtras::Successor(_))) = (&*message, also) {
                 *message = Message::Packet(Packet::Activate { position: entry.position });
@@ -40,27 +40,40 @@ impl ProtocolLoop {
         self.protocol.consensus_mut().hear_beside(beside);
     }
 
+    /// The data to send with a packet. A Java learner would store a wildcard as this leader's address.
+    pub(super) fn reconfig_info(&self, message: &Message) -> ReconfigInfo {
+        let mut info = self.protocol.consensus().beside(message);
+        if let Some(Ok(list)) = info.membership.as_ref().map(list_of) {
+            info.membership = Some(membership(&self.lists.resolve_wildcards(list)));
+        }
+        info
+    }
+
     /// Keeps the lists of servers that count, before anything is done that follows from them. If they have changed: what the replica is to be told.
     pub(super) fn keep_memberships(&mut self) -> Result<Option<MessageFromProtocol>, FatalError> {
-        let Some(files) = &mut self.files else { return Ok(None) };
         let protocol = self.protocol.consensus();
         if protocol.memberships().map(|membership| membership.version).eq(self.stored_versions.iter().copied()) {
             return Ok(None);
         }
         self.stored_versions = protocol.memberships().map(|membership| membership.version).collect();
         let lists: Result<Vec<Ensemble>, String> = protocol.memberships().map(list_of).collect();
-        let mut pending = lists.map_err(FatalError::Data)?;
+        let mut pending: Vec<_> =
+            lists.map_err(FatalError::Data)?.into_iter().map(|list| self.lists.resolve_wildcards(list)).collect();
         let present = pending.remove(0);
-        files.keep(&present, pending.last()).map_err(|error| {
-            FatalError::Setting(format!(
-                "reconfigEnabled=true, and the list of servers cannot be written beside zoo.cfg: {error}"
-            ))
-        })?;
+        if let Some(files) = &mut self.files {
+            files.keep(&present, pending.last()).map_err(|error| {
+                FatalError::Setting(format!(
+                    "reconfigEnabled=true, and the list of servers cannot be written beside zoo.cfg: {error}"
+                ))
+            })?;
+        }
+        self.membership_text = present.to_string().into();
         let (config, mut has_moved) = (&self.config, false);
-        if let (Some(new), Some(old)) = (present.servers.get(&config.me()), config.ensemble.servers.get(&config.me())) {
+        if let (Some(new), Some(old)) = (present.servers.get(&config.me()), config.own_server()) {
             // The client's port may be named in zoo.cfg as well.
             let port = config.client_address.map(|address| address.port());
-            has_moved = new.addresses != old.addresses || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
+            has_moved = new.for_listening(old).addresses != old.addresses
+                || new.client.as_ref().is_some_and(|new| Some(new.port) != port);
         }
         let moved_by = has_moved.then(|| Position::from_zxid(present.version));
         *lock(&self.status.servers) = Arc::new(present.clone());
@@ -77,7 +90,7 @@ impl ProtocolLoop {
             self.quorum.learn_place(peer, from, server);
         }
         let ours = self.status.servers().version;
-        if self.files.is_none() && list.version > ours {
+        if self.config.reconfig.is_none() && list.version > ours {
             warn!(
                 %peer,
                 "it goes by a later list of servers, version {:x}, than this server, version {ours:x}: start this one with the later list, too",
@@ -88,7 +101,7 @@ impl ProtocolLoop {
         if !self.connections.contains_key(&(peer, LinkKind::Election)) {
             return;
         }
-        if self.files.is_some() {
+        if self.config.reconfig.is_some() {
             self.peer_lists.insert(peer, lists.to_vec());
         }
         // What a stranger goes by says nothing of where a leader may be found.
@@ -104,7 +117,7 @@ impl ProtocolLoop {
 
     /// The disk and the other servers are to know which lists count.
     pub(super) fn keep_lists(&mut self) {
-        if self.files.is_some() {
+        if self.config.reconfig.is_some() {
             return;
         }
         let kept = self.lists.keep(self.protocol.consensus().earlier_lists());

@@ -34,7 +34,7 @@ pub(super) struct ObserverPort {
 impl ObserverPort {
     pub(super) fn of(config: &Config) -> Option<ObserverPort> {
         let (number, everywhere) = (config.observer_master_port?, config.quorum_listen_on_all_ips);
-        let addresses = &config.ensemble.servers.get(&config.me())?.addresses;
+        let addresses = &config.own_server()?.addresses;
         let mut places: Vec<_> = addresses.iter().map(|address| HostPort { host: address.host.clone(), port: number }).collect();
         places.sort_by(|one, other| one.host.cmp(&other.host));
         places.dedup_by(|one, other| everywhere || one.host == other.host);

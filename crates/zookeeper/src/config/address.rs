@@ -23,6 +23,12 @@ impl HostPort {
     pub fn is_wildcard(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
+
+    /// Whether it is a wildcard or loopback address, which means a different socket on each machine.
+    pub fn is_machine_local(&self) -> bool {
+        let is_loopback = self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        self.is_wildcard() || is_loopback || self.host.eq_ignore_ascii_case("localhost")
+    }
 }
 
 /// As texts name it: IPv6 addresses in brackets (Java: `QuorumServer.delimitedHostString`).

@@ -11,10 +11,15 @@ use znodes::{EnsembleState, ErrorCode, Reconfig};
 pub fn reconfigure(servers: &EnsembleState, ask: &Reconfig, version: Position) -> Result<String, ErrorCode> {
     let present = std::str::from_utf8(&servers.list).ok().and_then(|list| list.parse::<Ensemble>().ok());
     let present = present.ok_or(ErrorCode::SystemError)?;
+    // All servers would ignore the new membership.
+    if version <= servers.version {
+        return Err(ErrorCode::BadVersion);
+    }
     let mut new = match &ask.members {
         Some(members) => members.replace(',', "\n").parse::<Ensemble>().map_err(|_| ErrorCode::BadArguments)?,
-        None => change(present, ask)?,
+        None => change(present.clone(), ask)?,
     };
+    new.resolve_wildcards([&present]);
     new.version = version.zxid();
     let configuration = new.configuration();
     if configuration.voters.len() < servers.voters_min {
@@ -55,9 +60,10 @@ fn words(list: &Option<String>) -> impl Iterator<Item = &str> {
     list.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|word| !word.is_empty())
 }
 
+/// The addresses that no other server may have (Java: `QuorumServer.checkAddressDuplicate`).
 fn places(server: &Server) -> impl Iterator<Item = HostPort> {
     let peers = server.addresses.iter().flat_map(|address| [address.quorum(), address.election()]);
-    peers.chain(server.client.clone())
+    peers.chain(server.client.clone()).filter(|address| !address.is_machine_local())
 }
 
 #[cfg(test)]
@@ -89,6 +95,19 @@ mod tests {
         assert_eq!(list, right);
         let whole = asked("", "", "server.1=h:1:2;3,server.2=h:4:5;6").unwrap();
         assert_eq!(whole, "server.1=h:1:2:participant;0.0.0.0:3\nserver.2=h:4:5:participant;0.0.0.0:6\nversion=100000009");
+    }
+
+    #[test]
+    fn wildcard_and_loopback_addresses_do_not_conflict() {
+        for client in ["2181", "0.0.0.0:2181", "[::]:2181", "127.0.0.1:2181", "[::1]:2181", "localhost:2181"] {
+            assert!(asked(&format!("server.4=a:1:2;{client},server.5=b:1:2;{client}"), "", "").is_ok(), "{client}");
+        }
+    }
+
+    #[test]
+    fn a_wildcard_does_not_replace_a_members_host() {
+        assert_eq!(asked("server.1=0.0.0.0:1:2;h:3", "", ""), asked("server.1=h:1:2;h:3", "", ""));
+        assert_eq!(asked("", "", "server.1=[::]:1:2,server.2=h:4:5"), asked("", "", "server.1=h:1:2,server.2=h:4:5"));
     }
 
     #[test]

@@ -1,0 +1,114 @@
+//! Chooses between the configured membership and the one in the data directory (`reconfigEnabled`).
+//!
+//! Containers and configuration tools regenerate zoo.cfg from a template and keep only the data directory. With the template's outdated
+//! membership, servers could elect a leader that lacks committed transactions. So the later version takes precedence.
+
+use super::fault::Fault;
+use consensus::Position;
+use std::path::Path;
+use zookeeper::config::Ensemble;
+use zookeeper_server::{ReconfigSettings, stored_memberships};
+
+/// Returns the membership to start with, and adds a stored pending one to `reconfig`.
+pub(super) fn recover(
+    data_dir: &Path,
+    configured: &Ensemble,
+    reconfig: &mut ReconfigSettings,
+    warnings: &mut Vec<String>,
+) -> Result<Ensemble, Fault> {
+    let stored = stored_memberships(data_dir).map_err(|error| Fault::Folder(error.to_string()))?;
+    let mut active = match stored.first().filter(|stored| stored.version > configured.version) {
+        Some(later) => reconcile(configured, later.clone(), warnings)?,
+        None => configured.clone(),
+    };
+    active.resolve_wildcards(stored.iter().filter(|stored| !is_relocated(configured, stored)));
+    // With reconfig disabled, the further lists are earlier ones. Their versions do not exceed that of the first.
+    let pending = stored.into_iter().skip(1).chain(reconfig.pending.take());
+    reconfig.pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
+    Ok(active)
+}
+
+fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
+    let version = Position::from_zxid(stored.version);
+    let is_relocated = is_relocated(configured, &stored);
+    // Addresses do not affect quorums. They come from zoo.cfg unless a reconfig may have changed them.
+    if configured.configuration() == stored.configuration() && (version.index == 0 || is_relocated) {
+        return Ok(Ensemble { version: stored.version, ..configured.clone() });
+    }
+    stored.resolve_wildcards([configured]);
+    let text = stored.to_string().replace('\n', ", ");
+    // A copy of a data directory must not connect to the ensemble that it was copied from.
+    if is_relocated {
+        return Err(Fault::Folder(format!(
+            "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {text}. To rejoin \
+             that ensemble, write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data \
+             and add version={:x} beside the server lines in zoo.cfg",
+            Position::new(version.epoch + 1, 0).zxid()
+        )));
+    }
+    let mut expected = Ensemble { version: stored.version, ..configured.clone() };
+    expected.resolve_wildcards([&stored]);
+    if expected != stored {
+        warnings.push(format!(
+            "the configured server lines are outdated; using the membership from the data directory: {text}. Change it with reconfig"
+        ));
+    }
+    Ok(stored)
+}
+
+/// Whether the memberships have no peer address in common.
+fn is_relocated(configured: &Ensemble, stored: &Ensemble) -> bool {
+    let shared: Vec<_> = configured.servers.iter().filter_map(|(id, server)| Some([server, stored.servers.get(id)?])).collect();
+    // A wildcard may stand for any address.
+    let real: Vec<_> = shared.iter().filter(|pair| !pair.iter().any(|server| server.is_wildcard())).collect();
+    let mut pairs = real.iter().flat_map(|[one, other]| one.addresses.iter().zip(&other.addresses));
+    let has_match = pairs.any(|(one, other)| one.host.eq_ignore_ascii_case(&other.host) && one.quorum_port == other.quorum_port);
+    shared.is_empty() || !real.is_empty() && !has_match
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEMPLATE: &str = "server.1=a:1:2 server.2=b:1:2";
+
+    fn parse(text: &str) -> Ensemble {
+        text.replace(' ', "\n").parse().unwrap()
+    }
+
+    /// The active and the pending membership, and the number of warnings.
+    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), Fault> {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir(directory.path().join("version-2")).unwrap();
+        std::fs::write(directory.path().join("version-2/quorate.servers"), stored.replace(' ', "\n")).unwrap();
+        let mut reconfig = ReconfigSettings { file: None, file_version: 0, pending: None, voters_min: 1 };
+        let mut warnings = Vec::new();
+        let active = recover(directory.path(), &parse(configured), &mut reconfig, &mut warnings)?;
+        Ok((active, reconfig.pending, warnings.len()))
+    }
+
+    #[test]
+    fn a_template_undoes_neither_a_committed_nor_a_pending_reconfig() {
+        let (active, pending) = ("server.1=a:1:2 server.2=c:1:2 version=100000003", "server.1=a:1:2 version=100000005");
+        assert_eq!(start(TEMPLATE, &format!("{active}\n\n{pending}")), Ok((parse(active), Some(parse(pending)), 1)));
+    }
+
+    #[test]
+    fn a_template_provides_the_addresses_that_no_reconfig_has_set() {
+        for (stored, version) in [
+            ("server.1=a:1:2 server.2=old:1:2", "version=100000000"),
+            ("server.1=a:1:2 server.2=0.0.0.0:1:2", "version=100000003"),
+            ("server.1=x:1:2 server.2=y:1:2", "version=100000003"),
+        ] {
+            assert_eq!(start(TEMPLATE, &format!("{stored} {version}")), Ok((parse(&format!("{TEMPLATE} {version}")), None, 0)));
+        }
+    }
+
+    #[test]
+    fn a_backup_of_an_unrelated_ensemble_needs_an_explicit_version() {
+        let stored = "server.1=x:1:2 server.3=y:1:2 version=100000003";
+        assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("add version=200000000"));
+        let explicit = format!("{TEMPLATE} version=200000000");
+        assert_eq!(start(&explicit, stored), Ok((parse(&explicit), None, 0)));
+    }
+}
