@@ -6,6 +6,7 @@ pub mod certificates;
 pub mod compare;
 pub mod dice;
 pub mod load;
+pub mod network;
 mod originals;
 pub mod pages;
 mod pattern;
@@ -67,6 +68,13 @@ pub struct Addresses {
 }
 
 impl Addresses {
+    /// The default ports on a host of [`network::run`].
+    pub fn of_host(name: &str) -> Addresses {
+        let url = |host: &str, port: u16| format!("http://{host}:{port}");
+        let (listen_client, listen_peer) = (url("0.0.0.0", 2379), url("0.0.0.0", 2380));
+        Addresses { listen_client, listen_peer, client: url(name, 2379), peer: url(name, 2380) }
+    }
+
     pub fn plain(client: String, peer: String) -> Addresses {
         Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
     }
@@ -119,9 +127,9 @@ impl Cluster {
             members.push(Member {
                 kind,
                 log: root.path().join(format!("{name}.log")),
+                client: at.listen_client.replace("0.0.0.0", network::host(&name)),
+                peer: at.listen_peer.replace("0.0.0.0", network::host(&name)),
                 name,
-                client: at.listen_client.clone(),
-                peer: at.listen_peer.clone(),
                 flags,
                 environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
                 child: None,
@@ -247,7 +255,7 @@ impl Member {
             Kind::OldGo => peer("etcd-3.4.23/etcd").expect("checked by the test before it began"),
         };
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
-        let mut command = Command::new(program);
+        let mut command = network::command(&self.name, program);
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
         }

@@ -1,4 +1,4 @@
-//! Ensembles of real ZooKeeper servers, Java's and ours, on loopback.
+//! Ensembles of real ZooKeeper servers, Java's and ours, on loopback, or on the hosts `z1`, `z2`, … of [`network::run`].
 //!
 //! A server is a folder with a zoo.cfg; which program runs on it may change from one start to the next.
 
@@ -6,7 +6,7 @@ pub mod admin;
 mod load;
 mod server;
 
-use super::{free_ports, peer, wait};
+use super::{free_ports, network, peer, wait};
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
@@ -56,7 +56,8 @@ impl Ensemble {
     /// Writes the folders and starts nothing. One server alone is a standalone one.
     pub fn prepare(kinds: &[Kind], setup: &Setup<'_>) -> Ensemble {
         let root = tempfile::tempdir().expect("a temporary folder");
-        let ports = free_ports(kinds.len() * 4);
+        let ports =
+            if network::is_isolated() { [2181, 2888, 3888, 8080].repeat(kinds.len()) } else { free_ports(kinds.len() * 4) };
         let voters = kinds.len() - setup.observers;
         let mut lines = vec![
             format!("tickTime={TICK_MS}"),
@@ -75,7 +76,8 @@ impl Ensemble {
         if kinds.len() > 1 {
             lines.extend((0..kinds.len()).map(|i| {
                 let role = if i < voters { "participant" } else { "observer" };
-                format!("server.{}=127.0.0.1:{}:{}:{role}", i + 1, ports[4 * i + 1], ports[4 * i + 2])
+                let (name, client) = (format!("z{}", i + 1), if network::is_isolated() { ";2181" } else { "" });
+                format!("server.{}={}:{}:{}:{role}{client}", i + 1, network::host(&name), ports[4 * i + 1], ports[4 * i + 2])
             }));
         }
         lines.extend(setup.settings.iter().map(|line| line.to_string()));

@@ -8,6 +8,7 @@ use crate::stages::{Stages, Tally};
 use crate::{dist, lint, messages, peers, ships, tidy};
 use std::io::{BufRead, BufReader};
 use std::num::NonZero;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -30,6 +31,7 @@ const THREADS: &str = "RUST_TEST_THREADS";
 /// that must hold.
 pub(crate) fn test(names: &[String]) -> Result<(), String> {
     install_compiler()?;
+    install_network_tools()?;
     if names == [ALL] {
         return all(&Effort::CI).report();
     }
@@ -150,9 +152,29 @@ fn install_compiler() -> Result<(), String> {
     if exists("cc") || exists("gcc") || exists("clang") {
         return Ok(());
     }
-    if !(is_ci() && is_root() && exists("apt-get")) {
+    if !may_install() {
         return Err("a C compiler is needed (package build-essential); nothing was installed".to_owned());
     }
-    run(Command::new("apt-get").args(["-qq", "update"]))?;
-    run(Command::new("apt-get").args(["-qq", "--yes", "--no-install-recommends", "install", "gcc", "libc6-dev"]))
+    install(&["gcc", "libc6-dev"])
+}
+
+/// Tests with one network namespace per member need these tools. Outside CI, they are skipped without them.
+fn install_network_tools() -> Result<(), String> {
+    let is_installed = |tool: &str| exists(tool) || ["/usr/sbin", "/sbin"].iter().any(|sbin| Path::new(sbin).join(tool).exists());
+    let tools = [("ip", "iproute2"), ("nsenter", "util-linux"), ("mount", "mount")];
+    let missing: Vec<&str> = tools.into_iter().filter(|(tool, _)| !is_installed(tool)).map(|(_, package)| package).collect();
+    if missing.is_empty() || !may_install() { Ok(()) } else { install(&missing) }
+}
+
+fn may_install() -> bool {
+    is_ci() && is_root() && exists("apt-get")
+}
+
+fn install(packages: &[&str]) -> Result<(), String> {
+    // One unreachable source fails the update, but need not fail the installation.
+    if let Err(error) = run(Command::new("apt-get").args(["-qq", "update"])) {
+        eprintln!("xtask: {error}");
+    }
+    let options = ["-qq", "--yes", "--no-install-recommends", "-o", "DPkg::Lock::Timeout=300", "install"];
+    run(Command::new("apt-get").args(options).args(packages).env("DEBIAN_FRONTEND", "noninteractive"))
 }

@@ -1,6 +1,6 @@
 //! One server: its folder, its program, and what it says of itself in four letters.
 
-use crate::support::{self, peer, tail, wait};
+use crate::support::{self, network, peer, tail, wait};
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -35,7 +35,10 @@ pub struct Server {
     pub dir: PathBuf,
     /// How others name it in zoo.cfg; nothing if it is to stand alone.
     pub line: String,
-    config: PathBuf,
+    /// Its zoo.cfg.
+    pub config: PathBuf,
+    /// The initial content of zoo.cfg.
+    template: String,
     log: PathBuf,
     /// Of its process, from the next start on.
     pub environment: Vec<(String, String)>,
@@ -60,12 +63,15 @@ impl Server {
         fs::write(dir.join("myid"), id.to_string()).expect("a file myid");
         lines.push(format!("dataDir={}", dir.display()));
         lines.push(format!("clientPort={client}"));
-        lines.push("clientPortAddress=127.0.0.1".to_owned());
+        if !network::is_isolated() {
+            lines.push("clientPortAddress=127.0.0.1".to_owned());
+        }
         lines.push(format!("admin.serverPort={admin}"));
         let own = format!("server.{id}=");
         let line = lines.iter().find(|line| line.starts_with(&own)).cloned().unwrap_or_default();
         let config = root.join(format!("{name}.cfg"));
-        fs::write(&config, lines.join("\n") + "\n").expect("a zoo.cfg");
+        let template = lines.join("\n") + "\n";
+        fs::write(&config, &template).expect("a zoo.cfg");
         Server {
             kind,
             client,
@@ -73,6 +79,7 @@ impl Server {
             dir,
             line,
             config,
+            template,
             log: root.join(format!("{name}.log")),
             environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
             child: None,
@@ -84,7 +91,7 @@ impl Server {
     pub fn spawn(&mut self) {
         assert!(self.child.is_none(), "{} runs", self.name);
         self.starts += 1;
-        let mut command = match self.kind {
+        let command = match self.kind {
             Kind::Quorate => {
                 let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
                 command.arg("zookeeper");
@@ -94,7 +101,8 @@ impl Server {
             Kind::Java380 => java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
         };
         let log = File::options().create(true).append(true).open(&self.log).expect("a log file");
-        let child = command
+        let child = network::command(&self.name, command.get_program())
+            .args(command.get_args())
             .envs(self.environment.iter().map(|(key, value)| (key, value)))
             .arg(&self.config)
             .stdin(Stdio::null())
@@ -103,6 +111,16 @@ impl Server {
             .spawn()
             .unwrap_or_else(|error| panic!("{} does not start: {error}", self.name));
         self.child = Some(child);
+    }
+
+    /// Restores the initial zoo.cfg and deletes the dynamic configuration files, as a new container does.
+    pub fn regenerate_config(&self) {
+        for file in fs::read_dir(self.config.parent().expect("a directory")).expect("a directory").flatten() {
+            if file.file_name().to_string_lossy().starts_with(&format!("{}.cfg.", self.name)) {
+                fs::remove_file(file.path()).expect("a configuration file");
+            }
+        }
+        fs::write(&self.config, &self.template).expect("a zoo.cfg");
     }
 
     /// Puts these lines in place of the list of servers, for the next start. The last line of a key counts.
@@ -167,7 +185,7 @@ impl Server {
     }
 
     pub fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.client)
+        format!("{}:{}", network::host(&self.name), self.client)
     }
 
     /// The answer to a four-letter word.

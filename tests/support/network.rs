@@ -1,0 +1,143 @@
+//! One network namespace per member: all members use the default ports and know each other by name, as pods do.
+//!
+//! ```text
+//!   test process, 192.0.2.254 ── bridge ─┬─ first host,  192.0.2.1
+//!                                        └─ second host, 192.0.2.2
+//! ```
+//!
+//! [`run`] executes the calling test again, alone, in a process with new network and mount namespaces. So tests can run in parallel, and the
+//! machine's network and `/etc` stay untouched. The namespaces have no names, and disappear with their processes.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::io::{Read, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
+use std::{env, fs, thread};
+
+/// Set in the isolated process: a directory for its files.
+const DIRECTORY: &str = "QUORATE_TEST_NETWORK";
+/// Reserved for documentation (RFC 5737).
+const SUBNET: &str = "192.0.2";
+
+/// The process that holds each host's namespace. It exits when its standard input closes, even if the test is killed.
+static HOSTS: OnceLock<BTreeMap<String, Child>> = OnceLock::new();
+
+/// Runs `test` on a network with these hosts. Call it as the only statement of a test.
+///
+/// Without root or iproute2 the test is skipped with a message, or fails if `CI` is set.
+pub fn run(hosts: &[&str], test: impl FnOnce()) {
+    let Some(directory) = env::var_os(DIRECTORY) else { return run_isolated() };
+    let directory = Path::new(&directory);
+    configure_names(directory, hosts);
+    // Without a fixed MAC address, a bridge changes its address when a port is added.
+    shell(&format!(
+        "ip link set lo up; ip link add bridge0 address 02:00:00:00:00:fe type bridge; \
+         ip address add {SUBNET}.254/24 dev bridge0; ip link set bridge0 up"
+    ));
+    let hosts = hosts.iter().zip(1..).map(|(&name, number)| (name.to_owned(), add_host(number)));
+    HOSTS.set(hosts.collect()).expect("one network per test");
+    test();
+    fs::write(directory.join("passed"), "").expect("a marker file");
+}
+
+/// A command that runs on the member's host, or directly if the test has no network of its own. The process id is that of `program`.
+pub fn command(member: &str, program: impl AsRef<OsStr>) -> Command {
+    let Some(hosts) = HOSTS.get() else { return Command::new(program) };
+    let holder = hosts.get(member).unwrap_or_else(|| panic!("the network has no host {member}"));
+    let mut command = Command::new("nsenter");
+    command.args(["--net", "--target", &holder.id().to_string(), "--"]).arg(program);
+    command
+}
+
+/// The host at which the test reaches a member.
+pub fn host(member: &str) -> &str {
+    if is_isolated() { member } else { "127.0.0.1" }
+}
+
+/// Whether the caller is inside [`run`].
+pub fn is_isolated() -> bool {
+    HOSTS.get().is_some()
+}
+
+fn run_isolated() {
+    let test = thread::current().name().expect("the harness names the thread after the test").to_owned();
+    if let Err(error) =
+        execute(isolated().args(["sh", "-ec", "nsenter --version; ip link add type bridge; ip link add type veth"]))
+    {
+        let reason = format!("network namespaces need root, util-linux and iproute2: {error}");
+        assert!(env::var_os("CI").is_none(), "{reason}");
+        // The harness would hide the output of eprintln!.
+        let _ = writeln!(std::io::stderr(), "skipped: {test}: {reason}");
+        return;
+    }
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    // A leaked child process would keep a pipe open.
+    let path = directory.path().join("output");
+    let output = fs::File::create(&path).expect("an output file");
+    let status = isolated()
+        .arg(env::current_exe().expect("the test program"))
+        .args([&test, "--exact", "--include-ignored", "--nocapture"])
+        .env(DIRECTORY, directory.path())
+        .stdout(output.try_clone().expect("a second handle"))
+        .stderr(output)
+        .status()
+        .expect("unshare runs");
+    // The prefix keeps the inner result lines out of xtask's count.
+    for line in String::from_utf8_lossy(&fs::read(path).expect("the output")).lines() {
+        println!("| {line}");
+    }
+    assert!(status.success() && directory.path().join("passed").exists(), "{test} did not pass in its network ({status})");
+}
+
+fn isolated() -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--mount", "--propagation", "private", "--"]).stdin(Stdio::null());
+    command.env("PATH", format!("{}:/usr/sbin:/sbin", env::var("PATH").unwrap_or_default()));
+    // No proxy is reachable from the new network.
+    for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().to_lowercase().ends_with("_proxy")) {
+        command.env_remove(name);
+    }
+    command
+}
+
+fn configure_names(directory: &Path, hosts: &[&str]) {
+    let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let mut lines: Vec<String> = hosts.iter().zip(1..).map(|(name, number)| format!("{SUBNET}.{number} {name}\n")).collect();
+    lines.push(format!("127.0.0.1 localhost {}\n", machine.trim()));
+    for (name, text) in [("hosts", lines.concat().as_str()), ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")] {
+        let (source, target) = (directory.join(name), Path::new("/etc").join(name));
+        if name == "hosts" || target.exists() {
+            fs::write(&source, text).expect("a file");
+            execute(Command::new("mount").args(["--no-mtab", "--bind"]).args([source, target])).expect("a private mount");
+        }
+    }
+    // The name service cache would answer from the machine's files.
+    shell("if [ -d /run/nscd ]; then mount --no-mtab -t tmpfs none /run/nscd; fi");
+}
+
+fn add_host(number: u8) -> Child {
+    let mut holder = Command::new("unshare")
+        .args(["--net", "sh", "-c", "echo; exec cat"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("unshare runs");
+    holder.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("a line once the namespace exists");
+    let pid = holder.id();
+    shell(&format!(
+        "ip link add veth{number} type veth peer name eth0 netns {pid}; ip link set veth{number} master bridge0 up; \
+         nsenter --net --target {pid} sh -ec 'ip link set lo up; ip address add {SUBNET}.{number}/24 dev eth0; ip link set eth0 up'"
+    ));
+    holder
+}
+
+fn shell(script: &str) {
+    execute(Command::new("sh").args(["-ec", script])).unwrap_or_else(|error| panic!("{script}: {error}"));
+}
+
+fn execute(command: &mut Command) -> Result<(), String> {
+    let output = command.output().map_err(|error| error.to_string())?;
+    if output.status.success() { Ok(()) } else { Err(super::said(&output).trim().to_owned()) }
+}

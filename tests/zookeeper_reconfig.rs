@@ -1,0 +1,127 @@
+//! `reconfigEnabled=true` as Kubernetes operators use it: one host per server, default ports, and zoo.cfg from a template.
+
+use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
+use crate::support::{network, said, wait};
+use std::process::Command;
+
+const HOSTS: [&str; 3] = ["z1", "z2", "z3"];
+
+fn prepare() -> Ensemble {
+    let settings = &["reconfigEnabled=true", "standaloneEnabled=false", "skipACL=yes"];
+    Ensemble::prepare(&[Kind::Quorate; 3], &Setup { settings, ..Setup::default() })
+}
+
+fn line(id: usize) -> String {
+    format!("server.{id}=z{id}:2888:3888:participant;0.0.0.0:2181")
+}
+
+fn start_from_template(server: &mut Server, lines: &[String]) {
+    server.regenerate_config();
+    server.set_list(lines);
+    server.spawn();
+}
+
+/// Repeats a client command until it succeeds, and returns its output. A reconfig may disconnect its client.
+fn zk(server: &Server, line: &str) -> String {
+    let mut printed = String::new();
+    wait(line, || {
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+            .args(["zk", "--timeout=20", "--servers", &server.address()])
+            .args(line.split(' '))
+            .output()
+            .expect("the binary runs");
+        print!("{}", said(&output));
+        printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        output.status.success()
+    });
+    printed
+}
+
+/// Waits until these servers use exactly this membership, and show it in `/zookeeper/config`.
+fn wait_for_members(ensemble: &Ensemble, ids: &[usize]) {
+    let lines: Vec<String> = ids.iter().map(|&id| line(id)).collect();
+    let matches = |text: String| text.lines().filter(|line| line.starts_with("server.")).eq(&lines);
+    for server in ids.iter().map(|id| &ensemble.servers[id - 1]) {
+        server.wait_serving();
+        wait(&format!("{} to use {lines:?}", server.name), || server.say("conf").is_some_and(matches));
+        wait(&format!("{} to show {lines:?}", server.name), || matches(zk(server, "config")));
+    }
+}
+
+fn run(command: &mut Command) {
+    assert!(command.status().expect("the program runs").success(), "{command:?}");
+}
+
+#[test]
+fn an_ensemble_grows_on_one_client_port_and_restarts_from_outdated_templates() {
+    network::run(&HOSTS, || {
+        let mut ensemble = prepare();
+        let lines = [1, 2, 3].map(line);
+        start_from_template(&mut ensemble.servers[0], &lines[..1]);
+        zk(&ensemble.servers[0], "set / kept");
+
+        // Server 2 restarts before it is a member, so the stored membership has no line for it.
+        for _ in 0..2 {
+            ensemble.servers[1].kill();
+            start_from_template(&mut ensemble.servers[1], &lines[..2]);
+            ensemble.servers[1].wait_serving();
+        }
+        zk(&ensemble.servers[0], "reconfig --add server.2=z2:2888:3888;2181");
+
+        // Server 3 is registered as an observer first, and promoted once it serves.
+        let observer = "server.3=z3:2888:3888:observer;2181";
+        zk(&ensemble.servers[0], &format!("reconfig --add {observer}"));
+        start_from_template(&mut ensemble.servers[2], &[line(1), line(2), observer.to_owned()]);
+        ensemble.servers[2].wait_serving();
+        zk(&ensemble.servers[0], "reconfig --remove 3");
+        zk(&ensemble.servers[0], &format!("reconfig --add {}", line(3)));
+        wait_for_members(&ensemble, &[1, 2, 3]);
+
+        // By its template, server 1 would be a quorum alone.
+        ensemble.kill_all();
+        for (index, server) in ensemble.servers.iter_mut().enumerate() {
+            start_from_template(server, &lines[..=index]);
+        }
+        wait_for_members(&ensemble, &[1, 2, 3]);
+        assert_eq!(zk(&ensemble.servers[2], "get /").trim(), "kept");
+    });
+}
+
+#[test]
+fn a_wildcard_in_each_servers_own_line_replaces_no_address() {
+    network::run(&HOSTS, || {
+        let mut ensemble = prepare();
+        for server in &mut ensemble.servers {
+            let lines = [1, 2, 3].map(|id| line(id).replace(&server.name, "0.0.0.0"));
+            start_from_template(server, &lines);
+        }
+        wait_for_members(&ensemble, &[1, 2, 3]);
+        zk(&ensemble.servers[0], "reconfig --add server.2=0.0.0.0:2888:3888;2181");
+        ensemble.kill_all();
+        ensemble.respawn_all();
+        wait_for_members(&ensemble, &[1, 2, 3]);
+        for server in &ensemble.servers {
+            run(network::command(&server.name, "bash").args(["-c", "exec 3<>/dev/tcp/127.0.0.1/3888"]));
+        }
+        let leader = ensemble.leader();
+        ensemble.servers[leader].kill();
+        zk(&ensemble.servers[(leader + 1) % 3], "set / written");
+    });
+}
+
+#[test]
+fn a_reconfig_survives_a_restart_with_a_read_only_zoo_cfg() {
+    network::run(&HOSTS, || {
+        let mut ensemble = prepare();
+        for server in &ensemble.servers {
+            run(Command::new("mount").args(["--no-mtab", "--bind", "--read-only"]).args([&server.config; 2]));
+        }
+        ensemble.respawn_all();
+        zk(&ensemble.servers[0], "reconfig --remove 2,3");
+        wait_for_members(&ensemble, &[1]);
+        ensemble.kill_all();
+        ensemble.servers[0].spawn();
+        wait_for_members(&ensemble, &[1]);
+        run(Command::new("umount").arg("--no-mtab").args(ensemble.servers.iter().map(|server| &server.config)));
+    });
+}
