@@ -3,6 +3,7 @@
 //! Applied is what is known to be committed and is synced here, so that what the machine holds is never cut and a snapshot never
 //! holds more than the log. After a restart nothing beyond the snapshot is: the tail of the log is history, not state, until the
 //! leader of the next epoch has said what becomes of it (DESIGN 12). Java's servers replay all of it, and reload when they must cut.
+//! The exception is in `read_only`.
 
 use crate::role::RoleState;
 use crate::{Zab, follow};
@@ -31,7 +32,7 @@ impl Zab {
 
     /// Hands the next entries to the machine.
     pub(crate) fn advance_apply(&mut self) {
-        let upto = self.committed.min(self.disk.synced());
+        let upto = self.apply_limit();
         if self.applying.is_some() || self.applied >= upto || self.installing.is_some() || self.reading.is_some() {
             return;
         }

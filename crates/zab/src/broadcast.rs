@@ -9,6 +9,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{DropReason, Dropped, Entry, EntryKind, NodeId, Output, Position, SessionNote, SideMessage};
 
+/// Minimum number of pings per `inflight_bytes_max` of commits. An observer reports its progress only in response to a ping: with timed pings alone, a
+/// burst of writes would disconnect an observer that keeps up.
+const PINGS_PER_INFLIGHT_LIMIT: usize = 8;
+
 impl Zab {
     /// The position of the next proposal.
     pub(crate) fn next_position(&self) -> Option<Position> {
@@ -119,16 +123,20 @@ impl Zab {
                     true => Packet::Commit { position },
                     false => Packet::Inform { entry: entry.clone() },
                 };
-                self.outbox.push(packet_to(to, packet));
-                // SYNC tells a learner that everything proposed before is committed. It comes before the next COMMIT (`Leader.tryToCommit`): a Java
+                // This commit confirms the syncs that arrived before its proposal. SYNC must precede the COMMIT (`Leader.tryToCommit`): a Java
                 // learner answers its clients in this order.
-                while learner.syncs.front().is_some_and(|&target| target <= position) {
+                while learner.syncs.front().is_some_and(|sync| sync.last < position) {
                     learner.syncs.pop_front();
                     self.outbox.push(packet_to(to, Packet::Sync));
                 }
+                self.outbox.push(packet_to(to, packet));
             }
+            leading.bytes_since_ping += entry.data.len();
         }
         self.committed = reached;
+        if leading.bytes_since_ping > self.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
+            self.ping();
+        }
     }
 
     /// Once this leader serves, lets every learner serve that has acknowledged NEWLEADER.
@@ -150,6 +158,7 @@ impl Zab {
         let Some(learner) = leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
             return self.dismiss(from, DropLearnerReason::Nonsense { what: "PING out of turn" });
         };
+        learner.probe.on_ping(last);
         // An observer acknowledges nothing; but what it answers came after all that was sent before.
         if !learner.counts && last > learner.acked && last <= self.history.last() {
             learner.acked = last;
@@ -167,22 +176,7 @@ impl Zab {
         }
     }
 
-    /// A learner wants to know when everything proposed so far is committed (`Leader.processSync`).
-    pub(crate) fn on_sync_request(&mut self, from: NodeId) {
-        if !self.serves(from) {
-            return;
-        }
-        let last = self.history.last();
-        let RoleState::Leading(leading) = &mut self.is else { return };
-        let Some(learner) = leading.learners.get_mut(&from) else { return };
-        if last <= self.committed {
-            self.outbox.push(packet_to(from, Packet::Sync));
-        } else {
-            learner.syncs.push_back(last);
-        }
-    }
-
-    fn serves(&mut self, learner: NodeId) -> bool {
+    pub(crate) fn serves(&mut self, learner: NodeId) -> bool {
         let RoleState::Leading(leading) = &self.is else { return false };
         let serves = leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
         if !serves {

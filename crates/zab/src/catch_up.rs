@@ -41,7 +41,7 @@ impl Zab {
             return self.leave(LeaveReason::Nonsense { what: "it has less of this epoch than this server" });
         }
         // Only what is in memory is known to be there; and what is applied cannot be undone. It can have been applied without being
-        // committed: a snapshot from a leader that was never established, or one that Java's server took.
+        // committed: a snapshot from a leader that was never established, one that Java's server took, or the log in read-only mode.
         if to < self.applied_or_applying() || to < self.committed || !self.history.holds(to) {
             return self.ask_for_snapshot(to);
         }
@@ -49,6 +49,7 @@ impl Zab {
         if to < last {
             self.history.truncate(to);
             self.disk.on_cut(to);
+            self.read_only.on_truncate(to);
             self.forget_changes(to);
         }
     }
@@ -229,6 +230,7 @@ impl Zab {
         assert_eq!(snapshot.position, position, "something else was installed");
         self.history.reset(position);
         self.disk.on_installed(position);
+        self.read_only.on_truncate(position);
         self.doubt_changes();
         self.snapshot = position;
         self.applied = position;
@@ -317,6 +319,10 @@ impl Zab {
     pub(crate) fn on_ping(&mut self, last: Position) {
         let RoleState::Following(following) = &self.is else { return };
         if following.stage == Stage::Serving {
+            // A probe for a sync (see `read`) needs only the echo.
+            if last.epoch > following.epoch {
+                return self.send(following.leader, Packet::Ping { last, touched: Vec::new() });
+            }
             let touched = core::mem::take(&mut self.touched).into_iter().collect();
             self.send(following.leader, Packet::Ping { last, touched });
             self.pinged = Some(last);

@@ -15,7 +15,8 @@ impl Zab {
         assert!(self.history.before() <= self.disk.synced(), "an entry that is on no disk is not in memory either");
         assert!(self.applied <= last, "applied {} beyond the log's end {last}", self.applied);
         assert!(self.committed <= last, "committed {} beyond the log's end {last}", self.committed);
-        assert!(self.applying.is_none_or(|upto| upto <= self.committed.min(self.disk.synced())), "applies what is not safe");
+        let applicable = self.committed.max(self.read_only.recovered).min(self.disk.synced());
+        assert!(self.applying.is_none_or(|upto| upto <= applicable), "applies what is not safe");
         assert!(self.disk.is_consistent(), "something waits for a ticket that was never given out");
         assert!(self.outbox.is_empty() && self.out.is_empty(), "a step left something unsaid");
         // Every timer that had run out was looked at, so a driver never spins.

@@ -13,6 +13,7 @@
 
 use crate::learner::{Learner, Stage};
 use crate::mutant::Mutant;
+use crate::read::PendingSync;
 use crate::role::RoleState;
 use crate::{Decision, DropLearnerReason, EPOCH_LEAP_MAX, EPOCH_MAX, EpochPhase, Packet, StepDownReason, Zab};
 use alloc::collections::VecDeque;
@@ -57,8 +58,12 @@ pub(crate) struct Leading {
     pub(crate) successor: Option<NodeId>,
     /// Then it does not wait any longer for its followers to leave.
     pub(crate) retires_at: Instant,
-    /// Reads, and what must be applied before they are answered.
-    pub(crate) reads: VecDeque<(ReadId, Position)>,
+    /// Syncs of this server's own clients.
+    pub(crate) reads: VecDeque<(ReadId, PendingSync)>,
+    /// The sequence number of the latest sync.
+    pub(crate) sync_sequence: u64,
+    /// Bytes committed since the last ping.
+    pub(crate) bytes_since_ping: usize,
 }
 
 impl Leading {
@@ -105,6 +110,8 @@ impl Zab {
             successor: None,
             retires_at: Instant::NEVER,
             reads: VecDeque::new(),
+            sync_sequence: 0,
+            bytes_since_ping: 0,
         });
         self.show();
         self.choose_epoch();

@@ -1,6 +1,7 @@
 //! The state that a leader keeps for each learner, and a follower for each of its observers.
 
 use crate::lead::Leading;
+use crate::read::{PendingSync, ProbeProgress};
 use crate::role::RoleState;
 use crate::{DropLearnerReason, Notification, State, Zab};
 use alloc::collections::VecDeque;
@@ -24,7 +25,8 @@ pub(crate) struct Learner {
     /// The bytes of the history up to there.
     pub(crate) acked_bytes: u64,
     /// What it must be told once it is committed: the SYNCs that it waits for.
-    pub(crate) syncs: VecDeque<Position>,
+    pub(crate) syncs: VecDeque<PendingSync>,
+    pub(crate) probe: ProbeProgress,
 }
 
 /// The stage of a connected learner.
@@ -97,6 +99,7 @@ impl Learner {
             acked_since: Instant::NEVER,
             acked_bytes: 0,
             syncs: VecDeque::new(),
+            probe: ProbeProgress::default(),
         }
     }
 

@@ -98,7 +98,8 @@
 //! | `broadcast` | the leader's proposals and commits |
 //! | `follow`, `catch_up` | the learner's discovery; its synchronization and broadcast |
 //! | `master`, `observe` | a follower that serves observers in its leader's place; how an observer finds one |
-//! | `apply`, `tell` | what reaches the state machine; sessions, reads and clients' writes, which travel beside the log |
+//! | `apply`, `tell` | what reaches the state machine; sessions and clients' writes, which travel beside the log |
+//! | `read`, `read_only` | linearizable reads (`sync`); reads without a leader |
 //! | `history`, `disk` | the log's newest part; what is being written, and which messages wait for it |
 //! | `lists` | which servers make a quorum while the list of servers is being changed |
 //! | `memberships` | which servers make a quorum if the log changes the list, and who leads then |
@@ -132,6 +133,8 @@ mod memberships;
 mod message;
 mod mutant;
 mod observe;
+mod read;
+mod read_only;
 mod reason;
 mod rejection;
 mod role;
@@ -168,6 +171,7 @@ use history::LogTail;
 use lists::ServerLists;
 use memberships::Memberships;
 use observe::MasterSearch;
+use read_only::ReadOnlyMode;
 use rejection::RejoinBackoff;
 use role::{EarlyLearner, RoleState};
 use sync::PendingLogRead;
@@ -187,6 +191,7 @@ const SETTLE_MAX: usize = 16;
 pub struct Zab {
     config: Config,
     observing: ObserverConfig,
+    read_only: ReadOnlyMode,
     lists: ServerLists,
     /// If the log may change the list of servers.
     memberships: Option<Memberships>,
@@ -287,6 +292,7 @@ impl Zab {
             memberships,
             config,
             observing: ObserverConfig::default(),
+            read_only: ReadOnlyMode::disabled(now),
             chance: Chance::new(seed),
             now,
             returned: Instant::ZERO,
@@ -369,7 +375,7 @@ impl Consensus for Zab {
 
     fn deadline(&self) -> Instant {
         let role = match &self.is {
-            RoleState::Looking(looking) => self.looking_deadline(looking),
+            RoleState::Looking(looking) => self.looking_deadline(looking).min(self.read_only.deadline(self.now)),
             RoleState::Leading(leading) => self.leading_deadline(leading),
             RoleState::Following(following) => self.following_deadline(following),
         };
@@ -575,6 +581,7 @@ impl Zab {
             }
             self.on_time();
         }
+        self.read_only.on_step(self.is_serving(), self.now);
         self.advance_apply();
         self.let_serve();
         self.release_reads();

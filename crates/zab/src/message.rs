@@ -121,7 +121,7 @@ pub enum Packet {
     },
     /// A sign of life from the leader, and the learner's answer: PING.
     Ping {
-        /// The leader's last proposal. The answer repeats it.
+        /// The leader's last proposal, or a value above its epoch if it confirms its leadership for a sync. The answer repeats it.
         last: Position,
         /// In the answer: the sessions that the learner has heard from since its last answer, with their time-outs in milliseconds.
         touched: Vec<(i64, i32)>,

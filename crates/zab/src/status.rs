@@ -14,7 +14,7 @@ pub struct LearnerStatus {
     pub synced: bool,
     /// The last transaction that it has acknowledged. An observer acknowledges nothing: there, the last one that it is known to have received.
     pub acked: Position,
-    /// How many of its SYNC requests wait for a commit.
+    /// How many of its SYNC requests wait for a commit, or for a quorum to confirm the leader.
     pub pending_syncs: usize,
 }
 

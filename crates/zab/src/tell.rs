@@ -1,11 +1,9 @@
-//! Requests from a server to its leader outside the log: writes, sessions, and reads that must not be stale.
+//! Requests from a server to its leader outside the log: writes and sessions.
 
-use crate::broadcast::packet_to;
 use crate::follow::Stage;
-use crate::master::SyncRequester;
 use crate::role::RoleState;
 use crate::{Decision, Packet, Zab};
-use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, ReadId, SessionNote, SideMessage};
+use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, SessionNote, SideMessage};
 
 impl Zab {
     pub(crate) fn on_tell(&mut self, to: NodeId, note: SideMessage) {
@@ -64,49 +62,6 @@ impl Zab {
                 }
             }
             _ => self.explain(Decision::Nonsense { from, what: "REVALIDATE out of turn" }),
-        }
-    }
-
-    /// A read of what is committed now. A follower asks its leader, as a client's sync does; the leader answers from what it has
-    /// proposed. (As in ZooKeeper, it does not ask a quorum whether it still leads: a leader that was cut off may answer for up to
-    /// syncLimit what is no longer true.)
-    pub(crate) fn on_read(&mut self, id: ReadId) {
-        let (serving, last) = (self.is_serving(), self.history.last());
-        match &mut self.is {
-            RoleState::Leading(leading) if serving => leading.reads.push_back((id, last)),
-            RoleState::Following(following) if serving => {
-                following.reads.push_back(SyncRequester::Client(id));
-                self.outbox.push(packet_to(following.leader, Packet::SyncRequest));
-            }
-            _ => self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::NoLeader }),
-        }
-    }
-
-    /// SYNC: everything that was proposed when the oldest read was asked is committed, and came before this.
-    pub(crate) fn on_sync(&mut self, from: NodeId) {
-        let committed = self.committed;
-        let RoleState::Following(following) = &mut self.is else { return };
-        match following.reads.pop_front() {
-            Some(SyncRequester::Client(id)) => following.ready.push_back((id, committed)),
-            // It was sent all that is committed here (`FollowerZooKeeperServer.sync`).
-            Some(SyncRequester::Observer(observer)) => self.answer_observer(observer, Packet::Sync),
-            None => self.explain(Decision::Nonsense { from, what: "a SYNC that nobody asked for" }),
-        }
-    }
-
-    /// Answers the reads whose moment is applied.
-    pub(crate) fn release_reads(&mut self) {
-        let applied = self.applied;
-        let waiting = match &mut self.is {
-            RoleState::Leading(leading) => &mut leading.reads,
-            RoleState::Following(following) => &mut following.ready,
-            RoleState::Looking(_) => return,
-        };
-        while let Some(&(id, needs)) = waiting.front()
-            && needs <= applied
-        {
-            waiting.pop_front();
-            self.out.push(Output::ReadReady { id });
         }
     }
 

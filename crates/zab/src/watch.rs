@@ -121,9 +121,10 @@ impl Zab {
         self.ping();
     }
 
-    fn ping(&mut self) {
+    pub(crate) fn ping(&mut self) {
         let last = self.history.last();
-        let RoleState::Leading(leading) = &self.is else { return };
+        let RoleState::Leading(leading) = &mut self.is else { return };
+        leading.bytes_since_ping = 0;
         let last = last.max(leading.beginning());
         for (&to, _) in leading.learners.iter().filter(|(_, learner)| learner.stage.is_forwarding()) {
             self.outbox.push(packet_to(to, Packet::Ping { last, touched: Vec::new() }));

@@ -346,6 +346,8 @@ fn sync_comes_after_all_that_was_proposed_before_it() {
     single.packets(2);
     single.hear(2, Packet::SyncRequest);
     single.step(Input::Read { id: ReadId(1) });
+    let probe = single.packets(2).remove(0);
+    single.hear(2, probe);
     single.sync();
     assert_eq!(single.packets(2), []);
     single.hear(2, Packet::Ack { position: at(5, 1) });

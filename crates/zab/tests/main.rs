@@ -9,6 +9,7 @@ mod masters;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod noise;
+mod reads;
 mod support;
 #[path = "../examples/three_servers.rs"]
 mod three_servers;

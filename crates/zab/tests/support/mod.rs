@@ -81,6 +81,7 @@ pub struct World {
     pub trace: bool,
     pub setup: fn(&mut Config),
     pub tail: usize,
+    pub read_only_after: Option<Duration>,
     pub syncs: BTreeMap<&'static str, usize>,
     pub label: String,
     pub slow_disks: BTreeSet<NodeId>,
@@ -105,6 +106,7 @@ impl World {
             trace: std::env::var("TRACE").is_ok(),
             setup,
             tail: usize::MAX,
+            read_only_after: None,
             syncs: BTreeMap::new(),
             label: format!("seed {seed}"),
             slow_disks: BTreeSet::new(),
@@ -126,7 +128,7 @@ impl World {
         let mut config = Config::new(node, self.configuration.clone());
         (self.setup)(&mut config);
         let seed = self.chance.draw();
-        let zab = Zab::new(config, durable.recovered(self.tail), seed, self.now);
+        let zab = Zab::new(config, durable.recovered(self.tail), seed, self.now).with_read_only_after(self.read_only_after);
         let node_state = Node {
             zab,
             writes: VecDeque::new(),

@@ -133,6 +133,8 @@ pub fn run(seed: u64, setup: fn(&mut Config)) -> World {
         let weights = BTreeMap::from([(NodeId(3), 2), (NodeId(5), 0), (NodeId(4), 0)]);
         world.configuration.hierarchy = Some(Hierarchy { groups, weights });
     }
+    // Restarted servers often apply uncommitted transactions, which must be gone when they serve.
+    world.read_only_after = (seed % 4 == 3).then_some(millis(0));
     world.start_all();
     for _ in 0..3_000 {
         act(&mut world);
