@@ -31,6 +31,7 @@ mod upgrade;
 mod watches;
 mod why;
 mod zookeeper_command;
+mod zookeeper_consistency;
 mod zookeeper_dump;
 mod zookeeper_failover;
 mod zookeeper_lists;

@@ -29,6 +29,7 @@ mod websockets;
 mod zookeeper_backup;
 mod zookeeper_clients;
 mod zookeeper_commands;
+mod zookeeper_consistency;
 mod zookeeper_copy;
 mod zookeeper_differential;
 mod zookeeper_durability;

@@ -1,138 +1,21 @@
 //! ZooKeeper servers whose clients have threads of their own. A node that was read once is read there the next time.
 
 use crate::support::certificates::secure_client_port;
-use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, peers};
+use crate::support::zookeeper::client::{Client, PATIENCE, PERSISTENT, acl, create, get, set, version};
+use crate::support::zookeeper::{Ensemble, Kind, Setup, peers};
 use crate::support::{free_ports, signal, wait};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use rustix::process::Signal;
 use std::fs;
 use std::time::{Duration, Instant};
-use tls::{CertificateAndKeyPaths, Connector, Stream};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::timeout;
-use znodes::{Acl, CreateMode, ErrorCode, Id, OpResponse, Permissions, QueryOp, WriteOp};
-use zookeeper::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode, frame, xid};
+use tls::{CertificateAndKeyPaths, Connector};
+use znodes::{CreateMode, ErrorCode, QueryOp, WriteOp};
+use zookeeper::client::{FrameFromServer, RequestBody, RequestWithHeader, xid};
 use zookeeper::opcode;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn start(servers: usize, settings: &[&str]) -> Ensemble {
     let settings = [&["threads=3"], settings].concat();
     Ensemble::start_with(&vec![Kind::Quorate; servers], &Setup { settings: &settings, ..Setup::default() })
-}
-
-/// A client with a session.
-struct Client {
-    stream: Stream,
-    unread: BytesMut,
-    runtime: Runtime,
-}
-
-impl Client {
-    fn new(server: &Server) -> Client {
-        Client::connect(server.client, None, PATIENCE)
-    }
-
-    fn connect(port: u16, tls: Option<&Connector>, session_timeout: Duration) -> Client {
-        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let stream = runtime.block_on(async {
-            let socket = TcpStream::connect(("127.0.0.1", port)).await.expect("a server that listens");
-            socket.set_nodelay(true).expect("a socket");
-            match tls {
-                Some(tls) => tls.connect(socket, "127.0.0.1").await.expect("a handshake"),
-                None => Stream::plain(socket),
-            }
-        });
-        let mut client = Client { stream, unread: BytesMut::new(), runtime };
-        let (timeout, password) = (session_timeout.as_millis() as i32, Bytes::from_static(&[0; 16]));
-        let mut bytes = BytesMut::new();
-        ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout, session: 0, password, read_only: Some(false) }
-            .encode(&mut bytes);
-        client.send_bytes(&bytes);
-        client.frame().expect("a session");
-        client
-    }
-
-    /// That the connection has ended shows when an answer is missing.
-    fn send_bytes(&mut self, bytes: &[u8]) {
-        let _ = self.runtime.block_on(async { self.stream.write_all(bytes).await.and(self.stream.flush().await) });
-    }
-
-    fn send(&mut self, calls: &[RequestWithHeader]) {
-        let mut bytes = BytesMut::new();
-        calls.iter().for_each(|call| call.encode(&mut bytes));
-        self.send_bytes(&bytes);
-    }
-
-    /// `None`: the connection has ended.
-    fn frame(&mut self) -> Option<Bytes> {
-        loop {
-            if let Some(frame) = frame(&mut self.unread, 1 << 20).expect("frames") {
-                return Some(frame);
-            }
-            self.unread.reserve(64 << 10);
-            let read = self.runtime.block_on(async { timeout(PATIENCE, self.stream.read_buf(&mut self.unread)).await });
-            read.expect("an answer, or the end").ok().filter(|&read| read > 0)?;
-        }
-    }
-
-    fn hear(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
-        Some(decode(&self.frame()?, |_| Some(call.op)).expect("a reply or an event"))
-    }
-
-    /// What comes next must be the answer to `call`.
-    fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
-        match self.hear(call)? {
-            FrameFromServer::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
-            other => panic!("{other:?} in place of the answer to {call:?}"),
-        }
-    }
-
-    fn ask(&mut self, call: RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
-        self.send(std::slice::from_ref(&call));
-        self.answer(&call)
-    }
-
-    fn write(&mut self, op: WriteOp) {
-        self.ask(RequestWithHeader::write(1, op)).expect("an answer").expect("a write that is done");
-    }
-
-    fn version(&mut self, path: &str) -> Option<i32> {
-        self.ask(get(2, path)).map(version)
-    }
-}
-
-fn create(path: &str, bytes: usize, mode: CreateMode) -> WriteOp {
-    WriteOp::Create {
-        path: path.to_owned(),
-        data: Some(vec![7; bytes].into()),
-        acl: acl("world", "anyone"),
-        mode,
-        op: opcode::CREATE,
-    }
-}
-
-const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
-
-fn acl(scheme: &str, id: &str) -> Vec<Acl> {
-    vec![Acl { permissions: Permissions::ALL, id: Id { scheme: scheme.to_owned(), id: id.to_owned() } }]
-}
-
-fn set(path: &str) -> WriteOp {
-    WriteOp::SetData { path: path.to_owned(), data: None, version: -1 }
-}
-
-fn get(xid: i32, path: &str) -> RequestWithHeader {
-    RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false)
-}
-
-fn version(reply: Result<ReplyBody, i32>) -> i32 {
-    match reply {
-        Ok(ReplyBody::Answer(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
-        other => panic!("no version in {other:?}"),
-    }
 }
 
 /// Sends reads and writes of one node without waiting, together and one by one.

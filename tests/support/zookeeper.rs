@@ -3,6 +3,7 @@
 //! A server is a folder with a zoo.cfg; which program runs on it may change from one start to the next.
 
 pub mod admin;
+pub mod client;
 mod load;
 mod server;
 

@@ -13,7 +13,7 @@
 //! `messages` has what the halves say to each other, and `protocol` runs the protocol. For a write, `request` asks it to propose or forward,
 //! `apply` turns the committed entry into a response, and `respond` knows whose it is. `read` does the same for reads. `due` holds commands
 //! from timers, such as expiries. `snapshot` begins snapshots. `stall` notices a replica that stands still.
-//! `batching` lets proposals share a round of replication.
+//! `batching` lets proposals share a round of replication. `overload` decides which requests are admitted.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -27,6 +27,7 @@ mod codec;
 mod due;
 mod event;
 mod messages;
+mod overload;
 mod protocol;
 mod protocol_effect;
 mod read;
@@ -39,6 +40,7 @@ mod transfer;
 pub use codec::{Codec, DecodedEntry, RequestId, Undecodable};
 pub use event::{Answer, Effect, Event, Refusal, RequestToken};
 pub use messages::{EncodedRequest, ProtocolCommand, ProtocolReport, ProtocolState};
+pub use overload::OverloadPolicy;
 pub use protocol::ProtocolRunner;
 pub use protocol_effect::{ProtocolEffect, ProtocolEffects};
 
@@ -64,7 +66,9 @@ pub struct Options {
     pub request_timeout: Duration,
     /// What was forwarded over a link that was lost is refused after this long. An election timeout.
     pub lost_link_timeout: Duration,
-    /// Bytes of requests that may wait for an answer; above, they are refused.
+    /// The behavior under overload.
+    pub overload: OverloadPolicy,
+    /// Bytes of requests that may wait for an answer under [`OverloadPolicy::Shed`].
     pub waiting_bytes_max: usize,
     /// Bytes of entries and peers' messages that may wait for the replica; above, peers' messages are not read.
     pub backlog_bytes_max: usize,
@@ -93,6 +97,7 @@ impl Default for Options {
         Options {
             request_timeout: Duration::from_secs(7),
             lost_link_timeout: Duration::from_secs(1),
+            overload: OverloadPolicy::Shed,
             waiting_bytes_max: 64 << 20,
             backlog_bytes_max: 256 << 20,
             stall_timeout: Duration::from_secs(1),
@@ -161,6 +166,8 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
     leading: bool,
     /// Members to whom a link stands that carries requests.
     linked: SmallSet<NodeId>,
+    /// Peers whose forwarded writes are dropped until they reconnect.
+    closing_links: SmallSet<NodeId>,
     configuration: Configuration,
 
     unsent: UnsentRequests<M::Request>,
@@ -219,6 +226,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             role: Role::Follower { leader: None },
             leading: false,
             linked: SmallSet::new(),
+            closing_links: SmallSet::new(),
             configuration,
             unsent: UnsentRequests::default(),
             given_back_in: None,
@@ -378,6 +386,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
             ProtocolReport::Link { peer, is_up: true } => {
                 self.linked.insert(peer);
+                self.closing_links.remove(&peer);
             }
             ProtocolReport::Link { peer, is_up: false } => {
                 self.linked.remove(&peer);

@@ -56,6 +56,15 @@ pub enum ProtocolCommand {
         /// The note.
         note: SessionNote,
     },
+    /// Close the quorum link to a peer, because a write that it forwarded was dropped.
+    CloseLink {
+        /// The leadership in which the write arrived.
+        leadership: u64,
+        /// The peer.
+        peer: NodeId,
+        /// The reason, for the journal.
+        reason: &'static str,
+    },
     /// See [`consensus::Input::Read`].
     Read(ReadId),
     /// See [`consensus::Input::TransferLeadership`].

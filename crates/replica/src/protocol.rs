@@ -4,14 +4,15 @@ use crate::batching::ReplicationRound;
 use crate::request::{BOOKKEEPING_BYTES, weight};
 use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
-    EncodedRequest, Options, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolState, RequestId,
+    EncodedRequest, Options, OverloadPolicy, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport, ProtocolState,
+    RequestId,
 };
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Consensus, DropReason, Dropped, Entry, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Role, SideMessage,
-    SmallSet,
+    Consensus, DropReason, Dropped, Entry, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position, Role,
+    SideMessage, SmallSet,
 };
 
 /// A command of the replica that waits for room in the log, for the [round](crate::batching) before it, or behind one that does.
@@ -119,7 +120,12 @@ impl<C: Consensus> ProtocolRunner<C> {
             ProtocolCommand::TellOfSessions { leadership, to, note } if self.is_current(leadership) => {
                 self.step(now, Input::Tell { to, note: SideMessage::Sessions(note) }, effects);
             }
-            ProtocolCommand::TellOfSessions { .. } => {}
+            ProtocolCommand::CloseLink { leadership, peer, .. } if self.is_current(leadership) => {
+                effects.push(ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum });
+                // At once: a later SYNC on this link would suggest that the write was done.
+                self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost }, effects);
+            }
+            ProtocolCommand::TellOfSessions { .. } | ProtocolCommand::CloseLink { .. } => {}
             ProtocolCommand::Read(id) => self.step(now, Input::Read { id }, effects),
             ProtocolCommand::TransferLeadership(to) => {
                 self.propose_without_delay(now, effects);
@@ -405,7 +411,9 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     fn on_role(&mut self, epoch: u64, role: Role, effects: &mut ProtocolEffects<C>) {
-        let is_new = epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
+        // A ZooKeeper follower that becomes an observer, or the reverse, reconnects to the same leader. Writes may be lost with the old link.
+        let reconnects = self.options.overload != OverloadPolicy::Shed && role != self.role;
+        let is_new = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
         (self.epoch, self.role) = (epoch, role);
         self.leadership += u64::from(is_new);
         effects.push(ProtocolEffect::Report(ProtocolReport::Role { leadership: self.leadership, epoch, role }));

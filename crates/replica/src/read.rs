@@ -9,7 +9,7 @@
 //! pass it ([`StateMachine::begin_attend`]).
 
 use crate::request::BOOKKEEPING_BYTES;
-use crate::{Answer, Codec, Effect, Effects, ProtocolCommand, Refusal, Replica, RequestToken};
+use crate::{Answer, Codec, Effect, Effects, OverloadPolicy, ProtocolCommand, Refusal, Replica, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use consensus::{DropReason, Instant, LongQueryId, Position, ReadId, StateMachine};
@@ -134,7 +134,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     fn admit_read(&mut self, token: RequestToken, query: M::Query, effects: &mut Effects<M>) -> Option<PendingRead<M::Query>> {
-        if self.reads.waiting >= READS_MAX || self.reads.bytes > self.options.waiting_bytes_max {
+        let is_full = self.reads.waiting >= READS_MAX || self.reads.bytes > self.options.waiting_bytes_max;
+        if is_full && self.options.overload == OverloadPolicy::Shed {
             effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
             return None;
         }

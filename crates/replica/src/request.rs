@@ -1,7 +1,7 @@
 //! The path of a write into the log. The leader prepares and proposes it; other members forward it.
 
 use crate::respond::refuse;
-use crate::{Answer, Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Refusal, Replica, RequestId, RequestToken};
+use crate::{Codec, Effect, Effects, EncodedRequest, ProtocolCommand, Refusal, Replica, RequestId, RequestToken};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -114,8 +114,8 @@ impl<R> UnsentRequests<R> {
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     pub(crate) fn on_requests(&mut self, requests: Vec<(RequestToken, M::Request)>, effects: &mut Effects<M>) {
         for (token, request) in requests {
-            if self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max {
-                effects.push(Effect::Answer { token, answer: Answer::Refused(Refusal::TooManyRequests) });
+            if let Some(refusal) = self.write_refusal() {
+                refuse(Some(token), refusal, effects);
                 continue;
             }
             let request = self.begin_request(Some(token), request);
@@ -130,17 +130,18 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             SideMessage::Sessions(note) => return self.hear_of_sessions(from, note, effects),
         };
         for (kind, data) in proposals {
-            // What cannot be understood is refused by silence: its sender's own deadline answers the client.
-            let Ok((id, request)) = self.codec.decode_request(kind, &data) else { continue };
+            let Ok((id, request)) = self.codec.decode_request(kind, &data) else {
+                self.on_forwarded_dropped(from, "a forwarded write is malformed", effects);
+                continue;
+            };
             if self.codec.is_own(id) == Some(true) {
                 self.take_back(id, kind, data, request);
                 continue;
             }
-            // A request that does not fit in the queue is also dropped silently, no matter which peer filled the queue.
-            if self.unsent.bytes() > self.options.waiting_bytes_max {
+            if !self.admit_forwarded(from, effects) {
                 continue;
             }
-            let deadline = self.now + self.options.request_timeout;
+            let deadline = self.queue_deadline();
             self.unsent.push(WriteRequest { id, token: None, from, deadline, encoded: data, kind, request });
         }
     }
@@ -254,7 +255,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     pub(crate) fn begin_request(&mut self, token: Option<RequestToken>, request: M::Request) -> WriteRequest<M::Request> {
         let id = self.codec.id(&request);
         let encoded = self.codec.encode_request(id, &request);
-        let deadline = self.now + self.options.request_timeout;
+        let deadline = self.queue_deadline();
         let kind = self.codec.kind(&request);
         WriteRequest { id, token, from: self.me, deadline, encoded, kind, request }
     }
@@ -280,7 +281,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             bytes += command.len();
             commands.push(command);
             if token.is_some() {
-                self.waiting.insert(id, token, next.epoch, None, deadline, encoded.clone());
+                self.waiting.insert(id, token, next.epoch, None, self.response_deadline(deadline), encoded.clone());
             }
             requests.push(EncodedRequest { id, from, kind, encoded });
         }
@@ -297,7 +298,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             let Some(WriteRequest { id, token, from, deadline, encoded, kind, .. }) = self.unsent.pop() else { break };
             bytes += encoded.len();
             requests.push(EncodedRequest { id, from, kind, encoded: encoded.clone() });
-            self.waiting.insert(id, token, self.epoch, Some(leader), deadline, encoded);
+            self.waiting.insert(id, token, self.epoch, Some(leader), self.response_deadline(deadline), encoded);
         }
         effects.push(Effect::Command(ProtocolCommand::Forward { leadership: self.leadership, requests }));
     }

@@ -2,6 +2,7 @@
 
 mod batching;
 mod harness;
+mod overload;
 mod reads;
 mod threads;
 

@@ -273,10 +273,6 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn on_promise(checker: &mut Checker<Self>, member: usize, before: Promise, promise: Promise);
     /// The promise is synced.
     fn promise_synced(checker: &mut Checker<Self>, member: usize, promise: Promise);
-    /// Whether the reads that this member answers now are linearizable.
-    fn reads_are_linearizable(_checker: &Checker<Self>, _member: usize) -> bool {
-        true
-    }
     /// How often leadership changed for an accepted reason.
     fn excused_changes(_checker: &Checker<Self>) -> u64 {
         0

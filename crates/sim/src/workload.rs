@@ -230,10 +230,7 @@ impl Workload {
         match answer {
             Answer::Applied(position, _) => checker.check_answer(op, *position),
             Answer::Read(..) if operation.is_local => {}
-            Answer::Read(position, _) if P::reads_are_linearizable(checker, member) => {
-                checker.check_read(member, operation.committed_before, *position)
-            }
-            Answer::Read(..) => operation.is_local = true,
+            Answer::Read(position, _) => checker.check_read(member, operation.committed_before, *position),
             Answer::Transferred | Answer::Refused(_) => {}
         }
         if operation.state != OperationState::Open {

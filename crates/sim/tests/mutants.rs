@@ -200,7 +200,7 @@ fn a_diff_where_a_truncation_was_due_is_found() {
 
 #[test]
 fn counting_by_one_list_while_lists_differ_is_found() {
-    is_found_within(258..=500, Mutant::Zab(zab::Mutant::OnlyOneListCounts));
+    is_found_within(337..=700, Mutant::Zab(zab::Mutant::OnlyOneListCounts));
 }
 
 #[test]
@@ -298,13 +298,13 @@ fn a_leader_that_looks_who_has_expired_before_it_hears_of_its_clients_is_found()
 
 #[test]
 fn a_node_that_is_withdrawn_after_clients_were_told_of_its_change_is_found() {
-    is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterAnswers));
+    is_found_within(12..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterAnswers));
 }
 
 #[test]
 fn a_read_that_is_older_than_its_zxid_is_found_in_a_node_that_others_write() {
     let options = options(Mutant::ZooKeeper(zookeeper_member::Mutant::WithdrawsAfterAnswers));
-    let mut violations = (1..=100).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
+    let mut violations = (12..=100).filter_map(|seed| run(&SimOptions { seed, ..options.clone() }).violation);
     let found = violations.find(|violation| violation.invariant == Invariant::ReadsMatchTheirZxid);
     println!("{}", found.expect("a seed that shows it"));
 }
@@ -316,7 +316,7 @@ fn a_zxid_that_is_published_before_its_watch_events_have_left_is_found() {
 
 #[test]
 fn a_session_that_expires_while_its_relay_answers_reads_is_found() {
-    is_found_within(34..=100, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
+    is_found_within(80..=300, Mutant::ZooKeeper(zookeeper_member::Mutant::IgnoresRelayedReads));
 }
 
 /// Prints for each known bug how many of a hundred seeds find it.

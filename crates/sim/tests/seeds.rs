@@ -83,7 +83,7 @@ fn zookeepers_whole_stack_survives() {
         assert_eq!(summary.violations, [], "{members} servers and {observers} observers");
         assert!(summary.operations > 0 && summary.leader_changes > 0, "{members} servers and {observers} observers");
         let looked_at = |what: &str| summary.checks.get(what).is_some_and(|&count| count > 0);
-        for what in ["answers", "watch events", "asked too late", "relayed reads"] {
+        for what in ["answers", "watch events", "asked too late", "relayed reads", "pipelined writes"] {
             assert!(looked_at(what), "{what}, {members} servers and {observers} observers: {:?}", summary.checks);
         }
     }

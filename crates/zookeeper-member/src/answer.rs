@@ -3,15 +3,16 @@
 use crate::connection::WaitingRequest;
 use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use consensus::{Instant, Position};
-use replica::{Refusal, RequestToken};
+use replica::RequestToken;
 use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
-use zookeeper::client::{encode_answer, encode_header};
+use zookeeper::client::encode_answer;
 use zookeeper::opcode;
 
 impl Connections {
     /// What was asked under `token` has ended. Reads that wait for it are not answered before the turn has settled.
     pub(crate) fn answered(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
         let Some(asked) = self.asked.remove(&token) else { return };
+        self.release_window(asked.bytes);
         if let Some(name) = asked.name {
             self.in_flight.remove(&name);
             if let Some(holder) = self.waiting_for_name.remove(&name) {
@@ -80,13 +81,6 @@ impl Connections {
         match outcome {
             Outcome::Applied(position, response) | Outcome::Read(position, response) => {
                 self.applied(id, xid, op, since, now, position, &response);
-            }
-            // Nothing was done, and the client may try again.
-            Outcome::Refused(Refusal::TooManyRequests) if !matches!(op, opcode::CREATE_SESSION | opcode::CLOSE_SESSION) => {
-                self.counters.throttled_ops += 1;
-                let error = ErrorCode::ThrottledOp.number();
-                let zxid = self.get(id).map_or(0, |connection| connection.stats.last_zxid.max(0));
-                self.reply(id, op, xid, zxid, since, now, |out| encode_header(xid, zxid, error, out));
             }
             // It may have been done and it may not: a client learns that from losing its connection.
             Outcome::Refused(refusal) => {

@@ -104,6 +104,8 @@ pub(crate) struct Connection {
     pub(crate) queued_reads: usize,
     /// The next request in `input` has to wait for what is in `queue`, or for another connection's.
     pub(crate) is_stuck: bool,
+    /// It is queued for room in the [window](crate::window).
+    pub(crate) awaits_window: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
     /// More of the answer to its word is to come.
@@ -142,6 +144,7 @@ impl Connection {
             queue_bytes: 0,
             queued_reads: 0,
             is_stuck: false,
+            awaits_window: false,
             output: BytesMut::new(),
             has_more_text: false,
             event_bytes: 0,

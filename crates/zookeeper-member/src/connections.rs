@@ -3,6 +3,7 @@
 use crate::connection::{Connection, ConnectionStage};
 use crate::publish::Publisher;
 use crate::turn::TurnOutputForClients;
+use crate::window::RequestWindow;
 use crate::{
     ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoginSettings, MntrCounters, QueuedReplicaRequests,
     SessionTouch, SrvrTrafficStats,
@@ -22,6 +23,8 @@ pub struct Settings {
     pub frame_bytes_max: usize,
     /// globalOutstandingLimit: while more requests wait for an answer, only those are heard who wait for none.
     pub outstanding_max: usize,
+    /// Maximum bytes of writes and syncs that wait for the replica. Above half of it, only connections without a pending request are read.
+    pub window_bytes: usize,
     /// maxCnxns: so many connections there may be.
     pub connections_max: usize,
     /// maxClientCnxns: so many from one address; 0: any number.
@@ -39,6 +42,8 @@ pub(crate) struct RequestAwaitingReplica {
     pub(crate) connection: ConnectionId,
     /// What names it in the log, for writes.
     pub(crate) name: Option<(i64, i32)>,
+    /// Its reservation in the [window](crate::window).
+    pub(crate) bytes: usize,
 }
 
 /// All connections, and what they share.
@@ -64,6 +69,7 @@ pub struct Connections {
     pub(crate) waiting_for_name: BTreeMap<(i64, i32), ConnectionId>,
     /// Requests that wait for an answer, of all connections.
     pub(crate) outstanding: usize,
+    pub(crate) window: RequestWindow,
     pub(crate) watches: Watches<ConnectionId>,
     /// Connections that are closed and whose watches are still to go.
     pub(crate) leaving: VecDeque<ConnectionId>,
@@ -134,6 +140,7 @@ impl Connections {
             in_flight: BTreeSet::new(),
             waiting_for_name: BTreeMap::new(),
             outstanding: 0,
+            window: RequestWindow::default(),
             watches: Watches::new(),
             leaving: VecDeque::new(),
             discarded: None,

@@ -23,8 +23,6 @@ pub struct MntrCounters {
     pub sessionless_connections_expired: u64,
     /// Connections that were closed while this server served nobody.
     pub cnxn_closed_without_zk_server_running: u64,
-    /// Requests that were refused since too many waited.
-    pub throttled_ops: u64,
     /// Requests whose bytes could not be understood, or were too many.
     pub large_requests_rejected: u64,
     /// Watchers that heard that a node was created, for each such node.

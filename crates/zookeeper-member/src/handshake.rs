@@ -77,7 +77,7 @@ impl Connections {
         }
         let op = WriteOp::CreateSession { timeout };
         let request = ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op };
-        self.write(view, id, opcode::CREATE_SESSION, request);
+        self.write(view, id, opcode::CREATE_SESSION, request, 0);
     }
 
     fn resume_session(&mut self, view: &ServerView<'_>, id: ConnectionId, session: i64) {
@@ -139,10 +139,18 @@ impl Connections {
     }
 
     /// Leaves a write with the member; its answer has its turn after those of all that wait already.
-    pub(crate) fn write(&mut self, view: &ServerView<'_>, id: ConnectionId, op: i32, request: ClientWriteRequest) {
+    pub(crate) fn write(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        op: i32,
+        request: ClientWriteRequest,
+        frame_bytes: usize,
+    ) {
+        let bytes = self.reserve_window(id, frame_bytes);
         let token = self.token();
         let name = (request.session, request.cxid);
-        self.asked.insert(token, RequestAwaitingReplica { connection: id, name: Some(name) });
+        self.asked.insert(token, RequestAwaitingReplica { connection: id, name: Some(name), bytes });
         self.in_flight.insert(name);
         self.wait(id, WaitingRequest::Submitted { token, xid: request.cxid, op, since: view.now, outcome: None });
         self.requests.writes.push((token, request));

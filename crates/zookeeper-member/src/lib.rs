@@ -51,6 +51,7 @@ mod summary;
 pub mod turn;
 mod view;
 mod watching;
+mod window;
 
 #[cfg(test)]
 mod tests;

@@ -61,7 +61,7 @@ impl Connections {
         self.local.remove(session);
         let timeout = self.get(id).map_or(0, |connection| connection.timeout);
         let request = ClientWriteRequest { session, cxid: UPGRADE_XID, ids: Vec::new(), op: WriteOp::CreateSession { timeout } };
-        self.write(view, id, opcode::CREATE_SESSION, request);
+        self.write(view, id, opcode::CREATE_SESSION, request, 0);
         LocalWriteAction::Forward
     }
 

@@ -15,7 +15,7 @@ use zookeeper::{Malformed, opcode};
 const NO_ZXID: i64 = -1;
 
 impl Connections {
-    /// Takes a request, which may be `decoded` already. False: it is a write that has to wait where it is.
+    /// Takes a request, which may be `decoded` already. False: it is a write or a sync that has to wait where it is.
     pub(crate) fn request(
         &mut self,
         view: &ServerView<'_>,
@@ -30,6 +30,10 @@ impl Connections {
         // The common reads need no copy of what they ask for.
         if connection.queue.is_empty() && self.read_at_once(view, id, frame) {
             return true;
+        }
+        // Before decoding, which copies the frame at each attempt.
+        if is_for_replica(frame) && !self.admit_request(id) {
+            return false;
         }
         let call = match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
             Ok(call) => call,
@@ -69,12 +73,12 @@ impl Connections {
             RequestBody::Write(write) => {
                 connection.ignores_input |= matches!(write, WriteOp::CloseSession);
                 let request = ClientWriteRequest { session, cxid: xid, ids: connection.ids.clone(), op: write };
-                self.write(view, id, op, request);
+                self.write(view, id, op, request, frame.len());
             }
             RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
                 let query = Query { session, ids: connection.ids.clone(), op: read };
-                let token = self.token();
-                self.asked.insert(token, RequestAwaitingReplica { connection: id, name: None });
+                let (token, bytes) = (self.token(), self.reserve_window(id, frame.len()));
+                self.asked.insert(token, RequestAwaitingReplica { connection: id, name: None, bytes });
                 self.wait(id, WaitingRequest::Submitted { token, xid, op, since: view.now, outcome: None });
                 self.requests.queries.push((token, query));
             }
@@ -228,6 +232,14 @@ impl Connections {
 /// What a frame asks for. The result has its own copy of the bytes.
 pub(crate) fn decode_request(frame: &[u8], frame_bytes_max: usize) -> Result<RequestWithHeader, Malformed> {
     RequestWithHeader::decode(&Bytes::copy_from_slice(frame), length_limit(frame_bytes_max, frame_bytes_max))
+}
+
+/// Whether a frame's header names an operation that is submitted to the replica.
+fn is_for_replica(frame: &[u8]) -> bool {
+    let op = frame.get(4..).and_then(<[u8]>::first_chunk).map(|op| i32::from_be_bytes(*op));
+    op.is_some_and(|op| {
+        is_write(op) || matches!(op, opcode::SYNC | opcode::RECONFIG | opcode::CREATE_SESSION | opcode::DELETE_CONTAINER)
+    })
 }
 
 /// Whether this can be answered by a server that can only read.

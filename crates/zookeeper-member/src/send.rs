@@ -170,6 +170,6 @@ impl Connections {
         !connection.has_room()
             || matches!(connection.login, LoginStage::Judged { .. })
             || connection.queue_bytes > QUEUE_BYTES_HIGH
-            || (self.outstanding > self.settings.outstanding_max && !connection.queue.is_empty())
+            || ((self.outstanding > self.settings.outstanding_max || self.is_window_half_full()) && !connection.queue.is_empty())
     }
 }

@@ -62,6 +62,7 @@ impl World {
             frame_bytes_max: zookeeper::client::FRAME_LIMIT,
             reconfigures: false,
             outstanding_max: 1000,
+            window_bytes: 32 << 20,
             connections_max: 1 << 20,
             connections_of_one_max: 60,
             logins: crate::LoginSettings::default(),

@@ -45,7 +45,10 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
         Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) } if leads => {
             protocol.receive_in_order(from, message, effects);
         }
-        Input::Receive { message: Message::Packet(Packet::Ping { .. }), .. } if !leads => {
+        // A ping beyond the epoch only confirms the leader for a sync. There may be thousands per second, so it collects no sessions.
+        Input::Receive { message: Message::Packet(Packet::Ping { last, .. }), .. }
+            if !leads && last.epoch <= protocol.state().epoch =>
+        {
             protocol.handle(now, input, effects);
             protocol.report_ping(effects);
         }

@@ -8,7 +8,7 @@ use super::error::FatalError;
 use super::lists::ServerLists;
 use super::reconfig::reconfiguration;
 use consensus::Chance;
-use replica::Options;
+use replica::{Options, OverloadPolicy};
 use server::clock::{Clock, unforeseen};
 use std::time::Duration;
 use storage::zookeeper::{OpenedStoreParts, Recovered};
@@ -18,6 +18,10 @@ use znodes::{AuthSchemes, Settings};
 /// (`Learner.connectToLeader`). Knocking more often for as long finds it sooner.
 const KNOCK_PAUSE: Duration = Duration::from_millis(20);
 const KNOCKS: u32 = 25;
+/// Minimum time without a leader before read-only mode begins (`QuorumPeer.run`).
+const READ_ONLY_DELAY_MIN: Duration = Duration::from_secs(2);
+/// Maximum size of a leader's queue of writes. Java's followers limit only the number that they forward: by default 1,000 in total, of 1 MiB each.
+const QUEUED_BYTES_MAX: usize = 1 << 30;
 
 /// How the tree behaves.
 pub(crate) fn settings(config: &Config) -> Settings {
@@ -108,6 +112,7 @@ pub(crate) fn member(
         // A client gives up sooner, with its session; what a follower forwarded to a leader that is gone is answered when this
         // server stops serving.
         request_timeout: config.max_session_timeout,
+        overload: OverloadPolicy::Backpressure { queued_bytes_max: QUEUED_BYTES_MAX },
         lost_link_timeout: config.sync_timeout(),
         // The followers tell of their clients with each ping.
         stall_timeout: config.tick / 2,
@@ -117,7 +122,9 @@ pub(crate) fn member(
     };
     let mut observing = zab::ObserverConfig::default();
     (observing.masters, observing.reconnect_delay) = (config.observer_master_port.is_some(), config.observer_reconnect_delay);
-    let protocol = Protocol::new(settings, recovered, unforeseen(), clock.now()).with_observing(observing);
+    let protocol = Protocol::new(settings, recovered, unforeseen(), clock.now())
+        .with_observing(observing)
+        .with_read_only_after(config.read_only_mode.then(|| config.tick.max(READ_ONLY_DELAY_MIN)));
     let protocol = ProtocolRunner::new(config.me(), protocol, options.clone());
     let codec = ZooKeeperCodec::new(config.length_max(), config.close_session_txn);
     let replica = Replica::new(config.me(), protocol.state(), tree, codec, configuration, options);

@@ -26,6 +26,7 @@ pub(crate) use listen::{ReservedClientHttpPorts, open_files};
 
 use super::member::{Mode, ReplicaThreadState};
 use super::metrics::{MemberCounters, MetricsInput};
+use super::status::lock;
 use super::words::{self, RemainingOutput};
 use consensus::{Instant, Role};
 use replica::RequestToken;
@@ -45,8 +46,8 @@ use tracing::{debug, info};
 use zookeeper::words::FourLetterWord;
 use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
 
-/// So long a server looks for a leader before it serves those who only read, or for a tick, if that is longer.
-const READ_ONLY_PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum bytes of this server's writes and syncs in flight.
+const WINDOW_BYTES: usize = 32 << 20;
 /// Bytes that one read takes from a socket at most.
 const SCRATCH_BYTES: usize = 64 << 10;
 
@@ -71,7 +72,6 @@ pub(crate) struct Clients {
     /// The mask of `stmk`, of which nothing depends.
     trace_mask: Cell<i64>,
     served_since: Cell<Instant>,
-    unserved_since: Cell<Instant>,
     stopping: watch::Sender<bool>,
     /// There are no more turns.
     is_over: Cell<bool>,
@@ -85,6 +85,7 @@ impl Clients {
             frame_bytes_max: config.jute_max,
             reconfigures: config.reconfig.is_some(),
             outstanding_max: config.outstanding_max,
+            window_bytes: WINDOW_BYTES,
             connections_max: open_files(config.max_connections as usize, config.threads),
             connections_of_one_max: config.max_client_connections as usize,
             logins: LoginSettings { secret: secret(), by_tickets: config.client_kerberos.is_some(), ..config.logins.clone() },
@@ -107,7 +108,6 @@ impl Clients {
             // As ZooTrace has it.
             trace_mask: Cell::new(0b1_0011_0010),
             served_since: Cell::default(),
-            unserved_since: Cell::default(),
             stopping: watch::Sender::new(false),
             is_over: Cell::new(false),
             core,
@@ -196,15 +196,9 @@ impl Clients {
         self.core.serving() && (config.leader_serves || self.core.mode() != Mode::Leader)
     }
 
-    /// Whether clients are served that put up with reading only: there has been no leader for a while, and the configuration wants it
-    /// (Java: `QuorumPeer.run`, which waits two seconds or a tick).
+    /// Whether read-only clients are served. The protocol decides that, and the replica must have learned that there is no leader.
     pub(crate) fn is_read_only(&self) -> bool {
-        let config = self.core.config();
-        let patience = config.tick.max(READ_ONLY_PATIENCE);
-        config.read_only_mode
-            && !self.core.serving()
-            && self.core.status().role == Role::Candidate
-            && self.core.clock().now().since(self.unserved_since.get()) > patience
+        !self.core.serving() && self.core.status().role == Role::Candidate && lock(&self.core.shared.protocol).serves_read_only
     }
 
     /// Tells the connections something in the course of a turn: see [`zookeeper_member::turn`].
@@ -214,8 +208,9 @@ impl Clients {
 
     /// Clients may be served from now on, or not any more.
     pub(crate) fn on_serving(&self, serving: bool) {
-        let since = if serving { &self.served_since } else { &self.unserved_since };
-        since.set(self.core.clock().now());
+        if serving {
+            self.served_since.set(self.core.clock().now());
+        }
         self.tell(|connections| connections.on_serving(serving));
     }
 

@@ -93,7 +93,8 @@ impl MetricsInput<'_> {
         each!(sink, Counter of clients => bytes_received_count, response_bytes, watch_bytes, connection_request_count);
         each!(sink, Counter of clients => connection_revalidate_count, connection_rejected, connection_drop_count);
         each!(sink, Counter of clients => sessionless_connections_expired, cnxn_closed_without_zk_server_running);
-        each!(sink, Counter of clients => throttled_ops, large_requests_rejected);
+        sink("throttled_ops", MetricValueByType::Counter(0));
+        each!(sink, Counter of clients => large_requests_rejected);
         each!(sink, Counter of member => looking_count, snap_count, commit_count, proposal_count);
         each!(sink, Counter of member => learner_proposal_received_count, learner_commit_received_count);
         each!(sink, Counter of member => snapshot_error_count, snapshot_rate_limited_count);

@@ -18,7 +18,7 @@ use super::protocol_loop::MessageFromReplica;
 use super::status::lock;
 use admin_requests::AdminRequests;
 use consensus::{Instant, NodeId, Position, SmallMap, Snapshot, StateMachine, WallTime};
-use replica::{ProtocolReport, RequestToken};
+use replica::{ProtocolCommand, ProtocolReport, RequestToken};
 use server::clock::wall;
 use server::page::wall_ms;
 use server::task::gather;
@@ -30,7 +30,7 @@ use std::time::Duration;
 use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{spawn_blocking, yield_now};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 use zookeeper_member::Outcome;
 use zookeeper_member::turn::wants_signs_of_life;
 
@@ -250,7 +250,14 @@ impl ReplicaLoop {
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::Command(command) => self.tell_protocol(MessageFromReplica::Command(command)),
+                Effect::Command(command) => {
+                    if let ProtocolCommand::CloseLink { peer, reason, .. } = &command {
+                        let text = format!("closes the connection to {peer} to keep its clients' writes in order: {reason}");
+                        warn!("{text}");
+                        self.journal.write_now_and_then(&text);
+                    }
+                    self.tell_protocol(MessageFromReplica::Command(command));
+                }
                 Effect::Answer { token, answer } => match self.handing_over.remove(&token) {
                     Some(tell) => drop(tell.send(answer)),
                     None => self.clients.tell(|connections| connections.on_answer(token, answer)),

@@ -79,6 +79,7 @@ pub(crate) struct ProtocolStatus {
     pub(crate) synced: Position,
     pub(crate) writes_since: Option<Instant>,
     pub(crate) is_observer_master: bool,
+    pub(crate) serves_read_only: bool,
     /// More than one list of servers counts.
     pub(crate) is_list_changing: bool,
     pub(crate) has_vote: bool,
@@ -97,6 +98,7 @@ impl ProtocolStatus {
             (protocol.accepted_epoch(), protocol.current_epoch(), protocol.round());
         (self.last, self.synced, self.writes_since) = (protocol.last(), protocol.synced(), protocol.writes_since());
         self.is_observer_master = protocol.is_observer_master();
+        self.serves_read_only = protocol.serves_read_only();
         self.is_list_changing = protocol.memberships().count() > 1 || !protocol.earlier_lists().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
         if self.voters != configuration.voters {

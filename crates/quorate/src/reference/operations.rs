@@ -13,7 +13,7 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     ("getACL", opcode::GET_ACL, ""),
     ("setACL", opcode::SET_ACL, ""),
     ("getChildren", opcode::GET_CHILDREN, ""),
-    ("sync", opcode::SYNC, ""),
+    ("sync", opcode::SYNC, "linearizable under a Quorate leader, which confirms its leadership with a quorum"),
     ("ping", opcode::PING, ""),
     ("getChildren2", opcode::GET_CHILDREN2, ""),
     ("check", opcode::CHECK, "part of a multi"),

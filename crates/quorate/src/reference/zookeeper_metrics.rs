@@ -49,7 +49,7 @@ const METRICS: [(&str, &str, &str); 69] = [
     ("connection_drop_count", "counter", "connections that a client ended without closing its session"),
     ("sessionless_connections_expired", "counter", "connections closed because they were silent for too long"),
     ("cnxn_closed_without_zk_server_running", "counter", "connections closed while this server did not serve"),
-    ("throttled_ops", "counter", "requests refused because too many waited"),
+    ("throttled_ops", "counter", "always 0: under overload requests wait, and are not rejected"),
     ("large_requests_rejected", "counter", "requests that were too large or could not be read"),
     ("looking_count", "counter", "how often this server looked for a leader"),
     ("snap_count", "counter", "followers and observers that got a whole snapshot"),

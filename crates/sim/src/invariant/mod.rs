@@ -61,6 +61,8 @@ pub enum Invariant {
     Linearizability,
     /// A client never reads older data than before, whichever server it uses (ZooKeeper: sequential consistency).
     ReadsNeverGoBack,
+    /// The writes of a connection are applied in order and without gaps, and none is rejected for load (ZooKeeper: FIFO client order).
+    WritesKeepOrder,
     /// A read shows a node as it was at the zxid that its answer names: not older, and not newer (ZooKeeper).
     ReadsMatchTheirZxid,
     /// A client gets the event of its watch before any answer that shows the change (ZooKeeper).
@@ -148,6 +150,7 @@ impl Invariant {
             | Invariant::HistoriesStayApart
             | Invariant::Liveness
             | Invariant::ReadsNeverGoBack
+            | Invariant::WritesKeepOrder
             | Invariant::ReadsMatchTheirZxid
             | Invariant::WatchesComeFirst
             | Invariant::SessionsEndOnTime

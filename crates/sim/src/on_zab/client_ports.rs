@@ -105,6 +105,8 @@ impl ClientPort {
             frame_bytes_max: zookeeper::client::FRAME_LIMIT,
             reconfigures,
             outstanding_max: 1_000,
+            // Every other process has a window that is smaller than a burst.
+            window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
             connections_max: 1_000,
             connections_of_one_max: 0,
             logins: LoginSettings::default(),
@@ -193,7 +195,9 @@ impl World<Zab<ZooKeeperStack>> {
             EventAtClientPort::AfterClose(id, requests) => {
                 self.take_input(at, id);
                 let port = self.port(at);
-                if port.connections.session_of(id).is_some() && !port.requests.is_empty() {
+                // The close itself may still wait for room in the window.
+                if port.connections.session_of(id).is_some() && port.connections.is_listening_to(id) && !port.requests.is_empty()
+                {
                     port.after_close.extend(requests);
                 }
             }
@@ -247,6 +251,7 @@ impl World<Zab<ZooKeeperStack>> {
 
     pub(super) fn on_happened(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
         self.clients.session_clients.iter_mut().for_each(|client| client.note_changes(position, events));
+        self.check_write_order(member, events);
         let port = self.port(member);
         if !port.connections.is_empty() {
             port.connections.on_happened(position, events.to_vec());

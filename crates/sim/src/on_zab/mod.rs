@@ -39,7 +39,7 @@ use connections::{LinkOrClientEvent, ServerConnections};
 use consensus::{Chance, Configuration, Entry, Input, Instant, LinkKind, Position, Promise, SessionNote, SmallMap, Snapshot};
 use input_record::InputSummary;
 use record::{ZabCheckerState, ZabMemberCheckerState};
-use replica::{Answer, ProtocolEffects, ProtocolRunner};
+use replica::{Answer, OverloadPolicy, ProtocolEffects, ProtocolRunner};
 use snapshot_format::{RegisterTxnCodec, RegistersAsZnodesFormat};
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -159,6 +159,10 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn adjust_config(_config: &mut EnsembleSettings, _chance: &mut Chance) {}
+
+    fn adjust_replica_options(options: &mut replica::Options) {
+        options.overload = OverloadPolicy::Backpressure { queued_bytes_max: options.waiting_bytes_max * 16 };
+    }
 
     fn supports_fault(config: &EnsembleSettings, fault: Fault) -> bool {
         config::supports_fault(config, fault)
@@ -441,12 +445,6 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
 
     fn load_changes_leaders(config: &EnsembleSettings) -> bool {
         config.zab.epoch_entries_max < 1 << 20
-    }
-
-    fn reads_are_linearizable(checker: &Checker<Zab<S>>, member: usize) -> bool {
-        // SYNC asks the leader, and the leader asks no quorum. So a replaced leader that has not noticed it answers from its own
-        // epoch (as in Java).
-        checker.last_led_epoch <= checker.members[member].term
     }
 
     fn on_start(checker: &mut Checker<Zab<S>>, member: usize, _found: &RecoveredState) {

@@ -1,6 +1,7 @@
 //! Checks the answers and events that the session clients receive.
 //!
 //! - Answers come in the order of the requests. Requests after the end of a session get none.
+//! - No request is rejected for load. A pipelined write is applied only if those before it were, even if the client sees no response.
 //! - The zxid in answers never goes back, whichever server the client uses.
 //! - An event comes before every answer with its zxid, and before every read that shows the change. That also holds for a client that
 //!   has changed its server and has renewed its watch.
@@ -11,7 +12,7 @@
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
 use super::server_changes::is_refusal;
-use super::session_clients::{PendingRequest, SessionClient, SessionOperation};
+use super::session_clients::{PendingRequest, SessionClient, SessionOperation, predecessor};
 use crate::invariant::Invariant;
 use crate::world::World;
 use bytes::Bytes;
@@ -32,6 +33,18 @@ impl World<Zab<ZooKeeperStack>> {
                 self.on_frame(client, &frame);
             } else {
                 self.on_connect_response(client, &frame);
+            }
+        }
+    }
+
+    /// A server has applied a transaction. If that concerns a node of a burst, the burst's previous persistent node must exist.
+    pub(super) fn check_write_order(&mut self, member: usize, events: &[Event]) {
+        for event in events {
+            let (Event::Node { path, .. }, Some(process)) = (event, &self.members[member].process) else { continue };
+            let Some(earlier) = predecessor(path) else { continue };
+            *self.clients.check_counts.get_or_default("pipelined writes") += 1;
+            if process.replica.machine().tree().stat(&earlier).is_none() {
+                self.violate(Invariant::WritesKeepOrder, format!("m{} has {path} without the earlier {earlier}", member + 1));
             }
         }
     }
@@ -134,16 +147,17 @@ impl SessionClient {
             Ok(ReplyBody::Answer(answer)) => Some(answer),
             Ok(_) => None,
             Err(code) if ends_session(code) => return Ok(false),
-            // The server did nothing.
-            Err(code) if code == ErrorCode::ThrottledOp.number() => return Ok(true),
-            Err(_) if operation == SessionOperation::CreateAndForget => return Ok(true),
+            Err(code) if code == ErrorCode::ThrottledOp.number() => {
+                return Err((Invariant::WritesKeepOrder, format!("{operation:?} was rejected for load")));
+            }
+            Err(_) if matches!(operation, SessionOperation::CreateAndForget { .. }) => return Ok(true),
             Err(code) if matches!(operation, SessionOperation::Reconfigure(_)) && is_refusal(code) => return Ok(true),
             Err(code) => return Err(self.unexpected_answer(operation, &code)),
         };
         match (operation, answer) {
             (SessionOperation::Ping | SessionOperation::SetWatches, None)
             | (SessionOperation::Sync, Some(TreeAnswer::Synced { .. }))
-            | (SessionOperation::CreateAndForget, Some(_))
+            | (SessionOperation::CreateAndForget { .. }, Some(_))
             | (SessionOperation::Reconfigure(_), Some(TreeAnswer::Data { .. })) => {}
             (SessionOperation::CloseSession, Some(TreeAnswer::SessionClosed)) => return Ok(false),
             (SessionOperation::Create { ephemeral }, Some(TreeAnswer::Created { path, stat })) if stat.version == 0 => {

@@ -116,8 +116,10 @@ pub(super) enum SessionOperation {
     },
     /// Renews the watch from an earlier connection.
     SetWatches,
-    /// Creates a node that the client never uses again.
-    CreateAndForget,
+    /// Creates a node that the client never uses again, as the request at this index of a burst.
+    CreateAndForget {
+        index: u64,
+    },
     /// Changes the list of servers.
     Reconfigure(RequestedReconfig),
     /// The end of its session.
@@ -316,7 +318,7 @@ impl World<Zab<ZooKeeperStack>> {
     /// Adds many requests without waiting for answers, as when a client with many threads ends.
     fn add_burst(&mut self, client: usize, bytes: &mut BytesMut) {
         let count = [0, 3, 40][self.clients.chance.below(3) as usize];
-        (0..count).for_each(|_| self.add_request(client, SessionOperation::CreateAndForget, bytes));
+        (0..count).for_each(|index| self.add_request(client, SessionOperation::CreateAndForget { index }, bytes));
     }
 
     /// The client disappears, and leaves its session and its open requests.
@@ -341,7 +343,7 @@ impl World<Zab<ZooKeeperStack>> {
         for _ in 0..count {
             self.add_request(client, SessionOperation::AfterClose, &mut bytes);
             let SessionClient { session, xid, .. } = self.clients.session_clients[client];
-            let (count, op) = (self.clients.count, create_forgotten(self.clients.count));
+            let (count, op) = (self.clients.count, create_forgotten(self.clients.count, 0));
             behind.push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: xid, ids: Vec::new(), op }));
         }
         self.send_bytes(client, bytes);
@@ -389,9 +391,10 @@ impl World<Zab<ZooKeeperStack>> {
                     SetWatches { relative_zxid: it.last_zxid, data: vec![it.register.clone()], ..SetWatches::default() };
                 RequestWithHeader { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) }
             }
-            SessionOperation::CreateAndForget | SessionOperation::AfterClose => {
-                RequestWithHeader::write(number, create_forgotten(count))
+            SessionOperation::CreateAndForget { index } => {
+                RequestWithHeader::write(number, create_forgotten(count - index, index))
             }
+            SessionOperation::AfterClose => RequestWithHeader::write(number, create_forgotten(count, 0)),
             SessionOperation::CloseSession => RequestWithHeader::write(number, WriteOp::CloseSession),
             SessionOperation::Reconfigure(change) => {
                 RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
@@ -422,13 +425,24 @@ impl World<Zab<ZooKeeperStack>> {
     }
 }
 
-fn create_forgotten(count: u64) -> WriteOp {
-    let mode = if count.is_multiple_of(3) {
+/// For a node of a burst: the last persistent node that was requested before it.
+pub(super) fn predecessor(path: &str) -> Option<String> {
+    let (burst, index) = path.strip_prefix("/m")?.split_once('-')?;
+    let (burst, index): (u64, u64) = (burst.parse().ok()?, index.parse().ok()?);
+    (0..index).rfind(|&earlier| is_persistent(burst, earlier)).map(|earlier| format!("/m{burst}-{earlier}"))
+}
+
+fn is_persistent(burst: u64, index: u64) -> bool {
+    (burst + index).is_multiple_of(3)
+}
+
+fn create_forgotten(burst: u64, index: u64) -> WriteOp {
+    let mode = if is_persistent(burst, index) {
         CreateMode::Persistent { sequential: false }
     } else {
         CreateMode::Ephemeral { sequential: false }
     };
-    WriteOp::Create { path: format!("/m{count:x}"), data: None, acl: vec![open()], mode, op: opcode::CREATE }
+    WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open()], mode, op: opcode::CREATE }
 }
 
 fn open() -> Acl {

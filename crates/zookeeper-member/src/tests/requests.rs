@@ -153,20 +153,46 @@ fn many_requests_that_wait_keep_others_from_adding_to_them() {
 }
 
 #[test]
-fn an_unknown_outcome_ends_the_connection_a_refusal_does_not() {
-    let mut world = World::new();
-    let id = world.client();
-    world.call(id, &RequestWithHeader::write(1, create("/a", "")));
-    let (token, _) = world.connections.take_requests().writes.remove(0);
-    world.connections.on_answer(token, Answer::Refused(replica::Refusal::TooManyRequests));
-    world.settle();
-    assert_eq!(world.heard(id), ["1 error -127"]);
-    world.call(id, &RequestWithHeader::write(2, create("/a", "")));
-    let (token, _) = world.connections.take_requests().writes.remove(0);
-    world.connections.on_answer(token, Answer::Refused(replica::Refusal::LeaderChanged));
-    world.settle();
-    assert!(world.heard(id).is_empty());
-    assert!(world.is_closed(id));
+fn a_refused_write_closes_the_connection() {
+    for refusal in [replica::Refusal::TooManyRequests, replica::Refusal::LeaderChanged] {
+        let mut world = World::new();
+        let id = world.client();
+        world.call(id, &RequestWithHeader::write(1, create("/a", "")));
+        let (token, _) = world.connections.take_requests().writes.remove(0);
+        world.connections.on_answer(token, Answer::Refused(refusal));
+        world.settle();
+        assert!(world.heard(id).is_empty() && world.is_closed(id));
+    }
+}
+
+#[test]
+fn a_client_that_pipelines_leaves_half_of_the_window_to_others() {
+    let mut world = World::with(|settings| settings.window_bytes = 4_000);
+    let (id, other) = (world.client(), world.client());
+    (1..=20).for_each(|xid| world.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), ""))));
+    assert_eq!(world.connections.requests.writes.len(), 4);
+    assert!(!world.connections.is_listening_to(id));
+    world.call(other, &RequestWithHeader::write(1, create("/other", "")));
+    world.turn();
+    assert_eq!(world.heard(other), ["1 ok"]);
+    (0..4).for_each(|_| world.turn());
+    assert_eq!(world.heard(id), (1..=20).map(|xid| format!("{xid} ok")).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_full_window_admits_connections_in_order_of_arrival_and_delays_no_read() {
+    let mut world = World::with(|settings| settings.window_bytes = 1);
+    let [reader, second, first, gone] = [(); 4].map(|()| world.client());
+    world.call(gone, &RequestWithHeader::write(1, create("/a", "")));
+    world.leave(gone);
+    (1..=2).for_each(|xid| world.call(first, &RequestWithHeader::write(xid, set("/a", ""))));
+    world.call(second, &RequestWithHeader::read(1, QueryOp::Sync { path: None }, false));
+    world.call(reader, &RequestWithHeader::read(1, get("/a"), false));
+    assert_eq!(world.heard(reader), ["1 error -101"]);
+    for expected in [(0, 0), (1, 0), (0, 1), (1, 0)] {
+        world.turn();
+        assert_eq!((world.heard(first).len(), world.heard(second).len()), expected);
+    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use std::cell::{Cell, RefCell};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet};
@@ -23,6 +24,10 @@ const READ_BYTES: usize = 64 << 10;
 const READ_BYTES_MIN: usize = 4 << 10;
 /// About what a proposal and its commit take on average. Room for the messages of a read is made by it.
 const PACKET_BYTES_USUAL: usize = 128;
+/// Unsent bytes for the leader above which a follower stops reading from its observers. Its own clients' writes stay below this.
+const UPLINK_BYTES_HIGH: usize = 48 << 20;
+/// Interval at which a paused reader checks that limit.
+const UPLINK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// One connection to a peer.
 pub(crate) struct QuorumConnection {
@@ -183,10 +188,14 @@ async fn read(
     first: Option<Message>,
 ) -> io::Error {
     let unread = UnreadLimit::new();
-    let decode = if first.is_some() { decode } else { decode_from_leader };
+    let is_from_learner = first.is_some();
+    let decode = if is_from_learner { decode } else { decode_from_leader };
     let mut messages: Vec<Message> = first.into_iter().collect();
     let mut beside = Vec::new();
     loop {
+        while is_from_learner && is_uplink_congested(quorum) {
+            tokio::time::sleep(UPLINK_POLL_INTERVAL).await;
+        }
         // All packets of one read are handed over together.
         let (had, mut snapshot) = (buffer.len(), None);
         messages.reserve(had.min(READ_BYTES) / PACKET_BYTES_USUAL);
@@ -224,6 +233,11 @@ async fn read(
             return error;
         }
     }
+}
+
+/// Whether the leader reads more slowly than this follower forwards its observers' writes.
+fn is_uplink_congested(quorum: &QuorumTransport) -> bool {
+    quorum.links.borrow().values().any(|handle| handle.outgoing && handle.link.unread() > UPLINK_BYTES_HIGH)
 }
 
 /// Whether what a leader wants logged could be applied here. A transaction that could not would stop this server for good once it was

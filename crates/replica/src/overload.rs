@@ -1,0 +1,64 @@
+//! Decides which requests are admitted when more arrive than the log accepts.
+
+use crate::{Codec, Effect, Effects, ProtocolCommand, Refusal, Replica};
+use consensus::{Instant, NodeId, StateMachine};
+
+/// The behavior of a member under overload.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OverloadPolicy {
+    /// Requests are independent (etcd). Above [`Options::waiting_bytes_max`](crate::Options) they are rejected, or dropped if they were forwarded.
+    Shed,
+    /// No write may be proposed after an earlier one of its connection was dropped (ZooKeeper). Requests stay queued for as long as the member
+    /// serves, and the driver must limit how many it submits.
+    Backpressure {
+        /// Maximum size of a leader's queue. A peer that forwards more is disconnected, and so are its clients. The leader cannot stop reading
+        /// instead: the acknowledgements that would drain the queue arrive behind the requests.
+        queued_bytes_max: usize,
+    },
+}
+
+impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
+    /// The reason to reject a write from this member's own client, if there is one.
+    pub(crate) fn write_refusal(&self) -> Option<Refusal> {
+        match self.options.overload {
+            OverloadPolicy::Shed => {
+                (self.waiting.bytes() + self.unsent.bytes() > self.options.waiting_bytes_max).then_some(Refusal::TooManyRequests)
+            }
+            // Its predecessors were dropped when the member stopped serving.
+            OverloadPolicy::Backpressure { .. } => (!self.serving()).then_some(Refusal::LeaderChanged),
+        }
+    }
+
+    /// Whether a write that `peer` has forwarded may be queued. Otherwise it is dropped.
+    pub(crate) fn admit_forwarded(&mut self, peer: NodeId, effects: &mut Effects<M>) -> bool {
+        let bytes_max = match self.options.overload {
+            OverloadPolicy::Shed => self.options.waiting_bytes_max,
+            OverloadPolicy::Backpressure { queued_bytes_max } => queued_bytes_max,
+        };
+        if self.unsent.bytes() > bytes_max {
+            self.on_forwarded_dropped(peer, "the queue of forwarded writes is full", effects);
+            return false;
+        }
+        !self.closing_links.contains(&peer)
+    }
+
+    /// A write from `peer` was dropped. If order matters, so are all later ones on that link. Otherwise the peer's timeout answers the client.
+    pub(crate) fn on_forwarded_dropped(&mut self, peer: NodeId, reason: &'static str, effects: &mut Effects<M>) {
+        if self.options.overload != OverloadPolicy::Shed && self.closing_links.insert(peer) {
+            effects.push(Effect::Command(ProtocolCommand::CloseLink { leadership: self.leadership, peer, reason }));
+        }
+    }
+
+    /// When a write that is queued now expires if it is still unsent.
+    pub(crate) fn queue_deadline(&self) -> Instant {
+        match self.options.overload {
+            OverloadPolicy::Shed => self.now + self.options.request_timeout,
+            OverloadPolicy::Backpressure { .. } => Instant::NEVER,
+        }
+    }
+
+    /// When a client stops waiting for a write that is proposed or forwarded now. The write itself stays in flight.
+    pub(crate) fn response_deadline(&self, queue_deadline: Instant) -> Instant {
+        queue_deadline.min(self.now + self.options.request_timeout)
+    }
+}

@@ -1,0 +1,86 @@
+//! A leader under backpressure, with the test in place of its protocol.
+
+use crate::harness::{List, Plain, ids};
+use bytes::Bytes;
+use consensus::{Configuration, EntryKind, Instant, NodeId, Position, Role, SideMessage, WallTime};
+use replica::{
+    Effect, Effects, Event, Options, OverloadPolicy, ProtocolCommand, ProtocolReport, ProtocolState, Replica, RequestToken,
+};
+use std::time::Duration;
+
+const LOG_FULL: ProtocolState =
+    ProtocolState { accepts_from: None, epoch: 1, committed: Position::ZERO, serving: true, is_sure: true };
+
+/// Member 1. Its log is full at first.
+struct Leader {
+    replica: Replica<List, Plain>,
+    now: Instant,
+    effects: Effects<List>,
+}
+
+impl Leader {
+    fn new(queued_bytes_max: usize) -> Leader {
+        let options =
+            Options { overload: OverloadPolicy::Backpressure { queued_bytes_max }, waiting_bytes_max: 0, ..Options::default() };
+        let replica =
+            Replica::new(NodeId(1), LOG_FULL, List::default(), Plain { next: 1 << 64 }, Configuration::of(ids()), options);
+        let mut leader = Leader { replica, now: Instant::ZERO, effects: Vec::new() };
+        leader.report(ProtocolReport::Role { leadership: 1, epoch: 1, role: Role::Leader });
+        leader
+    }
+
+    fn report(&mut self, report: ProtocolReport) {
+        self.replica.handle(self.now, WallTime::default(), Event::Report(report), &mut self.effects);
+    }
+
+    fn forward_bytes(&mut self, from: u64, request: Bytes) {
+        self.report(ProtocolReport::Told(NodeId(from), SideMessage::Request(vec![(EntryKind::Command, request)])));
+    }
+
+    fn forward(&mut self, from: u64, item: &str) {
+        self.forward_bytes(from, [&[0; 16], item.as_bytes()].concat().into());
+    }
+
+    fn open_log(&mut self) {
+        self.report(ProtocolReport::State(ProtocolState { accepts_from: Some(Position::new(1, 1)), ..LOG_FULL }));
+    }
+
+    /// The proposed items and the closed links, in order.
+    fn actions(&self) -> Vec<String> {
+        let describe = |effect: &Effect<_, _>| match effect {
+            Effect::Command(ProtocolCommand::Propose { commands, .. }) => {
+                commands.iter().map(|command| String::from_utf8_lossy(&command[16..]).into_owned()).collect()
+            }
+            Effect::Command(ProtocolCommand::CloseLink { peer, .. }) => vec![format!("close {peer}")],
+            other => panic!("unexpected effect: {other:?}"),
+        };
+        self.effects.iter().flat_map(describe).collect()
+    }
+}
+
+#[test]
+fn queued_writes_are_not_rejected_and_do_not_expire() {
+    let mut leader = Leader::new(1 << 20);
+    leader.forward(2, "a");
+    let own = Event::Requests(vec![(RequestToken(1), "b".into())]);
+    leader.replica.handle(leader.now, WallTime::default(), own, &mut leader.effects);
+    leader.now = leader.now + Duration::from_secs(60);
+    leader.forward(2, "c");
+    leader.open_log();
+    assert_eq!(leader.actions(), ["a", "b", "c"]);
+}
+
+#[test]
+fn after_a_dropped_write_nothing_more_from_that_link_is_proposed() {
+    let mut leader = Leader::new(1);
+    leader.forward(2, "a");
+    leader.forward(2, "overflow");
+    leader.open_log();
+    leader.forward(2, "behind the overflow");
+    leader.forward(3, "b");
+    leader.forward_bytes(3, "malformed".into());
+    leader.forward(3, "behind the malformed one");
+    leader.report(ProtocolReport::Link { peer: NodeId(2), is_up: true });
+    leader.forward(2, "c");
+    assert_eq!(leader.actions(), ["close 2", "a", "b", "close 3", "c"]);
+}

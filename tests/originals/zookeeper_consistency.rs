@@ -1,0 +1,18 @@
+//! The scenarios of [`crate::zookeeper_consistency`] with Java servers.
+
+use crate::support::zookeeper::{Kind, peers};
+use crate::zookeeper_consistency::{assert_read_only_mode_shows_the_log, assert_sync_needs_a_quorum};
+
+#[test]
+fn java_followers_confirm_a_sync() {
+    if peers() {
+        assert_sync_needs_a_quorum([Kind::Java380, Kind::Java393, Kind::Java393]);
+    }
+}
+
+#[test]
+fn a_java_leader_replaces_uncommitted_state_from_read_only_mode() {
+    if peers() {
+        assert_read_only_mode_shows_the_log([Kind::Java380, Kind::Java393, Kind::Quorate]);
+    }
+}

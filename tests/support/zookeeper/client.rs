@@ -1,0 +1,142 @@
+//! A blocking ZooKeeper client that can pipeline requests.
+
+use super::Server;
+use bytes::{Bytes, BytesMut};
+use std::time::Duration;
+use tls::{Connector, Stream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
+use znodes::{Acl, CreateMode, Id, OpResponse, Permissions, QueryOp, WriteOp};
+use zookeeper::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
+use zookeeper::opcode;
+
+pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Time without progress after which a socket counts as blocked.
+const BLOCKED_AFTER: Duration = Duration::from_millis(200);
+
+/// A client with a session.
+pub struct Client {
+    stream: Stream,
+    unread: BytesMut,
+    runtime: Runtime,
+}
+
+impl Client {
+    pub fn new(server: &Server) -> Client {
+        Client::connect(server.client, None, PATIENCE)
+    }
+
+    pub fn connect(port: u16, tls: Option<&Connector>, session_timeout: Duration) -> Client {
+        Client::open(port, tls, session_timeout, false)
+    }
+
+    pub fn read_only(server: &Server) -> Client {
+        Client::open(server.client, None, PATIENCE, true)
+    }
+
+    fn open(port: u16, tls: Option<&Connector>, session_timeout: Duration, read_only: bool) -> Client {
+        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let stream = runtime.block_on(async {
+            let socket = TcpStream::connect(("127.0.0.1", port)).await.expect("a server that listens");
+            socket.set_nodelay(true).expect("a socket");
+            match tls {
+                Some(tls) => tls.connect(socket, "127.0.0.1").await.expect("a handshake"),
+                None => Stream::plain(socket),
+            }
+        });
+        let mut client = Client { stream, unread: BytesMut::new(), runtime };
+        let (timeout, password) = (session_timeout.as_millis() as i32, Bytes::from_static(&[0; 16]));
+        let mut bytes = BytesMut::new();
+        ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout, session: 0, password, read_only: Some(read_only) }
+            .encode(&mut bytes);
+        client.send_bytes(&bytes);
+        client.frame().expect("a session");
+        client
+    }
+
+    /// That the connection has ended shows when an answer is missing.
+    pub fn send_bytes(&mut self, bytes: &[u8]) {
+        let _ = self.runtime.block_on(async { self.stream.write_all(bytes).await.and(self.stream.flush().await) });
+    }
+
+    /// Sends from `bytes` for as long as the server reads, and leaves the rest.
+    pub fn send_until_blocked(&mut self, bytes: &mut BytesMut) {
+        self.runtime.block_on(async { while let Ok(Ok(1..)) = timeout(BLOCKED_AFTER, self.stream.write_buf(bytes)).await {} });
+    }
+
+    pub fn send(&mut self, calls: &[RequestWithHeader]) {
+        let mut bytes = BytesMut::new();
+        calls.iter().for_each(|call| call.encode(&mut bytes));
+        self.send_bytes(&bytes);
+    }
+
+    /// `None`: the connection has ended.
+    pub fn frame(&mut self) -> Option<Bytes> {
+        loop {
+            if let Some(frame) = frame(&mut self.unread, 1 << 20).expect("frames") {
+                return Some(frame);
+            }
+            self.unread.reserve(64 << 10);
+            let read = self.runtime.block_on(async { timeout(PATIENCE, self.stream.read_buf(&mut self.unread)).await });
+            read.expect("an answer, or the end").ok().filter(|&read| read > 0)?;
+        }
+    }
+
+    pub fn hear(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
+        Some(decode(&self.frame()?, |_| Some(call.op)).expect("a reply or an event"))
+    }
+
+    /// What comes next must be the answer to `call`.
+    pub fn answer(&mut self, call: &RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
+        match self.hear(call)? {
+            FrameFromServer::Reply { xid, reply, .. } if xid == call.xid => Some(reply),
+            other => panic!("{other:?} in place of the answer to {call:?}"),
+        }
+    }
+
+    pub fn ask(&mut self, call: RequestWithHeader) -> Option<Result<ReplyBody, i32>> {
+        self.send(std::slice::from_ref(&call));
+        self.answer(&call)
+    }
+
+    pub fn write(&mut self, op: WriteOp) {
+        self.ask(RequestWithHeader::write(1, op)).expect("an answer").expect("a write that is done");
+    }
+
+    pub fn version(&mut self, path: &str) -> Option<i32> {
+        self.ask(get(2, path)).map(version)
+    }
+}
+
+pub fn create(path: &str, bytes: usize, mode: CreateMode) -> WriteOp {
+    WriteOp::Create {
+        path: path.to_owned(),
+        data: Some(vec![7; bytes].into()),
+        acl: acl("world", "anyone"),
+        mode,
+        op: opcode::CREATE,
+    }
+}
+
+pub const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
+
+pub fn acl(scheme: &str, id: &str) -> Vec<Acl> {
+    vec![Acl { permissions: Permissions::ALL, id: Id { scheme: scheme.to_owned(), id: id.to_owned() } }]
+}
+
+pub fn set(path: &str) -> WriteOp {
+    WriteOp::SetData { path: path.to_owned(), data: None, version: -1 }
+}
+
+pub fn get(xid: i32, path: &str) -> RequestWithHeader {
+    RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false)
+}
+
+pub fn version(reply: Result<ReplyBody, i32>) -> i32 {
+    match reply {
+        Ok(ReplyBody::Answer(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
+        other => panic!("no version in {other:?}"),
+    }
+}
