@@ -22,8 +22,9 @@ pub(super) fn recover(
         None => configured.clone(),
     };
     active.resolve_wildcards(stored.iter().filter(|stored| !is_relocated(configured, stored)));
-    // With reconfig disabled, the further lists are earlier ones. Their versions do not exceed that of the first.
-    let pending = stored.into_iter().skip(1).chain(reconfig.pending.take());
+    // After a start from a template with reconfig disabled, the further lists are earlier ones, whatever their versions.
+    let has_version = stored.first().is_some_and(|stored| stored.version > 0);
+    let pending = stored.into_iter().skip(1).filter(|_| has_version).chain(reconfig.pending.take());
     reconfig.pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
     Ok(active)
 }
@@ -91,6 +92,11 @@ mod tests {
     fn a_template_undoes_neither_a_committed_nor_a_pending_reconfig() {
         let (active, pending) = ("server.1=a:1:2 server.2=c:1:2 version=100000003", "server.1=a:1:2 version=100000005");
         assert_eq!(start(TEMPLATE, &format!("{active}\n\n{pending}")), Ok((parse(active), Some(parse(pending)), 1)));
+    }
+
+    #[test]
+    fn an_earlier_list_does_not_become_pending() {
+        assert_eq!(start(TEMPLATE, &format!("{TEMPLATE}\n\nserver.1=a:1:2 version=100000003")), Ok((parse(TEMPLATE), None, 0)));
     }
 
     #[test]

@@ -107,6 +107,7 @@ impl ProtocolLoop {
         // What a stranger goes by says nothing of where a leader may be found.
         let is_listed = self.lists.servers().any(|(id, _)| id == peer);
         if is_listed && (self.lists.hear(lists) | self.lists.hear_present(peer, list)) {
+            self.membership_text = self.lists.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
             self.election.learn(&self.lists);
             self.quorum.learn(&self.lists);
         }
