@@ -2,6 +2,7 @@
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
 use crate::support::{network, said, wait};
+use std::fs;
 use std::process::Command;
 
 const HOSTS: [&str; 3] = ["z1", "z2", "z3"];
@@ -123,5 +124,34 @@ fn a_reconfig_survives_a_restart_with_a_read_only_zoo_cfg() {
         ensemble.servers[0].spawn();
         wait_for_members(&ensemble, &[1]);
         run(Command::new("umount").arg("--no-mtab").args(ensemble.servers.iter().map(|server| &server.config)));
+    });
+}
+
+#[test]
+fn a_reconfig_takes_effect_after_the_data_directories_were_restored() {
+    network::run(&HOSTS, || {
+        let mut ensemble = prepare();
+        ensemble.respawn_all();
+        ensemble.kill_all();
+        let backup = ensemble.servers[0].dir.with_file_name("backup");
+        run(Command::new("cp").arg("-a").arg(ensemble.servers[0].dir.join("version-2")).arg(&backup));
+        for _ in 0..2 {
+            ensemble.kill_all();
+            ensemble.respawn_all();
+        }
+        zk(&ensemble.servers[0], "reconfig --remove 3");
+        wait_for_members(&ensemble, &[1, 2]);
+
+        ensemble.kill_all();
+        for server in &mut ensemble.servers[..2] {
+            fs::remove_dir_all(server.dir.join("version-2")).expect("a data directory");
+            run(Command::new("cp").arg("-a").arg(&backup).arg(server.dir.join("version-2")));
+            server.spawn();
+        }
+        wait_for_members(&ensemble, &[1, 2]);
+        zk(&ensemble.servers[0], "reconfig --remove 2");
+        wait_for_members(&ensemble, &[1]);
+        ensemble.servers[1].kill();
+        zk(&ensemble.servers[0], "set / written");
     });
 }

@@ -300,10 +300,15 @@ impl ReplicaLoop {
     fn show_list(&self) {
         let list = self.core.servers();
         let version = Position::from_zxid(list.version);
-        let applied = self.core.status().applied;
+        let status = self.core.status();
+        // After a restore, the transaction of an earlier epoch may not be in the log.
+        let is_due = version.index == 0 || version <= status.applied || version.epoch < status.epoch;
         let mut replica = self.core.replica.borrow_mut();
         let tree = replica.machine_mut();
-        if (version.index == 0 || version <= applied) && tree.configuration_version() < list.version as i64 {
+        let shown = tree.configuration_version();
+        // Before the first reconfig, zoo.cfg may change addresses under the same version.
+        let may_differ = version.index == 0 && shown > 0 && shown == list.version as i64 && !self.was_ready;
+        if is_due && shown < list.version as i64 || may_differ {
             tree.set_configuration(list.to_string().as_bytes(), list.version as i64, wall_ms() as i64);
         }
     }
