@@ -25,7 +25,7 @@ impl Zab {
         let next = Position::new(beginning.epoch, self.history.last().max(beginning).index + 1);
         let uncommitted = self.history.bytes() - self.history.bytes_upto(self.committed);
         let open = uncommitted < self.config.uncommitted_bytes_max as u64 && next.index <= self.config.epoch_entries_max;
-        open.then_some(next)
+        (open && !self.waits_for_forwarder(leading)).then_some(next)
     }
 
     /// The leader proposes (Zab paper, step l.3.1): to all followers that it has brought up to date, while its own disk writes.

@@ -53,7 +53,7 @@ pub struct Config {
     /// About how many bytes of old entries one `Output::Fetch` asks for.
     pub fetch_bytes_max: usize,
     /// The most bytes of proposals that a learner may leave without an acknowledgement. Above this the leader closes its link. The learner
-    /// connects again and gets what it lacks in pieces.
+    /// connects again and gets what it lacks in pieces. If the learner itself forwards much of the load, `next()` is `None` shortly before the limit.
     pub inflight_bytes_max: usize,
     /// The most bytes of proposals that are not committed yet. At this limit `next()` is `None`.
     pub uncommitted_bytes_max: usize,

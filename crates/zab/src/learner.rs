@@ -24,6 +24,8 @@ pub(crate) struct Learner {
     pub(crate) acked_since: Instant,
     /// The bytes of the history up to there.
     pub(crate) acked_bytes: u64,
+    /// The size of the history at which its credit for forwarded writes is used up: see `pacing`.
+    pub(crate) credit_until: u64,
     /// What it must be told once it is committed: the SYNCs that it waits for.
     pub(crate) syncs: VecDeque<PendingSync>,
     pub(crate) probe: ProbeProgress,
@@ -98,6 +100,7 @@ impl Learner {
             acked: Position::ZERO,
             acked_since: Instant::NEVER,
             acked_bytes: 0,
+            credit_until: 0,
             syncs: VecDeque::new(),
             probe: ProbeProgress::default(),
         }

@@ -95,7 +95,7 @@
 //! | `election`, `vote` | Fast Leader Election |
 //! | `lead`, `watch` | the leader's discovery and synchronization; its time limits and pings |
 //! | `learner`, `sync` | what a leader knows of a learner; how it brings one up to date |
-//! | `broadcast` | the leader's proposals and commits |
+//! | `broadcast`, `pacing` | the leader's proposals and commits; when they wait for a learner |
 //! | `follow`, `catch_up` | the learner's discovery; its synchronization and broadcast |
 //! | `master`, `observe` | a follower that serves observers in its leader's place; how an observer finds one |
 //! | `apply`, `tell` | what reaches the state machine; sessions and clients' writes, which travel beside the log |
@@ -133,6 +133,7 @@ mod memberships;
 mod message;
 mod mutant;
 mod observe;
+mod pacing;
 mod read;
 mod read_only;
 mod reason;
@@ -446,6 +447,7 @@ impl Zab {
             Packet::Ping { last, touched } => self.on_ping_answer(from, last, touched),
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Request(request) => {
+                self.credit_forwarded(from, request.len());
                 self.on_learner_note(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
             }
             Packet::SyncRequest => self.on_sync_request(from),

@@ -9,6 +9,7 @@ mod masters;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod noise;
+mod overload;
 mod reads;
 mod support;
 #[path = "../examples/three_servers.rs"]

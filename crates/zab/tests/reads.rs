@@ -10,7 +10,7 @@ fn disk() -> Durable {
 }
 
 /// Server 5 of five leads epoch 5. 1 and 2 follow, and 6 observes.
-fn leader(configure: fn(&mut Config)) -> Single {
+pub(crate) fn leader(configure: fn(&mut Config)) -> Single {
     let mut config = Config::new(id(5), Configuration { learners: [id(6)].into(), ..Configuration::of((1..=5).map(id)) });
     configure(&mut config);
     let mut single = Single::of(config, &disk(), 9);
@@ -33,7 +33,7 @@ fn join(single: &mut Single, learners: &[u64]) {
 }
 
 /// Echoes the pings to a learner, and returns them.
-fn echo(single: &mut Single, learner: u64) -> Vec<Packet> {
+pub(crate) fn echo(single: &mut Single, learner: u64) -> Vec<Packet> {
     let mut pings = single.packets(learner);
     pings.retain(|packet| matches!(packet, Packet::Ping { .. }));
     pings.iter().for_each(|ping| single.hear(learner, ping.clone()));
@@ -95,18 +95,6 @@ fn only_the_commit_of_a_later_proposal_confirms_a_sync() {
     assert_eq!(single.packets(6), [Packet::Inform { entry: entry(5, 1, "x") }]);
     (1..=2).for_each(|follower| single.hear(follower, Packet::Ack { position: at(5, 2) }));
     assert_eq!(single.packets(6), [Packet::Sync, Packet::Inform { entry: entry(5, 2, "y") }]);
-}
-
-#[test]
-fn an_observer_that_answers_pings_survives_a_burst_of_writes() {
-    let mut single = leader(|config| config.inflight_bytes_max = 1_000);
-    for index in 1..=50 {
-        single.propose(&[&"x".repeat(100)]);
-        single.sync();
-        (1..=2).for_each(|follower| single.hear(follower, Packet::Ack { position: at(5, index) }));
-        echo(&mut single, 6);
-    }
-    assert!(!single.disconnected(6));
 }
 
 fn restarted(trusted: bool) -> Single {
