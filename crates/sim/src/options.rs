@@ -104,6 +104,8 @@ pub enum Mutant {
     RemovesLogFilesAtOnce,
     /// ZooKeeper: the newest link wins, so that a copy replaces the link of the server itself.
     NewestLinkWins,
+    /// ZooKeeper: an overloaded server drops writes, as an etcd member does.
+    ShedsWrites,
 }
 
 /// A protocol, with or without a product's state machine.

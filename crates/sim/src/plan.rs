@@ -94,6 +94,10 @@ impl<P: SystemUnderTest> Plan<P> {
             replica: {
                 let mut settings = replica_options(options, chance);
                 P::adjust_replica_options(&mut settings);
+                #[cfg(feature = "mutants")]
+                if options.mutant == Some(crate::options::Mutant::ShedsWrites) {
+                    (settings.overload, settings.waiting_bytes_max) = (replica::OverloadPolicy::Shed, 4 << 10);
+                }
                 settings
             },
             log: LogOptions {

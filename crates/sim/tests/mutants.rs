@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 fn options(mutant: Mutant) -> SimOptions {
     let protocol = match mutant {
         Mutant::Zab(_) | Mutant::NewestLinkWins => SimTarget::Zab,
-        Mutant::ZooKeeper(_) | Mutant::IgnoresLeadership => SimTarget::ZooKeeper,
+        Mutant::ZooKeeper(_) | Mutant::IgnoresLeadership | Mutant::ShedsWrites => SimTarget::ZooKeeper,
         Mutant::ForwardDue
         | Mutant::Etcd(_)
         | Mutant::ReadsUnneededValues
@@ -284,6 +284,11 @@ fn a_copy_whose_link_replaces_that_of_the_server_is_found() {
 #[test]
 fn an_answer_that_leaves_before_the_watch_event_that_precedes_it_is_found() {
     is_found(Mutant::ZooKeeper(zookeeper_member::Mutant::AnswersBeforeWatches));
+}
+
+#[test]
+fn a_write_that_is_shed_from_a_pipeline_is_found() {
+    is_found_within(22..=200, Mutant::ShedsWrites);
 }
 
 #[test]
