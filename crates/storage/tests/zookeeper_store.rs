@@ -204,7 +204,7 @@ fn a_leftover_snapshot_trust_empty_does_not_hide_lost_snapshots() {
         disk.put("initialize", b"");
         let store = open(&disk.disk(), trusting).unwrap();
         assert_eq!(history(&store), written);
-        assert!(matches!(store.warnings[..], [Warning::MissingSnapshotTrusted]));
+        assert!(matches!(store.warnings[..], [storage::zookeeper::Warning::MissingSnapshotTrusted]));
     }
 }
 
