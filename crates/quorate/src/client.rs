@@ -20,7 +20,7 @@ mod watch;
 mod writes;
 
 pub(crate) use actions::EtcdClientCommand;
-pub(crate) use endpoints::{DevEndpointsFile, DevTlsFiles, Product, dev_endpoints, forget_dev, remember_dev};
+pub(crate) use endpoints::{DevEndpointsFile, DevTlsFiles, Product, forget_dev, remember_dev, select_dev};
 pub(crate) use member::{MemberUrlAndTls, http_connector};
 pub(crate) use members::{add_member, remove_member};
 pub(crate) use reach::{channel, reach, status_of};

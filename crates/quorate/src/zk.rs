@@ -25,7 +25,7 @@ pub(crate) use script::run as run_script;
 pub(crate) use status::srvr;
 pub(crate) use writes::write_node;
 
-use crate::client::{Product, dev_endpoints};
+use crate::client::{Product, select_dev};
 use bytes::Bytes;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -143,5 +143,5 @@ fn servers(reach: &ConnectionArgs) -> Vec<String> {
     if !reach.servers.is_empty() {
         return reach.servers.clone();
     }
-    dev_endpoints(Product::Zookeeper).unwrap_or_else(|| vec![DEFAULT.to_owned()])
+    select_dev(Product::Zookeeper, DEFAULT).map_or_else(|| vec![DEFAULT.to_owned()], |dev| dev.endpoints)
 }

@@ -5,11 +5,17 @@
 
 use super::member::MemberUrlAndTls;
 use crate::cli::TlsArgs;
+use rustix::fs::OFlags;
+use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 use std::env;
 use std::fs;
-use std::io;
+use std::io::{self, BufReader, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
+use std::time::Duration;
 
 /// Where a member listens if nothing else is known.
 const DEFAULT: &str = "127.0.0.1:2379";
@@ -35,6 +41,12 @@ pub(crate) struct DevEndpointsFile {
     pub(crate) tls: Option<DevTlsFiles>,
 }
 
+impl DevEndpointsFile {
+    fn listens_at(&self, address: &str) -> bool {
+        self.endpoints.iter().any(|endpoint| endpoint.rsplit("://").next() == Some(address))
+    }
+}
+
 /// The files that a client needs for a dev cluster with TLS.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct DevTlsFiles {
@@ -50,6 +62,17 @@ impl From<DevTlsFiles> for TlsArgs {
     }
 }
 
+/// Like [`choose`], but a member at the default address takes precedence over a dev cluster: backups run unattended.
+pub(super) fn choose_for_backup(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberUrlAndTls>, String> {
+    let is_listening =
+        || DEFAULT.parse().is_ok_and(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok());
+    let has_dev_elsewhere = || read_dev(&note_path(Product::Etcd)).is_some_and(|dev| !dev.listens_at(DEFAULT));
+    if given.iter().all(String::is_empty) && has_dev_elsewhere() && is_listening() {
+        return choose(&[DEFAULT.to_owned()], tls);
+    }
+    choose(given, tls)
+}
+
 /// The members to ask, in order: those given, else a running dev's, else etcd's default.
 pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberUrlAndTls>, String> {
     let given: Vec<&String> = given.iter().filter(|endpoint| !endpoint.is_empty()).collect();
@@ -57,7 +80,7 @@ pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberUrlAnd
         let urls: Result<_, String> = given.into_iter().map(|endpoint| url(endpoint, tls)).collect();
         return MemberUrlAndTls::all(urls?, tls);
     }
-    match read_dev(&note_path(Product::Etcd)) {
+    match select_dev(Product::Etcd, DEFAULT) {
         Some(DevEndpointsFile { endpoints, tls: Some(files), .. }) if *tls == TlsArgs::default() => {
             MemberUrlAndTls::all(endpoints, &files.into())
         }
@@ -66,9 +89,14 @@ pub(super) fn choose(given: &[String], tls: &TlsArgs) -> Result<Vec<MemberUrlAnd
     }
 }
 
-/// The members of a running dev cluster.
-pub(crate) fn dev_endpoints(kind: Product) -> Option<Vec<String>> {
-    read_dev(&note_path(kind)).map(|dev| dev.endpoints)
+/// A running dev cluster, to use in place of the address `default`. The user is told if that makes a difference.
+pub(crate) fn select_dev(kind: Product, default: &str) -> Option<DevEndpointsFile> {
+    static NOTICE: Once = Once::new();
+    let dev = read_dev(&note_path(kind))?;
+    if !dev.listens_at(default) {
+        NOTICE.call_once(|| eprintln!("quorate: using the `quorate dev` cluster at {}, not {default}", dev.endpoints.join(",")));
+    }
+    Some(dev)
 }
 
 /// `host:port` with or without a scheme, as etcdctl takes it.
@@ -88,10 +116,15 @@ fn url(endpoint: &str, tls: &TlsArgs) -> Result<String, String> {
 
 /// Tells clients on this machine where a dev cluster's members listen.
 pub(crate) fn remember_dev(kind: Product, state: &DevEndpointsFile) -> io::Result<()> {
-    let path = note_path(kind);
+    write_note(&note_path(kind), state)
+}
+
+fn write_note(path: &Path, state: &DevEndpointsFile) -> io::Result<()> {
     let aside = path.with_extension(state.pid.to_string());
-    fs::write(&aside, serde_json::to_vec(state)?)?;
-    fs::rename(aside, path)
+    // The directory may be shared with other users: never write through an existing file or link.
+    let _ = fs::remove_file(&aside);
+    fs::File::options().write(true).create_new(true).mode(0o600).open(&aside)?.write_all(&serde_json::to_vec(state)?)?;
+    fs::rename(&aside, path).inspect_err(|_| drop(fs::remove_file(&aside)))
 }
 
 /// Removes the note of this process, unless another `quorate dev` has replaced it since.
@@ -111,8 +144,12 @@ fn read_dev(path: &Path) -> Option<DevEndpointsFile> {
     read_note(path).filter(|dev| Path::new("/proc").join(dev.pid.to_string()).exists() && !dev.endpoints.is_empty())
 }
 
+/// Reads the file only if no other user can have written it.
 fn read_note(path: &Path) -> Option<DevEndpointsFile> {
-    serde_json::from_slice(&fs::read(path).ok()?).ok()
+    let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
+    let file = fs::File::options().read(true).custom_flags(flags).open(path).ok()?;
+    file.metadata().ok().filter(|found| found.is_file() && found.uid() == geteuid().as_raw() && found.mode() & 0o022 == 0)?;
+    serde_json::from_reader(BufReader::new(file)).ok()
 }
 
 fn note_path(kind: Product) -> PathBuf {
@@ -155,11 +192,28 @@ mod tests {
         let path = folder.path().join("note");
         let state = |pid| DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
         for (pid, counts) in [(std::process::id(), true), (u32::MAX, false)] {
-            fs::write(&path, serde_json::to_vec(&state(pid)).expect("it is data")).expect("the temporary folder can be written");
+            write_note(&path, &state(pid)).expect("the temporary folder can be written");
             assert_eq!(read_dev(&path).is_some(), counts, "{pid}");
         }
         fs::write(&path, "{").expect("the temporary folder can be written");
         assert_eq!(read_dev(&path), None);
+    }
+
+    #[test]
+    fn a_note_that_another_user_can_have_written_is_ignored() {
+        use std::os::unix::fs::{PermissionsExt, chown, symlink};
+        let root = tempfile::tempdir().unwrap();
+        let (path, link) = (root.path().join("note"), root.path().join("link"));
+        let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+        write_note(&path, &state).unwrap();
+        symlink(&path, &link).unwrap();
+        assert_eq!((read_dev(&path), read_dev(&link)), (Some(state.clone()), None));
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
+        assert_eq!(read_dev(&path), None);
+        write_note(&path, &state).unwrap();
+        // Only root can give a file away.
+        let is_given_away = chown(&path, Some(geteuid().as_raw() + 1), None).is_ok();
+        assert_eq!(read_dev(&path).is_none(), is_given_away);
     }
 
     #[test]
@@ -168,7 +222,7 @@ mod tests {
         let path = folder.path().join("note");
         for (pid, stays) in [(std::process::id(), false), (u32::MAX, true)] {
             let state = DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
-            fs::write(&path, serde_json::to_vec(&state).expect("it is data")).expect("the temporary folder can be written");
+            write_note(&path, &state).expect("the temporary folder can be written");
             forget(&path);
             assert_eq!(path.exists(), stays, "{pid}");
         }

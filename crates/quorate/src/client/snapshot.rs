@@ -1,7 +1,8 @@
 //! `quorate snapshot save`: saves all of a member's data to a file.
 
-use super::actions::{OutputAndExitCode, urls};
-use super::login::Channel;
+use super::actions::OutputAndExitCode;
+use super::endpoints::choose_for_backup;
+use super::login::{Channel, EndpointsWithCredentials};
 use super::reach::{ClientError, lasting_channel, said, status_at};
 use crate::cli;
 use bytes::Bytes;
@@ -20,7 +21,8 @@ const CHECKSUM_BYTES: usize = 32;
 pub(super) async fn save(options: &cli::SnapshotSaveArgs) -> Result<OutputAndExitCode, ClientError> {
     let patience = options.client.timeout;
     let mut attempts = Vec::new();
-    let members = urls(&options.client)?;
+    let endpoints = choose_for_backup(&options.client.endpoints, &options.client.tls).map_err(ClientError::Usage)?;
+    let members = EndpointsWithCredentials::new(endpoints, &options.client.login)?;
     for member in members.iter() {
         let reached = async {
             let channel = members.logged_in(lasting_channel(member, patience).await, patience).await?;
