@@ -141,7 +141,11 @@ impl Connection for ZookeeperClient {
 
 #[test]
 fn etcd_members_can_be_upgraded_while_clients_of_the_others_write() {
-    let mut cluster = Cluster::start(&[Kind::Quorate; 3]);
+    ["--threads=4", "--threads=1"].into_iter().for_each(restart_etcd_members);
+}
+
+fn restart_etcd_members(threads: &str) {
+    let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &[threads], &[]);
     let clients: Vec<Client<EtcdClient>> = cluster.endpoints().into_iter().map(Client::start).collect();
     let leader = cluster.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
@@ -160,7 +164,11 @@ fn etcd_members_can_be_upgraded_while_clients_of_the_others_write() {
 /// In ZooKeeper's protocol a server lets its clients go when it loses its leader. They come back at once.
 #[test]
 fn zookeeper_servers_can_be_upgraded_while_clients_of_the_others_write() {
-    let mut ensemble = Ensemble::start(&[Server::Quorate; 3]);
+    ["threads=4", "threads=1"].into_iter().for_each(restart_zookeeper_servers);
+}
+
+fn restart_zookeeper_servers(threads: &str) {
+    let mut ensemble = Ensemble::start_with(&[Server::Quorate; 3], &Setup { settings: &[threads], ..Setup::default() });
     let addresses = ensemble.servers.iter().map(|server| server.address());
     let clients: Vec<Client<ZookeeperClient>> = addresses.map(Client::start).collect();
     let leader = ensemble.leader();

@@ -27,6 +27,9 @@ pub use originals::peer;
 pub use pattern::free_pattern;
 pub use ports::free_ports;
 
+/// The default number of threads of servers under test. Every machine with three or more cores runs this mode.
+pub const THREADS: usize = 4;
+
 /// Whose program a member runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
@@ -258,6 +261,9 @@ impl Member {
         let mut command = network::command(&self.name, program);
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
+            if !self.flags.iter().any(|flag| flag.starts_with("--threads=")) {
+                command.arg(format!("--threads={THREADS}"));
+            }
         }
         let child = command
             .args(&self.flags)

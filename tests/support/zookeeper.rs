@@ -81,6 +81,9 @@ impl Ensemble {
                 format!("server.{}={}:{}:{}:{role}{client}", i + 1, network::host(&name), ports[4 * i + 1], ports[4 * i + 2])
             }));
         }
+        if !setup.settings.iter().any(|line| line.starts_with("threads=")) {
+            lines.push(format!("threads={}", super::THREADS));
+        }
         lines.extend(setup.settings.iter().map(|line| line.to_string()));
         let mut servers = Vec::new();
         for (i, &kind) in kinds.iter().enumerate() {
