@@ -23,9 +23,13 @@ pub(super) fn recover(
     };
     active.resolve_wildcards(stored.iter().filter(|stored| !is_relocated(configured, stored)));
     // After a start from a template with reconfig disabled, the further lists are earlier ones, whatever their versions.
+    let is_copy = stored.first().is_some_and(|stored| is_relocated(configured, stored));
     let has_version = stored.first().is_some_and(|stored| stored.version > 0);
     let pending = stored.into_iter().skip(1).filter(|_| has_version).chain(reconfig.pending.take());
     reconfig.pending = pending.filter(|pending| pending.version > active.version).max_by_key(|pending| pending.version);
+    if let Some(pending) = reconfig.pending.as_ref().filter(|pending| is_copy && is_relocated(&active, pending)) {
+        return Err(unrelated(pending));
+    }
     Ok(active)
 }
 
@@ -40,11 +44,14 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
     let text = stored.to_string().replace('\n', ", ");
     // A copy of a data directory must not connect to the ensemble that it was copied from.
     if is_relocated {
+        return Err(unrelated(&stored));
+    }
+    // No reconfig has removed the unknown voters, so they are new, and start from this template with empty data directories.
+    let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
+    if version.index == 0 && 2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len() {
         return Err(Fault::Folder(format!(
-            "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {text}. To rejoin \
-             that ensemble, write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data \
-             and add version={:x} beside the server lines in zoo.cfg",
-            Position::new(version.epoch + 1, 0).zxid()
+            "zoo.cfg adds servers that form a quorum without the membership in the data directory ({text}), so there could be two leaders. \
+             Restore the server lines, and add the servers one at a time with reconfig"
         )));
     }
     let mut expected = Ensemble { version: stored.version, ..configured.clone() };
@@ -55,6 +62,16 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
         ));
     }
     Ok(stored)
+}
+
+fn unrelated(stored: &Ensemble) -> Fault {
+    Fault::Folder(format!(
+        "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {}. To rejoin that ensemble, \
+         write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data and add version={:x} \
+         beside the server lines in zoo.cfg",
+        stored.to_string().replace('\n', ", "),
+        Position::new(Position::from_zxid(stored.version).epoch + 1, 0).zxid()
+    ))
 }
 
 /// Whether the memberships have no peer address in common.
@@ -86,6 +103,18 @@ mod tests {
         let mut warnings = Vec::new();
         let active = recover(directory.path(), &parse(configured), &mut reconfig, &mut warnings)?;
         Ok((active, reconfig.pending, warnings.len()))
+    }
+
+    #[test]
+    fn a_template_cannot_add_a_quorum_of_new_servers() {
+        let error = start(&format!("{TEMPLATE} server.3=c:1:2"), "server.1=a:1:2 version=100000000").unwrap_err();
+        assert!(error.to_string().contains("two leaders"), "{error}");
+    }
+
+    #[test]
+    fn a_backup_does_not_bring_the_pending_membership_of_its_origin() {
+        let stored = "server.1=x:1:2 server.2=y:1:2 version=100000000\n\nserver.1=x:1:2 server.3=z:1:2 version=100000005";
+        assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("no address in common"));
     }
 
     #[test]
