@@ -24,9 +24,8 @@ fn only_the_owner_may_read_a_members_data() {
     };
     assert!(tree(&folder).len() > 6, "{:?}", tree(&folder));
     assert_private();
-    // As earlier versions left it, which had no guard against Go etcd.
+    // As earlier versions left it.
     cluster.kill_all();
-    fs::remove_file(folder.join("member")).expect("it is there");
     for path in tree(&folder) {
         fs::set_permissions(&path, Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 })).expect("its owner may");
     }

@@ -75,9 +75,10 @@ fn a_link_called_etcd_is_a_drop_in() {
 fn another_systems_data_is_not_started_on() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     std::fs::create_dir_all(folder.path().join("member/wal")).expect("a folder");
+    std::fs::write(folder.path().join("member/wal/0.wal"), "").expect("a file");
     let output = quorate(&["etcd", "--data-dir", folder.path().to_str().expect("plain letters")]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(said(&output).contains("holds a Go etcd's data (member)"), "{}", said(&output));
+    assert!(said(&output).contains("member/wal is part of a member's data"), "{}", said(&output));
 }
 
 #[test]

@@ -250,13 +250,14 @@ fn what_is_wrong_is_said_in_one_line() {
     };
 
     let foreign = folder.path().join("etcd");
-    std::fs::create_dir_all(foreign.join("member/wal")).expect("a folder");
+    std::fs::create_dir_all(foreign.join("member/snap")).expect("a folder");
+    std::fs::write(foreign.join("member/snap/db"), "").expect("a file");
     assert!(refused(&foreign, &[]).contains("holds a Go etcd's data (member)"));
     assert!(refused(&foreign, &["--fresh"]).contains("holds a Go etcd's data (member)"));
 
     let dir = folder.path().join("dev");
     drop(Dev::start(&dir, port, &["--members", "1"]));
-    let log = std::fs::read_dir(dir.join("m1/log")).expect("a log").next().expect("a segment").expect("a segment").path();
+    let log = std::fs::read_dir(dir.join("m1/member/wal")).expect("a log").next().expect("a segment").expect("a segment").path();
     let mut bytes = std::fs::read(&log).expect("it can be read");
     let middle = bytes.len().min(600);
     bytes[middle - 88..middle].fill(0xff);
@@ -272,4 +273,21 @@ fn what_is_wrong_is_said_in_one_line() {
         "{sentence}"
     );
     drop(holder);
+}
+
+#[test]
+fn clients_say_that_they_use_a_dev_cluster_and_a_backup_prefers_the_default_port() {
+    use crate::support::network;
+    // In a network of its own, the default port is free.
+    network::run(&[], || {
+        let (runtime_dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let _dev = Dev::start(&runtime_dir.path().join("dev"), 12379, &["--members", "1"]);
+        let _real = Dev::start(&elsewhere.path().join("dev"), 2379, &["--members", "1"]);
+        let put = client(&["put", "owner", "the-dev-cluster"], runtime_dir.path());
+        assert!(put.status.success() && said(&put).contains("`quorate dev` cluster at http://127.0.0.1:12379"), "{}", said(&put));
+        assert_eq!(said(&client(&["put", "owner", "the-real-member"], elsewhere.path())), "");
+        let backup = runtime_dir.path().join("backup.db");
+        assert!(client(&["snapshot", "save", backup.to_str().unwrap()], runtime_dir.path()).status.success());
+        assert!(String::from_utf8_lossy(&std::fs::read(backup).unwrap()).contains("the-real-member"));
+    });
 }

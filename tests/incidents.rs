@@ -171,7 +171,8 @@ pub fn assert_part_is_true(causes: &[Cause], leader: &str, folders: &[PathBuf]) 
 
 fn show(folders: &[PathBuf]) {
     for folder in folders {
-        let journal = ["journal", "quorate.journal"].map(|name| std::fs::read_to_string(folder.join(name)).unwrap_or_default());
+        let journal =
+            ["member/journal", "quorate.journal"].map(|name| std::fs::read_to_string(folder.join(name)).unwrap_or_default());
         eprintln!("--- {}\n{}", folder.display(), journal.concat());
     }
 }

@@ -10,6 +10,7 @@ mod check;
 mod command_line;
 mod compatibility;
 mod crowd;
+mod data_directory;
 mod deploy;
 mod dev;
 mod dev_page;

@@ -63,10 +63,12 @@ fn one_member_goes_on_without_the_others() {
 
     // The other way. And what comes back of the old cluster has nothing to say to either.
     cluster.members[2].tell("--force-new-cluster", Some(Path::new("true")));
-    for number in [2, 1] {
+    cluster.members[0].kill();
+    cluster.members[2].spawn();
+    cluster.members[2].wait_healthy();
+    for number in [0, 1] {
         cluster.members[number].spawn();
     }
-    cluster.members[2].wait_healthy();
     assert_eq!(members(&cluster.members[2]), ["m3"]);
     assert!(client(&cluster.members[2], "get key").contains("value"));
     wait("m2 to find that it belongs elsewhere", || {

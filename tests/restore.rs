@@ -229,17 +229,17 @@ fn what_cannot_be_restored_is_named() {
 
     // A disk that has gone bad.
     let damaged = root.path().join("damaged");
-    fs::create_dir_all(damaged.join("log")).expect("a folder");
-    fs::create_dir_all(damaged.join("data")).expect("a folder");
+    fs::create_dir_all(damaged.join("member/wal")).expect("a folder");
+    fs::create_dir_all(damaged.join("member/snap")).expect("a folder");
     for path in contents(&copies[0]).keys() {
         let to = damaged.join(path.strip_prefix(&copies[0]).expect("a file in it"));
         let mut bytes = fs::read(path).expect("a file");
-        if to.starts_with(damaged.join("data")) {
+        if to.starts_with(damaged.join("member/snap")) {
             bytes[4096..].fill(0xaa);
         }
         fs::write(to, bytes).expect("a copy");
     }
-    refused(&[copies[1].clone(), damaged.clone()], &[], &damaged.join("data/keyspace.data").display().to_string());
+    refused(&[copies[1].clone(), damaged.clone()], &[], &damaged.join("member/snap/db").display().to_string());
 
     let mut stranger = Cluster::start_with(&[Kind::Quorate], &["--initial-cluster-token=another"], &[]);
     stranger.kill_all();

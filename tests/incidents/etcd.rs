@@ -229,7 +229,7 @@ fn a_leader_that_does_not_come_back_because_its_log_is_damaged() {
         quorate(&["put", "key", "other", "--endpoints", &cluster.members[leader].client]);
         let member = &mut cluster.members[leader];
         member.kill();
-        let log = fs::read_dir(member.data_dir().join("log")).expect("its log").flatten().next().expect("a file").path();
+        let log = fs::read_dir(member.data_dir().join("member/wal")).expect("its log").flatten().next().expect("a file").path();
         let mut bytes = fs::read(&log).expect("its log");
         let place = bytes.windows(5).position(|window| window == b"value").expect("what was put");
         bytes[place] ^= 1;

@@ -100,7 +100,7 @@ fn a_go_member_begins_with_a_snapshot_of_ours() {
     go.ctl(member, &format!("snapshot save {file}"));
     assert_eq!(fs::metadata(file).expect("a file").len() % 4096, 32, "pages and a checksum");
     // Nothing is left of it beside the data.
-    wait("the snapshot's file to go", || fs::read_dir(member.data_dir().join("data")).expect("a folder").count() == 1);
+    wait("the snapshot's file to go", || fs::read_dir(member.data_dir().join("member/snap")).expect("a folder").count() == 1);
 
     let status = run(&go.etcdutl, &["snapshot", "status", file, "-w", "json"], &[]);
     let status: Value = serde_json::from_slice(&status.stdout).expect("JSON");

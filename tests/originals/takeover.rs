@@ -85,7 +85,7 @@ fn a_member_goes_on_where_go_etcd_stopped() {
         let folder = member.data_dir();
         assert!(
             folder.join("member.go-etcd/snap/db").exists()
-                && !folder.join("member").is_dir()
+                && folder.join("member/quorate").is_file()
                 && !folder.join(".importing").exists()
         );
         // Its own data is what it starts from the next time.
@@ -98,6 +98,10 @@ fn a_member_goes_on_where_go_etcd_stopped() {
         member.kind = kind;
         member.spawn();
         wait("Go etcd to refuse the folder", || member.has_ended());
+        member.kind = Kind::Quorate;
+        member.spawn();
+        member.wait_healthy();
+        assert!(client.tell(member, "get after").contains('x'));
     }
 }
 
@@ -123,9 +127,6 @@ fn a_clusters_members_become_ours_one_after_the_other_and_gos_again() {
         let put = format!("put during-{number} {kind:?}");
         wait("a write", || client.ask(&cluster.members[(number + 1) % 3], &put).code == Some(0));
         let folder = cluster.members[number].data_dir();
-        for aside in ["quorate-data", "member.go-etcd"].map(|name| folder.join(name)).iter().filter(|aside| aside.exists()) {
-            fs::remove_dir_all(aside).expect("a folder");
-        }
         if kind == Kind::Go {
             let given =
                 Command::new(env!("CARGO_BIN_EXE_quorate")).arg("to-etcd").arg(&folder).output().expect("the binary runs");
@@ -205,11 +206,11 @@ fn a_takeover_that_was_interrupted_is_completed() {
     member.wait_healthy();
     member.kill();
     let folder = member.data_dir();
-    let [go, aside, marker, new] = ["member", "member.go-etcd", "quorate", ".importing/new"].map(|name| folder.join(name));
+    let [go, aside, new] = ["member", "member.go-etcd", ".importing"].map(|name| folder.join(name));
 
-    // The crash came before the last rename: all is there but the file that says whose it is.
-    fs::create_dir_all(&new).expect("a folder");
-    fs::rename(&marker, new.join("quorate")).expect("another place");
+    // The crash came before the last rename.
+    fs::create_dir_all(&new).expect("a directory");
+    fs::rename(&go, new.join("complete")).expect("another place");
     member.spawn();
     member.wait_healthy();
     assert_eq!(client.everything(member), expected);
@@ -217,15 +218,14 @@ fn a_takeover_that_was_interrupted_is_completed() {
     assert!(!new.exists());
 
     // It came before Go's files were put aside: what is there of ours may not be whole, and is made again.
-    fs::remove_file(&go).expect("the guard against Go etcd");
-    fs::create_dir_all(&new).expect("a folder");
-    fs::remove_file(&marker).expect("a file");
-    fs::remove_dir_all(folder.join("log")).expect("a folder");
+    fs::create_dir_all(&new).expect("a directory");
+    fs::remove_dir_all(go.join("wal")).expect("a directory");
+    fs::rename(&go, new.join("member")).expect("another place");
     fs::rename(&aside, &go).expect("its old name");
     member.spawn();
     member.wait_healthy();
     assert_eq!(client.everything(member), expected);
-    assert!(aside.exists() && !go.is_dir() && !new.exists());
+    assert!(aside.exists() && go.join("quorate").is_file() && !new.exists());
 }
 
 #[test]
@@ -243,15 +243,15 @@ fn a_member_that_holds_no_keys_goes_on_too() {
 }
 
 #[test]
-fn a_way_back_that_was_interrupted_does_not_end_with_another_members_folder() {
-    let mut cluster = Cluster::start(&[Kind::Quorate]);
-    cluster.kill_all();
-    let folder = cluster.members[0].data_dir();
-    fs::create_dir_all(folder.join(".to-etcd/member")).expect("a folder");
-    // Go etcd was started without the data.
-    fs::remove_file(folder.join("member")).expect("the guard");
-    fs::create_dir(folder.join("member")).expect("a folder");
-    let refused = Command::new(env!("CARGO_BIN_EXE_quorate")).arg("to-etcd").arg(&folder).output().expect("the binary runs");
-    assert!(!refused.status.success() && said(&refused).contains("is in the way"), "{}", said(&refused));
-    assert!(folder.join("quorate").exists());
+fn members_of_etcd_3_4_survive_the_announcement_of_a_quorate_member() {
+    let Some(client) = Client::find() else { return };
+    let mut cluster = Cluster::start(&[Kind::OldGo; 3]);
+    let follower = (cluster.leader() + 1) % 3;
+    client.tell(&cluster.members[follower], "put key value");
+    cluster.members[follower].kill();
+    cluster.members[follower].kind = Kind::Quorate;
+    cluster.respawn_all();
+    for member in &cluster.members {
+        client.tell(member, "put after x");
+    }
 }

@@ -43,3 +43,28 @@ async fn a_watcher_from_before_a_compaction_is_told_the_same_by_both() {
     assert_eq!(ours, gos);
     assert_eq!((ours[0].canceled, ours[0].compact_revision), (true, 4));
 }
+
+#[test]
+fn a_watch_survives_a_restart_of_all_members_in_which_its_member_is_long_without_a_leader() {
+    use crate::support::{compare::etcdctl, load::Ongoing, peer, wait};
+    let Some(program) = peer("etcdctl-3.5.16/etcdctl") else { return };
+    let mut cluster = Cluster::start_with(&[Kind::Quorate; 2], &["--bcrypt-cost=4"], &[]);
+    let endpoint = cluster.members[0].client.clone();
+    for command in [&["user", "add", "root:secret"][..], &["auth", "enable"]] {
+        assert_eq!(etcdctl(&program, &endpoint, command, "").code, Some(0));
+    }
+    let watch = Ongoing::start(&program, &endpoint, &["--user=root:secret", "watch", "key"]);
+    let put_until_seen = |value: &str| {
+        wait(&format!("the event {value}"), || {
+            etcdctl(&program, &endpoint, &["--user=root:secret", "put", "key", value], "");
+            watch.printed().iter().any(|line| line == value)
+        });
+    };
+    put_until_seen("before");
+    cluster.kill_all();
+    cluster.members[0].spawn();
+    // The outage: longer than the three election timeouts that a watch tolerates on a serving member.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    cluster.respawn_all();
+    put_until_seen("after");
+}

@@ -30,6 +30,8 @@ pub(crate) struct Flusher<Proof> {
     flushed: Position,
     /// When the change that has waited longest came.
     since: Option<Instant>,
+    /// The last applied entry, and when it was first seen here.
+    latest: (Position, Instant),
     /// What the replica was last told.
     told: u64,
     /// Bytes flushed since then.
@@ -70,6 +72,7 @@ impl<Proof: Copy> Flusher<Proof> {
             flushing: None,
             flushed: applied,
             since: None,
+            latest: (applied, Instant::ZERO),
             told: applied.index,
             bytes: 0,
             durable: applied,
@@ -83,15 +86,22 @@ impl<Proof: Copy> Flusher<Proof> {
         if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_settled(machine) {
             return false;
         }
-        let since = *self.since.get_or_insert(now);
+        if self.since.is_none() || self.latest.0 != machine.applied() {
+            self.latest = (machine.applied(), now);
+        }
+        self.since.get_or_insert(now);
         let many = machine.applied().index - self.flushed.index >= self.options.cut_entries;
-        hurry || many || machine.values().waiting_bytes() >= self.limits.bytes || now >= since + self.limits.patience
+        hurry || many || machine.values().waiting_bytes() >= self.limits.bytes || now >= self.deadline()
     }
 
     /// When [`Flusher::is_due`] will say so, if nothing else happens.
     pub(crate) fn deadline(&self) -> Instant {
         match (self.since, &self.flushing) {
-            (Some(since), None) if !self.installing => since + self.limits.patience,
+            (Some(since), None) if !self.installing => {
+                // A sweep alone changes nothing that a copy of the file would miss.
+                let delay = self.options.idle_flush_delay.filter(|_| self.latest.0 != self.flushed);
+                delay.map_or(Instant::NEVER, |delay| self.latest.1 + delay).min(since + self.limits.patience)
+            }
             _ => Instant::NEVER,
         }
     }
@@ -204,6 +214,19 @@ mod tests {
         fn end(&mut self, position: Position) -> Option<u64> {
             self.flusher.on_flushed(position, (), &mut self.machine).map(|standing| standing.position.index)
         }
+    }
+
+    #[test]
+    fn an_idle_member_flushes_early() {
+        let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+        let options = Options { idle_flush_delay: Some(Duration::from_millis(100)), ..Options::default() };
+        let (mut flusher, mut machine) = (Flusher::<u32>::new(Position::ZERO, options), Machine::new());
+        for ms in [0, 90, 180] {
+            put(&mut machine, b"key", 1);
+            assert!(!flusher.is_due(at(ms), &machine, false));
+        }
+        assert_eq!(flusher.deadline(), at(280));
+        assert!(flusher.is_due(at(280), &machine, false));
     }
 
     #[test]

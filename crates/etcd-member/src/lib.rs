@@ -23,7 +23,9 @@ mod link;
 mod mutant;
 mod options;
 mod peers;
+mod promotion;
 mod publisher;
+mod startup;
 mod sweeper;
 #[cfg(test)]
 mod testing;
@@ -34,7 +36,9 @@ pub use link::{LinkState, SinglePeerLinkTracker};
 pub use mutant::Mutant;
 pub use options::Options;
 pub use peers::PeerKinds;
+pub use promotion::CatchUp;
 pub use publisher::Publisher;
+pub use startup::{Startup, StartupState};
 pub use sweeper::{ChecksumScope, HashJob};
 pub use watchers::WatchStreamRequest;
 

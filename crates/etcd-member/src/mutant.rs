@@ -18,6 +18,8 @@ pub enum Mutant {
     EndsStreamsAtOnce,
     /// Clients are answered while readers still have the view from before the turn.
     AnswersBeforePublishing,
+    /// A member serves as soon as it has replayed its log.
+    ServesBeforeJoining,
 }
 
 impl Options {

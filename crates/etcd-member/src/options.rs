@@ -12,6 +12,8 @@ const LEADERLESS: u32 = 3;
 pub struct Options {
     /// So long the first change waits for the data file, at most.
     pub patience: Duration,
+    /// If set, changes are flushed once no entry was applied for this duration.
+    pub idle_flush_delay: Option<Duration>,
     /// As soon as so many bytes wait, they are written. Their pages should fit into half of the data file's cache: redb writes what does
     /// not fit, reads it back and writes it again. A large value's page may be twice its size.
     pub flush_bytes: usize,
@@ -37,6 +39,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             patience: Duration::from_secs(2),
+            idle_flush_delay: None,
             flush_bytes: 1 << 20,
             jitter_seed: None,
             cut_entries: 100_000,

@@ -3,34 +3,44 @@
 use super::config::Config;
 use super::handle::{Operation, ReplicaHandle};
 use super::peer::TransportState;
-use super::peer::http::HttpClient;
 use super::status::StatusBoard;
-use consensus::{NodeId, Role};
-use etcd::json::{self, Versions};
+use super::versions::server_version;
+use consensus::Role;
 use etcd::url::Url;
 use etcd::version::{MIN_CLUSTER, SERVER, Version};
+use futures_util::future::join_all;
 use keyspace::{Command, Member};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 /// How often the leader looks at the members' versions, as in etcd.
 const VERSION_INTERVAL: Duration = Duration::from_secs(4);
-/// How long a member has to say its version.
-const VERSION_PATIENCE: Duration = Duration::from_secs(2);
 /// A refused announcement is made again after this.
 const AGAIN: Duration = Duration::from_millis(100);
 
 /// Announces this member to the cluster, however long that takes; when it returns, the cluster has a leader and this member follows
 /// its log. Each start announces anew: the flags may have changed.
-pub(crate) async fn publish(handle: ReplicaHandle, me: NodeId, config: Arc<Config>) {
+pub(crate) async fn publish(handle: ReplicaHandle, shared: Arc<TransportState>, config: Arc<Config>) {
     let client_urls: Vec<String> = config.advertise_client_urls.iter().map(Url::to_string).collect();
     loop {
-        let command = Command::MemberAttributes { id: me.0, name: config.name.clone(), client_urls: client_urls.clone() };
-        match handle.ask(Operation::Write(command)).await {
+        // The cluster version that is stored here may be outdated, or missing.
+        let Some(members) = handle.agreed_members().await else {
+            info!("waiting for a leader before serving clients");
+            tokio::time::sleep(AGAIN).await;
+            continue;
+        };
+        let cluster = handle.cluster_version().await.as_deref().and_then(Version::parse);
+        let is_known = cluster.is_some_and(Version::has_v3_cluster_entries);
+        let peers = if is_known { Vec::new() } else { peer_versions(&shared, &members.members).await };
+        shared.has_legacy_peer.store(has_legacy_peer(cluster, &peers), Ordering::Relaxed);
+        let (id, name) = (shared.identity.me.0, config.name.clone());
+        match handle.ask(Operation::Write(Command::MemberAttributes { id, name, client_urls: client_urls.clone() })).await {
             Ok(Ok(_)) => {
                 info!(name = config.name, "published local member to cluster through raft");
+                let _ = handle.outcome(Operation::Announced).await;
                 return;
             }
             Ok(Err(error)) => warn!(%error, "could not announce this member"),
@@ -56,7 +66,9 @@ pub(crate) async fn keep_cluster_version(handle: ReplicaHandle, board: StatusBoa
 
 async fn agree(handle: &ReplicaHandle, shared: &TransportState) {
     let (Some(members), Some(status)) = (handle.members().await, handle.machine_status().await) else { return };
-    let lowest = lowest(&shared.client, &members.members, shared.identity.me).await;
+    let peers = peer_versions(shared, &members.members).await;
+    // `None`, for a peer that does not respond, is the minimum.
+    let lowest = peers.iter().copied().fold(Version::parse(SERVER), Option::min);
     let now = status.cluster_version.as_deref().and_then(Version::parse);
     let wanted = match (now, lowest) {
         // Nobody has decided yet: the lowest if all said theirs, else what every version can work in.
@@ -66,28 +78,40 @@ async fn agree(handle: &ReplicaHandle, shared: &TransportState) {
         (Some(now), Some(lowest)) if lowest.major == now.major && lowest.minor > now.minor => lowest.cluster(),
         _ => return,
     };
+    shared.has_legacy_peer.store(has_legacy_peer(now, &peers), Ordering::Relaxed);
     info!(version = %wanted, "setting the cluster's version");
     if let Err(why) = handle.ask(Operation::Write(Command::ClusterVersion(wanted.to_string()))).await {
         warn!(?why, "could not set the cluster's version");
     }
 }
 
-/// The lowest version of all members; `None` if any does not say its own.
-async fn lowest(client: &HttpClient, members: &[Member], me: NodeId) -> Option<Version> {
-    let mut lowest = Version::parse(SERVER)?;
-    for member in members.iter().filter(|member| member.id != me.0) {
-        lowest = lowest.min(version_of(client, member).await?);
-    }
-    Some(lowest)
+/// The version of each other member; `None` for one that does not respond.
+async fn peer_versions(shared: &TransportState, members: &[Member]) -> Vec<Option<Version>> {
+    let peers = members.iter().filter(|member| member.id != shared.identity.me.0);
+    join_all(peers.map(|member| server_version(&shared.client, member))).await
 }
 
-async fn version_of(client: &HttpClient, member: &Member) -> Option<Version> {
-    for url in member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()) {
-        if let Ok((_, body)) = client.get(&url, etcd::peer::http::VERSION, VERSION_PATIENCE).await
-            && let Ok(versions) = json::from_slice::<Versions>("a version", &body)
-        {
-            return Version::parse(&versions.server);
+/// Whether a peer needs v2 requests. One that does not respond may be as old as the cluster version, unless that is the initial placeholder.
+fn has_legacy_peer(cluster: Option<Version>, peers: &[Option<Version>]) -> bool {
+    let negotiated = cluster.filter(|_| cluster != Version::parse(MIN_CLUSTER));
+    peers.iter().filter_map(|peer| peer.or(negotiated)).any(|version| !version.has_v3_cluster_entries())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn v2_requests_are_written_only_if_a_peer_may_run_etcd_3_4() {
+        for (cluster, peers, expected) in [
+            ("", ["3.5.16", ""], false),
+            ("3.0.0", ["3.7.1", ""], false),
+            ("3.6.0", ["", ""], false),
+            ("3.4.0", ["3.5.16", "3.5.16"], false),
+            ("3.4.0", ["3.5.16", ""], true),
+            ("", ["3.5.16", "3.4.23"], true),
+        ] {
+            assert_eq!(has_legacy_peer(Version::parse(cluster), &peers.map(Version::parse)), expected, "{cluster} {peers:?}");
         }
     }
-    None
 }

@@ -2,10 +2,13 @@
 
 use super::config::Config;
 use super::error::{FatalError, StartError};
+use super::handle::ReplicaHandle;
 use super::peer::http::HttpClient;
 use super::peer::known_members;
-use super::peer::{HAS_DATA, STARTING};
+use super::peer::{HAS_DATA, STARTING, StartGate};
+use super::rejected_peers::RejectedPeers;
 use super::same_urls::are_same;
+use super::versions::check_peers;
 use consensus::NodeId;
 use etcd::bootstrap::{Bootstrap, bootstrap};
 use etcd::json::{self, Member};
@@ -20,16 +23,46 @@ use tracing::{info, warn};
 const ASKING: Duration = Duration::from_secs(2);
 /// How long until those that did not say are asked again.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every 100 ms.
+const DIAL_WAIT_MIN: Duration = Duration::from_millis(300);
 
 /// Makes a member in an empty folder.
-pub(crate) async fn found(blank: BlankFolder, config: &Config, client: &HttpClient) -> Result<OpenedMemberFolder, StartError> {
+pub(crate) async fn found(
+    blank: BlankFolder,
+    config: &Config,
+    client: &HttpClient,
+    gate: &StartGate,
+) -> Result<OpenedMemberFolder, StartError> {
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
     let me = who_am_i(config, &bootstrap)?;
     let identity = Identity::of(bootstrap.cluster_id, me);
+    gate.say_unborn(identity);
     refuse_if_known(config, identity, client).await?;
+    if config.initial_cluster.len() == 1 && !config.found_anew {
+        // The first member of a cluster that has grown keeps an --initial-cluster of itself alone, as with kubeadm. After losing its data it
+        // has no peer to ask, and would bootstrap a second cluster with the same id. But the peers keep dialing it.
+        tokio::time::sleep(DIAL_WAIT_MIN.max(3 * config.heartbeat_interval)).await;
+        if let Some(peer) = gate.early_caller() {
+            return Err(already_bootstrapped(config, me, peer));
+        }
+    }
     info!(%identity, members = bootstrap.entries.len(), "founding a cluster");
     let created = blank.create_keyspace(identity, bootstrap.promise, bootstrap.entries, DataFileCacheSizes::default());
     Ok(created.map_err(FatalError::from)?)
+}
+
+/// Returns if this member bootstrapped alone while the peers of its former cluster were down, and at least two of them, a possible quorum,
+/// are back. A recovered member has removed its peers, and is not affected.
+pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, rejected: &RejectedPeers) {
+    while config.initial_cluster.len() == 1 && !config.found_anew {
+        if rejected.other_history_count() >= 2
+            && handle.members().await.is_some_and(|list| list.members.len() == 1 && list.removed.is_empty())
+        {
+            return;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    std::future::pending().await
 }
 
 /// Which of the initial cluster this member is: the one of its name, and with the peer URLs that it advertises.
@@ -78,7 +111,11 @@ async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> 
         let mut starting = false;
         for (member, question) in questions {
             match question.await.unwrap_or(PeerAnswer::Nothing) {
-                PeerAnswer::Unknown => answered += 1,
+                PeerAnswer::Unknown => {
+                    // It may have started after this member's first check.
+                    check_peers(client, &member.peer_urls).await?;
+                    answered += 1;
+                }
                 PeerAnswer::Added { peer, id, ran: true } => return Err(already_bootstrapped(config, id, &peer)),
                 PeerAnswer::Added { peer, .. } => {
                     return Err(StartError::Joining(format!(
@@ -104,6 +141,12 @@ async fn refuse_if_known(config: &Config, me: Identity, client: &HttpClient) -> 
             }
         }
         if answered >= enough && !starting && (config.found_anew || with_data.is_empty()) {
+            if !with_data.is_empty() {
+                warn!(
+                    "--found-anew: bootstrapping an EMPTY cluster without the data of {}; remove the flag now",
+                    with_data.join(", ")
+                );
+            }
             return Ok(());
         }
         let waiting: Vec<&str> = silent.iter().map(|member| member.name.as_str()).collect();

@@ -9,17 +9,21 @@ use etcd::request_id::RequestIdGenerator;
 use keyspace::Command;
 use raft::{Body, Message};
 use replica::{DecodedEntry, RequestId, Undecodable};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The codec for etcd's log entries.
 pub(crate) struct EtcdCodec {
     ids: RequestIdGenerator,
+    /// Whether a peer needs [`codec::encode_legacy`].
+    has_legacy_peer: Arc<AtomicBool>,
 }
 
 impl EtcdCodec {
     /// For a member that starts so long after 1970.
-    pub(crate) fn new(me: NodeId, since_1970: Duration) -> EtcdCodec {
-        EtcdCodec { ids: RequestIdGenerator::new(me, since_1970) }
+    pub(crate) fn new(me: NodeId, since_1970: Duration, has_legacy_peer: Arc<AtomicBool>) -> EtcdCodec {
+        EtcdCodec { ids: RequestIdGenerator::new(me, since_1970), has_legacy_peer }
     }
 }
 
@@ -35,8 +39,9 @@ impl replica::Codec for EtcdCodec {
     }
 
     fn encode_request(&self, id: RequestId, request: &Command) -> Bytes {
+        let encode = if self.has_legacy_peer.load(Ordering::Relaxed) { codec::encode_legacy } else { codec::encode };
         // etcd's ids have 64 bits, and `id` made this one.
-        codec::encode(id.0 as u64, request)
+        encode(id.0 as u64, request)
     }
 
     fn kind(&self, request: &Command) -> EntryKind {

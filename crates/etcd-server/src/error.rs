@@ -1,6 +1,9 @@
 //! Errors that prevent a member from starting, or that stop it.
 
 use super::import::ImportError;
+use etcd::version::UnsupportedVersion;
+use std::path::PathBuf;
+use storage::layout::LayoutError;
 use storage::{DataError, Fault, OpenError};
 
 /// An error that prevents a member from starting.
@@ -34,6 +37,22 @@ pub enum StartError {
     /// It holds the data of a Go member, which cannot go on here.
     #[error(transparent)]
     Import(#[from] ImportError),
+    /// The cluster runs a newer etcd than is supported.
+    #[error(transparent)]
+    Version(#[from] UnsupportedVersion),
+    /// The data directory is incomplete or ambiguous.
+    #[error(transparent)]
+    Layout(#[from] LayoutError),
+    /// The data directory is half converted for Go etcd.
+    #[error("`quorate to-etcd` was interrupted in {}; run it again to complete the conversion for Go etcd", .0.display())]
+    InterruptedExport(PathBuf),
+    /// A snapshot was copied over the data file.
+    #[error(
+        "{} was replaced with a snapshot or a Go etcd database, which does not match this member's WAL. Make a new data directory from that \
+         file with `etcdutl snapshot restore`",
+        .0.display()
+    )]
+    ReplacedDataFile(PathBuf),
     /// The data folder cannot be used.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -90,6 +109,10 @@ impl StartError {
             StartError::NotInCluster(_)
             | StartError::NoCertificate { .. }
             | StartError::Tls(_)
+            | StartError::Version(_)
+            | StartError::Layout(_)
+            | StartError::InterruptedExport(_)
+            | StartError::ReplacedDataFile(_)
             | StartError::AlreadyBootstrapped { .. }
             | StartError::CannotPart { .. }
             | StartError::Recover(FatalError::Log(_)) => true,
@@ -128,6 +151,12 @@ pub enum FatalError {
     /// The cluster says so.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
+    /// It started a cluster of one with the id of a cluster that still runs.
+    #[error(
+        "this member started a new cluster alone, but members of its former cluster are running with the same cluster id. To rejoin them, move \
+         its data away, then run `member remove` and `member add` there. To keep the new cluster, stop them for good"
+    )]
+    DuplicateCluster,
     /// A thread of this member panicked; what it said is on stderr.
     #[error("a thread of this member panicked")]
     Panicked,

@@ -50,6 +50,8 @@ pub(crate) enum Operation {
     Confirm(Arc<AtomicBool>),
     /// Of the state here.
     ReadHere(Query),
+    /// Report that the announcement of this process was applied. It gets no response.
+    Announced,
     /// Hand leadership over.
     Transfer(Option<NodeId>),
     /// Bring the data file up to what is applied; answered, with nothing, once it is.
@@ -209,9 +211,12 @@ impl ReplicaHandle {
         let place = match &what {
             Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.place(command.bytes())?,
             Operation::Read(query) | Operation::ReadHere(query) => self.place(<Keyspace>::query_bytes(query))?,
-            Operation::Confirm(_) | Operation::Transfer(_) | Operation::Settle | Operation::Swept | Operation::Checksum(_) => {
-                self.queued.overdraw(0)
-            }
+            Operation::Announced
+            | Operation::Confirm(_)
+            | Operation::Transfer(_)
+            | Operation::Settle
+            | Operation::Swept
+            | Operation::Checksum(_) => self.queued.overdraw(0),
         };
         let (answer, answered) = oneshot::channel();
         self.asks.send(ReplicaRequest { what, answer, held, place }).map_err(|_| NoAnswer::Stopped)?;

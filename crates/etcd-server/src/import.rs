@@ -3,13 +3,12 @@
 //!
 //! ```text
 //!   member/snap/db ─── keys, leases, alarms ──────┐
-//!   member/snap/*.snap ── members then ──┐        ├──▶ .importing/new ── rename ──▶ log, data │ member aside │ quorate
+//!   member/snap/*.snap ── members then ──┐        ├──▶ .importing/member ──▶ member
 //!   member/wal ──┬── members since ──────┴────────┤
 //!                └── entries, term, vote ─────────┘
 //! ```
 //!
-//! What cannot be understood stops the start, and nothing was changed then. A crash on the way is no harm either: as long as `member` has its name, the
-//! import begins again; once it has not, only the last rename is left to do. So Go etcd and Quorate never both take themselves for this member.
+//! What cannot be understood stops the start, and nothing was changed then. [`Staging`] makes the switch safe against crashes.
 //!
 //! Go etcd 3.5 keeps its members in two places, of which the older one counts, and 3.6 goes by the newer one. Where they differ, nobody
 //! knows who is in the cluster, and the start is refused.
@@ -21,27 +20,26 @@ mod tests;
 
 use super::config::Config;
 use super::restore::go_file::{GoFile, GoFileError};
+use super::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
+use etcd::backend::BackendStateWithoutKeys;
 use etcd::codec;
+use etcd::version::{UnsupportedVersion, check_supported};
 use go_log::GoLogSummary;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use keyspace::Command;
+use std::fs::{File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use storage::layout::{Layout, MEMBER};
 use storage::{
-    BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError, ReceiveError,
-    open_keyspace,
+    BIRTHS, BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError,
+    ReceiveError, open_keyspace,
 };
 use tracing::info;
 
-/// What Go etcd has in a data folder, and what becomes of its name.
-const GO: &str = "member";
-const ASIDE: &str = "member.go-etcd";
-/// Where the new member is made.
-const SCRATCH: &str = ".importing";
-const NEW: &str = ".importing/new";
-/// What comes to its place before that.
-const PARTS: [&str; 3] = ["log", "data", "lock"];
+/// Where an import by an earlier release has its marker until the last step, and the files that it puts into the data directory before.
+const LEGACY_MARKER: &str = ".importing/new/quorate";
+const LEGACY_PARTS: [&str; 3] = ["log", "data", "lock"];
 
 /// So many entries before the last applied one are taken along, for members that are behind (etcd: SnapshotCatchUpEntries).
 const ENTRIES_KEPT: u64 = 5000;
@@ -79,9 +77,9 @@ pub enum ImportError {
         /// What.
         what: String,
     },
-    /// Something is in the way.
-    #[error("{} is in the way of the data that is taken over from Go etcd; put it aside", .0.display())]
-    InTheWay(PathBuf),
+    /// A newer etcd wrote it.
+    #[error(transparent)]
+    Version(#[from] UnsupportedVersion),
     /// The new member cannot be made.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -106,47 +104,65 @@ impl From<Fault> for ImportError {
     }
 }
 
-/// Takes over what a Go member left in the data folder, if there is something.
+/// Whether a crash interrupted an import after Go etcd's files were set aside.
+pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
+    let by_earlier_release = data_dir.join(LEGACY_MARKER).is_file() && data_dir.join("data").is_dir();
+    Staging::import(data_dir).is_interrupted() || by_earlier_release && !data_dir.join(MEMBER).is_dir()
+}
+
+/// Completes such an import.
+pub(crate) fn resume(data_dir: &Path) -> Result<(), Fault> {
+    let staging = Staging::import(data_dir);
+    if staging.is_interrupted() {
+        staging.finish()?;
+    } else if is_interrupted(data_dir) {
+        staging::rename(&data_dir.join(LEGACY_MARKER), &data_dir.join(MARKER))?;
+        staging.clear()?;
+    }
+    Ok(())
+}
+
+/// Imports the data of the Go member in the data directory.
 pub(crate) fn take_over(config: &Config) -> Result<(), ImportError> {
-    let folder = &config.data_dir;
-    let is_there = |name: &str| folder.join(name).exists();
-    if is_there(MARKER) {
-        return Ok(());
+    let data_dir = &config.data_dir;
+    if config.wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
+        return Err(ImportError::LogApart(data_dir.clone()));
     }
-    if !folder.join(GO).is_dir() {
-        // Everything else was in its place before `member` lost its name.
-        return if is_there(ASIDE) && is_there(&format!("{NEW}/{MARKER}")) { finish(folder) } else { Ok(()) };
+    let _locked = lock(data_dir)?;
+    if data_dir.join(LEGACY_MARKER).is_file() {
+        LEGACY_PARTS.iter().try_for_each(|name| staging::remove(&data_dir.join(name)))?;
     }
-    if !folder.join(GO).join("snap/db").is_file() {
-        // Whatever it is: opening the folder refuses it.
-        return Ok(());
-    }
-    if config.wal_dir.is_some() || !folder.join(GO).join("wal").is_dir() {
-        return Err(ImportError::LogApart(folder.clone()));
-    }
-    let _locked = lock(folder)?;
-    if is_there(ASIDE) {
-        return Err(ImportError::InTheWay(folder.join(ASIDE)));
-    }
-    clear(folder)?;
-    info!("taking over the data of Go etcd in {}", folder.display());
-    let made = make(folder);
+    let staging = Staging::import(data_dir);
+    staging.clear()?;
+    info!("taking over the data of Go etcd in {}", data_dir.display());
+    let made = make(data_dir);
     if made.is_err() {
-        clear(folder)?;
+        staging.clear()?;
     }
     let (identity, applied, last) = made?;
-    place(folder)?;
-    finish(folder)?;
-    info!(
-        "{identity} goes on after entry {applied}, with a log up to entry {last}; Go etcd's files are in {}",
-        folder.join(ASIDE).display()
-    );
+    // `quorate to-etcd` leaves this file in `member`, or beside it in earlier releases.
+    for births in [data_dir.join(BIRTHS), data_dir.join(MEMBER).join(BIRTHS)] {
+        staging::copy(&births, &staging.path.join(MEMBER).join(BIRTHS))?;
+    }
+    let aside = staging.commit()?;
+    staging::remove(&data_dir.join(BIRTHS))?;
+    info!("{identity} goes on after entry {applied}, with a log up to entry {last}; Go etcd's files are in {}", aside.display());
     Ok(())
+}
+
+/// Rejects the database of an etcd that is newer than supported.
+pub(crate) fn check_version(data_dir: &Path, contents: &BackendStateWithoutKeys) -> Result<(), UnsupportedVersion> {
+    let mut versions = contents.storage_version.iter().chain(&contents.cluster_version);
+    versions.try_for_each(|version| check_data_version(data_dir, version))
+}
+
+fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedVersion> {
+    check_supported(format_args!("the data directory {}", data_dir.display()), version)
 }
 
 /// Keeps a Go member from starting meanwhile, and finds one that runs: it has its file locked.
 fn lock(folder: &Path) -> Result<FileLock, ImportError> {
-    let path = folder.join(GO).join("snap/db");
+    let path = folder.join(MEMBER).join("snap/db");
     match FileLock::exclusive(File::open(&path).map_err(disk("open", &path))?) {
         Ok(locked) => Ok(locked),
         Err(TryLockError::WouldBlock) => Err(ImportError::Running(folder.to_owned())),
@@ -154,34 +170,14 @@ fn lock(folder: &Path) -> Result<FileLock, ImportError> {
     }
 }
 
-/// Removes what an interrupted import left.
-fn clear(folder: &Path) -> Result<(), ImportError> {
-    let interrupted = folder.join(SCRATCH).exists();
-    for path in PARTS.map(|name| folder.join(name)).into_iter().filter(|path| path.exists()) {
-        if !interrupted {
-            return Err(ImportError::InTheWay(path));
-        }
-        remove(&path)?;
-    }
-    // Last: it says that the others may go.
-    remove(&folder.join(SCRATCH))
-}
-
-fn remove(path: &Path) -> Result<(), ImportError> {
-    let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(disk("remove", path)(error)),
-        _ => Ok(()),
-    }
-}
-
 /// Makes the new member, durably; returns who it is, the last entry whose effect is in its keys, and the last of its log.
 fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     let unfit = |what: String| ImportError::Unfit { folder: folder.to_owned(), what };
-    let go = folder.join(GO);
-    let log = GoLogSummary::read(&go.join("wal"))?;
+    let go = folder.join(MEMBER);
     let mut keys = GoFile::open(&go.join("snap/db"))?;
     let contents = &mut keys.contents;
+    check_version(folder, contents)?;
+    let log = GoLogSummary::read(&go.join("wal"))?;
     if contents.downgrades {
         return Err(unfit(
             "the cluster is on its way to an older version; end that first (`etcdctl downgrade cancel`)".to_owned(),
@@ -204,8 +200,8 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
     contents.applied = applied;
     membership::complete(contents, &go.join("snap"), &log, is_exact)?;
 
-    DirBuilder::new().mode(0o700).recursive(true).create(folder.join(NEW)).map_err(disk("create", &folder.join(NEW)))?;
-    let opened = open_keyspace(Disk::private(&folder.join(NEW)), LogOptions::default(), DataFileCacheSizes::default())?;
+    let new = Layout::current(&Staging::import(folder).path).disk(Disk::private);
+    let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default())?;
     let BlankOrKeyspaceFolder::Blank(blank) = opened else { panic!("nobody is in a folder that was just made") };
     let identity = Identity::of(log.cluster, log.member);
     let first = index.saturating_sub(ENTRIES_KEPT).max(beginning(&log)?.index);
@@ -233,7 +229,11 @@ fn make(folder: &Path) -> Result<(Identity, Position, Position), ImportError> {
         log.entries(first + 1..=log.last(), |entry| {
             if entry.position.index > index {
                 // It is still to be applied, and a member must not pass over what others apply.
-                codec::decode(&entry).map_err(|why| unfit(format!("entry {} of its log: {why}", entry.position)))?;
+                let decoded =
+                    codec::decode(&entry).map_err(|why| unfit(format!("entry {} of its log: {why}", entry.position)))?;
+                if let Some(Command::ClusterVersion(version)) = &decoded.command {
+                    check_data_version(folder, version)?;
+                }
             }
             bytes += entry.data.len();
             batch.push(entry);
@@ -272,32 +272,6 @@ fn holds_only_members(log: &GoLogSummary, index: u64) -> Result<bool, ImportErro
         Ok::<_, ImportError>(())
     })?;
     Ok(only)
-}
-
-/// Puts everything but the marker into its place, and then Go's files aside.
-fn place(folder: &Path) -> Result<(), ImportError> {
-    let new = folder.join(NEW);
-    for name in PARTS.iter().filter(|name| new.join(name).exists()) {
-        rename(&new.join(name), &folder.join(name))?;
-    }
-    sync(folder)?;
-    rename(&folder.join(GO), &folder.join(ASIDE))?;
-    sync(folder)
-}
-
-/// From now on this is a member's folder.
-fn finish(folder: &Path) -> Result<(), ImportError> {
-    rename(&folder.join(NEW).join(MARKER), &folder.join(MARKER))?;
-    sync(folder)?;
-    remove(&folder.join(SCRATCH))
-}
-
-fn rename(from: &Path, to: &Path) -> Result<(), ImportError> {
-    fs::rename(from, to).map_err(disk("rename", from))
-}
-
-fn sync(folder: &Path) -> Result<(), ImportError> {
-    File::open(folder).and_then(|open| open.sync_all()).map_err(disk("sync", folder))
 }
 
 fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ImportError {

@@ -9,11 +9,11 @@ use super::error::{FatalError, StartError};
 use super::peer::http::HttpClient;
 use super::peer::known_members;
 use super::same_urls::are_same;
+use super::versions::check_peers;
 use consensus::{NodeId, Promise};
-use etcd::json::{self, Member, Versions};
-use etcd::peer::http::{CLUSTER_ID, MEMBERS, VERSION, parse_id};
+use etcd::json::{self, Member};
+use etcd::peer::http::{CLUSTER_ID, MEMBERS, parse_id};
 use etcd::url::Url;
-use etcd::version::{MAX_CLUSTER, Version};
 use std::time::Duration;
 use storage::{BlankFolder, DataFileCacheSizes, Identity, OpenedMemberFolder};
 use tokio::time::{Instant, sleep};
@@ -83,7 +83,7 @@ async fn ask(config: &Config, client: &HttpClient) -> Result<ClusterInfo, StartE
                     if met || started {
                         return Err(already_bootstrapped(config, me, url));
                     }
-                    check_version(client, url).await?;
+                    check_peers(client, [url]).await?;
                     return Ok(ClusterInfo { cluster, members, me });
                 }
                 Err(error) => silent.push(format!("{url}: {error}")),
@@ -114,16 +114,4 @@ fn find(config: &Config, members: &[Member], asked: &Url) -> Result<NodeId, Star
          --peer-urls={urls}`",
         config.name
     )))
-}
-
-/// A cluster of a later version writes entries that this one does not know.
-async fn check_version(client: &HttpClient, url: &Url) -> Result<(), StartError> {
-    let Ok((_, body)) = client.get(url, VERSION, ASKING).await else { return Ok(()) };
-    let cluster = json::from_slice::<Versions>("a version", &body).ok().and_then(|versions| Version::parse(&versions.cluster));
-    match cluster.zip(Version::parse(MAX_CLUSTER)).filter(|(theirs, newest)| theirs.release() > newest.release()) {
-        Some((theirs, newest)) => Err(StartError::Joining(format!(
-            "the cluster runs at version {theirs}, and Quorate works as a member of up to {newest}"
-        ))),
-        None => Ok(()),
-    }
 }

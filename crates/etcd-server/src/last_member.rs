@@ -8,6 +8,10 @@
 //! The member keeps its id, its cluster's id, and all that its log holds: what the others acknowledged together with it is in there. Its disk gets another
 //! birth ([`consensus::Births`]), so if the others come back they belong to another history, and neither takes anything from the other.
 
+mod quorum;
+
+pub(crate) use quorum::running_quorum;
+
 use super::assemble::READ_BYTES;
 use super::error::{FatalError, StartError};
 use super::stopped::{self, OpenStoppedMemberError};
@@ -18,8 +22,8 @@ use server::clock::unforeseen;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
+use storage::layout::Layout;
 use storage::{BirthsFile, Disk, Identity, OpenedMemberFolder};
-use tracing::{info, warn};
 
 /// A stopped member and its cluster, as read from its folder.
 #[derive(Debug)]
@@ -49,6 +53,12 @@ pub enum RecoverError {
     /// Its cluster has removed it, or it has not heard of its cluster yet.
     #[error("{0} is not among the members of its cluster, as far as its log says: there is nothing with which it could go on")]
     Stranger(Identity),
+    /// A recovery would split the cluster.
+    #[error(
+        "the cluster still has a quorum (running: {0}), and a recovery would split it. Start this member normally, or stop the others first. \
+         To make a separate cluster from a copy, use `quorate restore`"
+    )]
+    HasQuorum(String),
     /// What it holds cannot be used.
     #[error(transparent)]
     Folder(#[from] StartError),
@@ -63,6 +73,9 @@ pub fn look_at_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<St
 /// Makes a stopped member the only one of its cluster, durably.
 pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
     let (found, mut store, disk) = open(data_dir, wal_dir)?;
+    if let Some(running) = quorum::running_quorum_offline(&found)? {
+        return Err(RecoverError::HasQuorum(running));
+    }
     write(&found, &mut store, &disk)?;
     store.log.close().map_err(StartError::from)?;
     Ok(found)
@@ -76,7 +89,7 @@ fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(StoppedMemberSummary
 }
 
 fn written(folder: &Path) -> Option<SystemTime> {
-    let segments = fs::read_dir(folder.join("log")).ok()?;
+    let segments = fs::read_dir(Layout::of(folder).path("log")).ok()?;
     segments.flatten().filter_map(|segment| segment.metadata().ok()?.modified().ok()).max()
 }
 
@@ -87,33 +100,14 @@ impl StoppedMemberSummary {
     }
 }
 
-/// At a start with `--force-new-cluster`. A member that is alone already stays as it is.
-pub(crate) fn go_on_alone(store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), StartError> {
-    let found = match look(store) {
-        Ok(found) => found,
-        Err(RecoverError::Folder(error)) => return Err(error),
-        Err(why) => return Err(FatalError::Log(why.to_string()).into()),
-    };
-    if found.is_alone() {
-        info!("--force-new-cluster: this is the only member already");
-        return Ok(());
-    }
-    write(&found, store, disk)?;
-    let names: Vec<String> = found.others.iter().map(describe).collect();
-    warn!(
-        removed = names.join(", "),
-        "--force-new-cluster: this member goes on as the only one of its cluster, with all that its log holds. Start it without that flag from now on"
-    );
-    Ok(())
-}
-
-/// A member's name, id and URLs.
-fn describe(member: &Member) -> String {
-    format!("{} ({:x}, {})", member.name, member.id, member.peer_urls.join(", "))
+/// The names, ids and URLs of members.
+pub(crate) fn describe(members: &[Member]) -> String {
+    let describe = |member: &Member| format!("{} ({:x}, {})", member.name, member.id, member.peer_urls.join(", "));
+    members.iter().map(describe).collect::<Vec<_>>().join(", ")
 }
 
 /// Who is in the cluster at the end of the log, committed or not.
-fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverError> {
+pub(crate) fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     let committed = store.recovered.promise.committed.max(store.machine.applied().index);
     let mut last_change = 0;
@@ -171,7 +165,7 @@ fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChang
 }
 
 /// Removes all others. After a crash on the way it can be done again.
-fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), StartError> {
+pub(crate) fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), StartError> {
     let me = found.identity.member();
     let birth = || Birth::new(unforeseen()).expect("it is never 0");
     // First: from now on the others have nothing to say to this member, whatever becomes of it. It remembers theirs, so that two that each went on alone
@@ -226,7 +220,7 @@ mod tests {
         let Ok(BlankOrKeyspaceFolder::Blank(blank)) = opened else { panic!("a blank folder") };
         let mut store = blank.create_keyspace(identity, before, founded.entries, DataFileCacheSizes::default()).unwrap();
         assert_eq!(look(&store).unwrap().others.len(), 2);
-        go_on_alone(&mut store, &disk).unwrap();
+        write(&look(&store).unwrap(), &mut store, &disk).unwrap();
         assert!(look(&store).unwrap().is_alone());
 
         // All was written but for the word that it counts.
@@ -235,7 +229,7 @@ mod tests {
         store.recovered = store.log.contents();
         let found = look(&store).unwrap();
         assert!(found.others.is_empty() && !found.is_alone(), "the others still decide");
-        go_on_alone(&mut store, &disk).unwrap();
+        write(&look(&store).unwrap(), &mut store, &disk).unwrap();
         assert_eq!(store.recovered.promise.committed, store.recovered.last);
         assert!(look(&store).unwrap().is_alone());
     }

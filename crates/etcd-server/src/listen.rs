@@ -40,6 +40,7 @@ mod range_stream;
 mod reads;
 mod router;
 mod rpcs;
+mod startup;
 mod unary;
 mod watch;
 
@@ -47,6 +48,7 @@ pub(crate) use context::{ClientServiceContext, ClientServiceDependencies};
 
 use super::address::{Listener, listen};
 use super::config::Config;
+use super::data_dir::inspect_data_dir;
 use super::error::StartError;
 use super::peer::{self, PeerPortState, StartGate};
 use acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
@@ -60,6 +62,7 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use storage::layout::Contents;
 use tls::Connector;
 use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
@@ -111,7 +114,7 @@ impl Listeners {
     /// Binds the ports. Until [`Listeners::open`], peers are asked to retry later and clients wait. Liveness probes on a metrics
     /// port are answered at once, because members wait for each other when a cluster starts.
     pub(crate) async fn bind(config: &Arc<Config>, panic_watch: &PanicWatch) -> Result<Listeners, StartError> {
-        let gate = Arc::new(StartGate::default());
+        let gate = Arc::new(StartGate::new(matches!(inspect_data_dir(&config.data_dir), Ok(Contents::Empty))));
         let separate = !config.listen_client_http_urls.is_empty();
         let offers = [
             (&config.listen_client_urls, if separate { ClientPortApis::GrpcOnly } else { ClientPortApis::Everything }),
@@ -164,9 +167,9 @@ impl Listeners {
         self.connector.clone()
     }
 
-    /// Tells peers that ask who is a member here that nobody is yet.
-    pub(crate) fn say_unborn(&self) {
-        self.gate.say_unborn();
+    /// The state of the peer port before [`Listeners::open`].
+    pub(crate) fn start_gate(&self) -> &StartGate {
+        &self.gate
     }
 
     /// Serves.

@@ -8,7 +8,7 @@
 use super::announce::{keep_cluster_version, publish};
 use super::assemble::{self, StoredMemberList};
 use super::auth::Authenticator;
-use super::birth::found;
+use super::birth::{duplicate_cluster, found};
 use super::codec::EtcdCodec;
 use super::compactor;
 use super::config::{ClusterState, Config};
@@ -17,19 +17,17 @@ use super::decision_log::DecisionLogger;
 use super::disk::{self, SnapshotTransfers};
 use super::engine::{ProtocolRunner, Replica};
 use super::error::{FatalError, StartError};
-use super::go_guard;
 use super::handle::{NoAnswer, ReplicaHandle};
-use super::import;
 use super::join::join;
-use super::last_member;
 use super::lessor::LeaseQueryForwarder;
 use super::listen::{ClientServiceContext, ClientServiceDependencies, Listeners};
-use super::membership::{MembershipChangeHandle, keep_promoting};
+use super::membership::MembershipChangeHandle;
 use super::metrics::Metrics;
 use super::peer::http::HttpClient;
 use super::peer::identity::Identity;
 use super::peer::known_members::BirthRegistry;
 use super::peer::{PeerPortState, Transport, TransportState};
+use super::promotion::keep_promoting;
 use super::protocol_loop::{ProtocolInputs, ProtocolLoop, ProtocolOutputs};
 use super::quota::{self, Quota};
 use super::rejected_peers::RejectedPeers;
@@ -39,13 +37,13 @@ use super::unread::UnreadAnswers;
 use super::views::PublishedView;
 use super::watch::{Streams, WatchCommand, WatchHandle};
 use super::workers::Workers;
+use super::{data_dir, recovery_flags, versions};
 use consensus::{Birth, NodeId, Role, StateMachine};
 use etcd::bootstrap::FIRST_TERM;
 use etcd::url::Url;
-use etcd_member::{Housekeeping, Publisher};
+use etcd_member::{Housekeeping, Publisher, Startup};
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use replica::Refusal;
-use server::busy::busy;
 use server::clock::{Clock, moment, unforeseen, wall};
 use server::panic_watch::PanicWatch;
 use server::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
@@ -54,10 +52,8 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::{
-    BirthsFile, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, Journal, Lock, Log, LogOptions,
-    OpenedMemberFolder, keep_private, open_keyspace,
-};
+use storage::layout::Layout;
+use storage::{BirthsFile, BlankOrKeyspaceFolder, Disk, Journal, Lock, Log, OpenedMemberFolder};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -69,6 +65,8 @@ const SUCCESSION: Duration = Duration::from_millis(300);
 const DRAIN: Duration = Duration::from_secs(1);
 /// How long it waits until the data file holds what the log does.
 const FLUSHING: Duration = Duration::from_secs(5);
+/// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go etcd.
+const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// A running member. Dropping it stops it as `kill` does.
 #[derive(Debug)]
@@ -224,7 +222,7 @@ impl MemberRunner {
 
 /// Writes the reason for a failed start to the journal, where the operator finds all other reasons for downtime.
 fn note_refusal(config: &Config, why: &StartError) {
-    let disk = Disk::private(&config.data_dir);
+    let disk = Layout::of(&config.data_dir).disk(Disk::private);
     if let Err(fault) = Journal::add(&disk, &moment(wall().0), &format!("{} did not start: {why}", config.name)) {
         warn!(%fault, "could not write to the journal");
     }
@@ -255,40 +253,20 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
     let client = HttpClient::new(listeners.connector(), config.dial_timeout());
-    if config.lossy_disk {
-        warn!("the disk forgets what was not synced when this process ends: for tests only");
-    }
-    let new_disk = if config.lossy_disk { Disk::lossy } else { Disk::private };
-    // The path must be absolute: it is recorded in the log folder, and may be read from any working directory.
-    let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    let disk = new_disk(&data_dir);
-    let log = config.wal_dir.as_deref().map(|folder| ConfiguredLogFolder { disk: new_disk(folder), draw: unforeseen });
-    let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
-    let folders = Folders { data: disk.clone(), log };
-    busy(format!("taking over the data in {}", config.data_dir.display()), || import::take_over(config))?;
-    let opened = busy(reading, || open_keyspace(folders, LogOptions::default(), DataFileCacheSizes::default()))?;
-    // Only now are they known to be a member's.
-    for folder in [Some(&config.data_dir), config.wal_dir.as_ref()].into_iter().flatten() {
-        if let Err(exposed) = keep_private(folder) {
-            warn!("{exposed}");
-        }
-    }
+    versions::check_first_start(config, &client).await?;
+    let (opened, disk) = data_dir::open(config)?;
     let (store, joined) = match opened {
         BlankOrKeyspaceFolder::Member(mut store) => {
-            if config.force_new_cluster {
-                last_member::go_on_alone(&mut store, &disk)?;
-            }
+            recovery_flags::apply(config, &mut store, &disk, &client).await?;
             (*store, None)
         }
         BlankOrKeyspaceFolder::Blank(blank) if config.initial_cluster_state == ClusterState::Existing => {
             let (store, cluster) = join(blank, config, &client).await?;
             (store, Some(cluster))
         }
-        BlankOrKeyspaceFolder::Blank(blank) => {
-            listeners.say_unborn();
-            (found(blank, config, &client).await?, None)
-        }
+        BlankOrKeyspaceFolder::Blank(blank) => (found(blank, config, &client, listeners.start_gate()).await?, None),
     };
+    recovery_flags::record(config, &disk)?;
     let configuration = assemble::recover(&store)?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
     let OpenedMemberFolder { identity, recovered, log, mut machine, folder, journal, lock } = store;
@@ -306,6 +284,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
             &config.listen_peer_urls,
         ),
         has_data: recovered.terms.last().is_some_and(|&(_, term)| term > FIRST_TERM) || recovered.base.epoch > FIRST_TERM,
+        has_legacy_peer: Arc::default(),
         known_members: BirthRegistry::new(cluster.names(), file, births, strangers.clone()),
         strangers,
         dial_timeout: config.dial_timeout(),
@@ -323,7 +302,7 @@ async fn begin(config: &Arc<Config>) -> Result<RunningMemberParts, StartError> {
         machine.values_mut().take_fault().map_or(Ok(()), |fault| Err(FatalError::from(fault)))?;
         checked?;
     }
-    let codec = EtcdCodec::new(me, wall().0);
+    let codec = EtcdCodec::new(me, wall().0, shared.has_legacy_peer.clone());
     let disk = StorageWithoutKeyspace {
         log,
         snapshotting: SnapshotTransfers::new(folder, machine.values().file().clone()),
@@ -423,8 +402,10 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     let options = etcd_member::Options {
         cut_entries: config.snapshot_count,
         jitter_seed: Some(unforeseen()),
+        idle_flush_delay: Some(IDLE_FLUSH_DELAY),
         ..etcd_member::Options::default()
     };
+    let startup = Startup::new(me, replica.status().committed.index, &options);
     let publisher = Publisher::new(&options);
     let housekeeping = Housekeeping::new(all_watches, replica.machine().applied(), options);
     let streams = Streams::new(watch_asks, metrics.clone());
@@ -459,7 +440,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         logins,
         journal: journal.clone(),
     };
-    let task = ReplicaLoop::new(replica, housekeeping, publisher, clock, streams, outputs);
+    let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs);
     let (tell, replica_stopped) = oneshot::channel();
     let task = async move { drop(tell.send(task.run(ReplicaInputs { protocol: from_protocol, asks }).await)) };
     let replica = if loops_have_own_threads(config.threads) {
@@ -511,13 +492,12 @@ impl RunningMemberParts {
             journal,
         } = self;
         info!(member = %me, cluster = format_args!("{cluster:x}"), name = config.name, "started");
-        go_guard::put(&config.data_dir);
         let shared = transport.shared.clone();
         let panic_watch = &shared.panic_watch;
         let mut protocol = tokio::spawn(protocol.run(inputs));
         spawn(panic_watch.task(keep_cluster_version(handle.clone(), board.clone(), shared.clone())));
         spawn(panic_watch.task(quota::keep_alarm(handle.clone(), quota, me, config.alarm_patience)));
-        spawn(panic_watch.task(keep_promoting(membership)));
+        spawn(panic_watch.task(keep_promoting(membership, journal.clone())));
         if let Some(retention) = config.auto_compaction {
             spawn(panic_watch.task(compactor::run(handle.clone(), board.clone(), retention)));
         }
@@ -527,11 +507,12 @@ impl RunningMemberParts {
             patience: config.request_timeout(),
         };
         spawn(panic_watch.task(corruption::watch(handle.clone(), board.clone(), shared.clone(), pace)));
-        let announcing = spawn(panic_watch.task(announce(handle.clone(), me, config.clone(), ready)));
+        let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), board.clone(), config.clone(), ready)));
         let stopped = tokio::select! {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),
             () = shared.removed.notified() => Err(FatalError::Removed),
+            () = duplicate_cluster(&config, &handle, &shared.strangers) => Err(FatalError::DuplicateCluster),
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             order = orders.recv() => match order {
                 Some(MemberCommand::Stop) => {
@@ -557,8 +538,15 @@ impl RunningMemberParts {
 }
 
 /// Announces this member, then says that it is ready, in the words that scripts wait for.
-async fn announce(handle: ReplicaHandle, me: NodeId, config: Arc<Config>, ready: watch::Sender<bool>) {
-    publish(handle, me, config.clone()).await;
+async fn announce(
+    handle: ReplicaHandle,
+    shared: Arc<TransportState>,
+    board: StatusBoard,
+    config: Arc<Config>,
+    ready: watch::Sender<bool>,
+) {
+    publish(handle, shared, config.clone()).await;
+    board.serving().await;
     for address in config.listen_client_urls.iter().map(Url::as_str) {
         info!(address, "ready to serve client requests");
     }

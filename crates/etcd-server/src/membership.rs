@@ -1,13 +1,13 @@
 //! Membership changes that operators request. They are validated as in etcd, then proposed to the log.
 //!
 //! One thing differs. A member that is added as a voter starts as a learner, and is promoted automatically once it has caught up
-//! ([`keep_promoting`]). So a member that never starts takes no quorum away, least of all from a cluster of one.
+//! ([`super::promotion`]). So a member that never starts takes no quorum away, least of all from a cluster of one.
 
 use super::handle::{NoAnswer, Operation, ReplicaHandle};
 use super::peer::Transport;
 use super::peer::http::{empty, request, whole};
 use super::status::StatusBoard;
-use consensus::{NodeId, Role};
+use consensus::NodeId;
 use etcd::bootstrap::member_id;
 use etcd::error::KnownError;
 use etcd::peer::http::promote_path;
@@ -19,16 +19,14 @@ use server::clock::wall;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
+use tracing::info;
 
 /// A member counts as healthy once a link to it has stood for so long (etcd's HealthInterval).
 const HEALTHY: Duration = Duration::from_secs(5);
 /// A learner is in sync once it has this share of the leader's log (etcd's readyPercentThreshold).
 const READY_PERCENT: u64 = 90;
-/// How often it is looked whether a new member has caught up.
-const PROMOTING: Duration = Duration::from_millis(200);
-/// How often a leader that is not Quorate's is asked for a promotion.
-const ASKING: Duration = Duration::from_secs(1);
+/// Interval between attempts at a membership change.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The reason why a membership change was refused.
 #[derive(Debug)]
@@ -79,7 +77,7 @@ impl MembershipChangeHandle {
         loop {
             match attempt().await {
                 Err(MembershipRefusal::NoAnswer(NoAnswer::Refused(Refusal::TooManyRequests))) if Instant::now() < until => {
-                    sleep(PROMOTING).await;
+                    sleep(RETRY_INTERVAL).await;
                 }
                 done => return done,
             }
@@ -129,14 +127,16 @@ impl MembershipChangeHandle {
         loop {
             let leader = leadership.borrow_and_update().leader;
             match leader {
-                Some(leader) if leader == self.me() => return self.promote_here(id).await,
+                Some(leader) if leader == self.me() => {
+                    return self.promote_here(id, |learner| learner.matched * 100 >= learner.last * READY_PERCENT).await;
+                }
                 Some(leader) => match self.promote_at(leader, id).await {
                     Ok(()) => return self.agreed_members().await,
                     Err(Some(why)) => return Err(why.into()),
-                    Err(None) => sleep(PROMOTING).await,
+                    Err(None) => sleep(RETRY_INTERVAL).await,
                 },
                 None => {
-                    let _ = timeout(PROMOTING, leadership.changed()).await;
+                    let _ = timeout(RETRY_INTERVAL, leadership.changed()).await;
                 }
             }
             if Instant::now() >= until {
@@ -145,15 +145,19 @@ impl MembershipChangeHandle {
         }
     }
 
-    async fn promote_here(&self, id: u64) -> Result<MembersAnswer, MembershipRefusal> {
+    /// Promotes a learner at the leader, if its progress satisfies `is_in_sync`.
+    pub(crate) async fn promote_here(
+        &self,
+        id: u64,
+        is_in_sync: fn(&LearnerProgress) -> bool,
+    ) -> Result<MembersAnswer, MembershipRefusal> {
         let members = self.agreed_members().await?.members;
         match members.iter().find(|member| member.id == id) {
             None => return Err(KnownError::MemberNotFound.into()),
             Some(member) if !member.is_learner => return Err(KnownError::MemberNotLearner.into()),
             Some(_) => {}
         }
-        let in_sync = |learner: &LearnerProgress| learner.id.0 == id && learner.matched * 100 >= learner.last * READY_PERCENT;
-        if !self.board.learners().iter().any(in_sync) {
+        if !self.board.learners().iter().any(|learner| learner.id.0 == id && is_in_sync(learner)) {
             return Err(KnownError::LearnerNotReady.into());
         }
         // The learner counts as started (etcd's IsReadyToPromoteMember).
@@ -165,7 +169,7 @@ impl MembershipChangeHandle {
     }
 
     /// Asks another member that leads, of either kind. `None`: it does not lead, or does not answer.
-    async fn promote_at(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
+    pub(crate) async fn promote_at(&self, leader: NodeId, id: u64) -> Result<(), Option<KnownError>> {
         let peer = self.transport.peer(leader).ok_or(None)?;
         for url in peer.urls.all() {
             let Ok(request) = request(Method::POST, &url, &promote_path(id), empty()) else { continue };
@@ -262,40 +266,6 @@ pub(crate) struct LearnerProgress {
     pub(crate) matched: u64,
     /// The last entry of the leader.
     pub(crate) last: u64,
-}
-
-/// Makes voters of those that were added as such, once they hold all that the leader held a moment before. Without end.
-pub(crate) async fn keep_promoting(membership: MembershipChangeHandle) {
-    // What a learner has to reach.
-    let mut goal: Option<LearnerProgress> = None;
-    loop {
-        sleep(PROMOTING).await;
-        let Ok(members) = membership.members().await else { return };
-        let Some(joining) = members.iter().find(|member| member.becomes_voter && !member.name.is_empty()) else { continue };
-        let status = membership.board.status();
-        if status.role != Role::Leader {
-            // A Go leader does not know that this one is to become a voter.
-            if let Some(leader) = status.leader.filter(|&leader| is_gos(&membership.transport, leader)) {
-                let _ = membership.promote_at(leader, joining.id).await;
-                sleep(ASKING).await;
-            }
-            continue;
-        }
-        let learner = membership.board.learners().into_iter().find(|learner| learner.id.0 == joining.id);
-        let lives = membership.transport.connected().contains_key(&NodeId(joining.id));
-        let caught_up = lives && goal.zip(learner).is_some_and(|(goal, now)| goal.id == now.id && now.matched >= goal.last);
-        goal = learner;
-        if caught_up {
-            match membership.promote_here(joining.id).await {
-                Ok(_) => info!(member = joining.name, "has caught up, and is a voter from now on"),
-                Err(why) => warn!(member = joining.name, ?why, "could not make a voter of a member that has caught up"),
-            }
-        }
-    }
-}
-
-fn is_gos(transport: &Transport, peer: NodeId) -> bool {
-    transport.peer(peer).is_some_and(|peer| peer.link.is_up() && peer.link.incarnation() == 0)
 }
 
 /// The URLs, as they are compared and hashed.

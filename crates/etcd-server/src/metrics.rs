@@ -59,6 +59,7 @@ pub(crate) struct Metrics {
     has_leader: IntegerGauge,
     is_leader: IntegerGauge,
     is_learner: IntegerGauge,
+    promotion_overdue: IntegerGauge,
     leader_changes: Counter,
     committed: IntegerGauge,
     applied: IntegerGauge,
@@ -101,6 +102,11 @@ impl Metrics {
             has_leader: metric(r, "etcd_server_has_leader", "Whether a leader exists"),
             is_leader: metric(r, "etcd_server_is_leader", "Whether this member is the leader"),
             is_learner: metric(r, "etcd_server_is_learner", "Whether this member is a learner"),
+            promotion_overdue: metric(
+                r,
+                "quorate_member_promotion_overdue",
+                "Whether a member that was added as a voter is overdue to vote",
+            ),
             leader_changes: metric(r, "etcd_server_leader_changes_seen", "How often the leader changed"),
             committed: metric(r, "etcd_server_proposals_committed_total", "Index of the last entry known to be committed"),
             applied: metric(r, "etcd_server_proposals_applied_total", "Index of the last entry applied"),
@@ -151,6 +157,10 @@ impl Metrics {
         let mut text = String::new();
         encode(&mut text, &self.registry).expect("a string takes everything");
         if open { text } else { classic::classic(&text) }
+    }
+
+    pub(crate) fn promotion_overdue(&self, is_overdue: bool) {
+        self.promotion_overdue.set(is_overdue.into());
     }
 
     pub(crate) fn leader_changed(&self) {

@@ -40,7 +40,7 @@ mod stream_reader;
 mod urls;
 mod watchdog;
 
-pub(crate) use listen::{HAS_DATA, PeerPortState, STARTING, StartGate, serve};
+pub(crate) use listen::{HAS_DATA, IS_EMPTY, PeerPortState, STARTING, StartGate, serve};
 
 use super::metrics::Metrics;
 use super::rejected_peers::RejectedPeers;
@@ -61,6 +61,7 @@ use post::HttpPostQueue;
 use raft::{Body, Message};
 use server::panic_watch::PanicWatch;
 use server::task::spawn;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, RwLock};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
@@ -77,6 +78,8 @@ pub(crate) struct TransportState {
     pub(crate) metrics: Arc<Metrics>,
     /// At its start this member's log held more than the entries with which a cluster is founded.
     pub(crate) has_data: bool,
+    /// Whether a peer runs etcd 3.4 or older. Shared with the codec.
+    pub(crate) has_legacy_peer: Arc<AtomicBool>,
     pub(crate) known_members: BirthRegistry,
     pub(crate) strangers: RejectedPeers,
     /// Notified when a peer says that this member was removed.

@@ -64,6 +64,11 @@ impl RejectedPeers {
         self.noted().remove(&(member, RejectionKind::OtherHistory));
     }
 
+    /// The number of peers with this cluster's id and another history.
+    pub(crate) fn other_history_count(&self) -> usize {
+        self.noted().keys().filter(|(_, kind)| *kind == RejectionKind::OtherHistory).count()
+    }
+
     /// All of them, in the order of their ids.
     pub(crate) fn all(&self) -> Vec<(NodeId, String)> {
         let noted = self.noted();

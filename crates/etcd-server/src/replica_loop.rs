@@ -21,7 +21,7 @@ use super::waiting::{PendingRequests, RequestKindForMetrics};
 use super::watch::{MessageToWatchStream, Streams};
 use super::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
-use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher};
+use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
 use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
 use replica::{ProtocolReport, Refusal, RequestToken};
 use server::clock::{Clock, wall};
@@ -81,6 +81,7 @@ pub(crate) struct ReplicaOutputs {
 pub(crate) struct ReplicaLoop {
     replica: Replica,
     housekeeping: Housekeeping<DurablePosition>,
+    startup: Startup,
     publisher: Publisher,
     clock: Clock,
     /// When this turn began.
@@ -108,6 +109,7 @@ impl ReplicaLoop {
     pub(crate) fn new(
         mut replica: Replica,
         housekeeping: Housekeeping<DurablePosition>,
+        startup: Startup,
         publisher: Publisher,
         clock: Clock,
         streams: Streams,
@@ -120,6 +122,7 @@ impl ReplicaLoop {
         let it = ReplicaLoop {
             replica,
             housekeeping,
+            startup,
             publisher,
             now: clock.now(),
             wall: wall(),
@@ -206,6 +209,10 @@ impl ReplicaLoop {
         self.keep_house(busy)?;
         self.outputs.quota.note(self.replica.machine().bytes());
         self.publish();
+        let before = self.startup.state();
+        if self.startup.advance(self.replica.machine()) != before {
+            self.outputs.board.set_startup(self.startup.state());
+        }
         self.waiting.release();
         if self.data_file_lags != self.housekeeping.is_deaf(self.replica.machine()) {
             self.data_file_lags = !self.data_file_lags;
@@ -327,6 +334,7 @@ impl ReplicaLoop {
                     }
                     self.handle(Event::TransferLeadership { token, to });
                 }
+                Operation::Announced => self.startup.on_announced(),
                 Operation::Settle => {
                     let token = wait(RequestKindForMetrics::Member);
                     self.housekeeping.settle(self.replica.machine().applied().index, token);

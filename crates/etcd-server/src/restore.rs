@@ -36,9 +36,11 @@ use keyspace::{Member, ValueStore};
 use scratch::RestoreStagingFolder;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use storage::layout::Layout;
 use storage::{
     BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Disk, Fault, Folders, Identity, LogOptions, OpenError,
-    OpenedMemberFolder, ReceiveError, duplicate, duplicate_without_log, is_log_folder, open_keyspace,
+    OpenedMemberFolder, ReceiveError, duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_log_folder,
+    open_keyspace,
 };
 
 /// How many bytes of the log are read at a time, and how many changes wait in memory for the disk.
@@ -88,6 +90,8 @@ pub enum RestoredFrom {
         /// The members that voted in the old cluster.
         voters: BTreeSet<NodeId>,
     },
+    /// A member's data file without its WAL.
+    DataFile,
     /// A snapshot.
     Snapshot {
         /// The file.
@@ -141,6 +145,9 @@ pub enum RestoreFault {
         /// What was not there.
         expected: String,
     },
+    /// A copy of a data file cannot be used.
+    #[error("cannot restore from {}: {}. Copy it again while the member is stopped, or use `snapshot save`", .0.display(), .1)]
+    DataFile(PathBuf, Box<OpenError>),
     /// A snapshot among others.
     #[error("{} is a file: a snapshot is given alone, and of stopped members their folders are", .0.display())]
     Mixed(PathBuf),
@@ -270,6 +277,9 @@ impl RecoveredState {
     }
 
     fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
+        if is_data_file(path) {
+            return RecoveredState::of_data_file(path, skip_hash_check, scratch);
+        }
         let mut file = GoFile::open(path)?;
         file.keeps_raises = false;
         let sha256 = checksum(path, skip_hash_check)?;
@@ -289,6 +299,19 @@ impl RecoveredState {
         let digits: String = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
         let from = RestoredFrom::Snapshot { path: path.to_owned() };
         Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {digits}"), from })
+    }
+
+    /// From a copy of a Quorate member's `member/snap/db`. As with Go etcd, that needs `--skip-hash-check`.
+    fn of_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
+        let sha256 = checksum(path, skip_hash_check)?;
+        let loaded = duplicate_data_file(path, &scratch.path("0"))
+            .map_err(|why| RestoreFault::DataFile(path.to_owned(), Box::new(why)))?;
+        let machine = loaded.ok_or_else(|| RestoreFault::Nobody(path.to_owned()))?;
+        Ok(RecoveredState {
+            machine,
+            origin: format!("a data file with the checksum {sha256:02x?}"),
+            from: RestoredFrom::DataFile,
+        })
     }
 }
 
@@ -400,7 +423,8 @@ fn make<E: Into<RestoreFault>>(
     promise: Promise,
     mut next: impl FnMut() -> Result<Option<Bytes>, E>,
 ) -> Result<Result<Machine, ReceiveError>, RestoreFault> {
-    let BlankOrKeyspaceFolder::Blank(blank) = open(Disk::private(folder)).map_err(RestoreFault::Copy)? else {
+    let BlankOrKeyspaceFolder::Blank(blank) = open(Layout::current(folder).disk(Disk::private)).map_err(RestoreFault::Copy)?
+    else {
         panic!("nobody is in a folder that was just made")
     };
     let mut failed = None;

@@ -3,6 +3,7 @@
 use super::membership::LearnerProgress;
 use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap};
+use etcd_member::StartupState;
 use server::page::{LeaderHistory, LeaderPeriod, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +23,9 @@ pub(crate) struct StatusBoard {
     /// Every call of a client asks for it, on any thread. So it is behind no lock.
     term_and_role: Arc<ArcSwap<TermAndRole>>,
     leadership: watch::Sender<Leadership>,
+    startup: watch::Sender<StartupState>,
+    /// Whether `startup` is `Serving`. Every request reads it, so it has no lock.
+    is_serving: Arc<AtomicBool>,
     /// A reader has asked for the last index of each log.
     logs_wanted: Arc<AtomicBool>,
 }
@@ -66,6 +70,7 @@ struct StatusState {
     decisions: VecDeque<LoggedDecision>,
     /// While this member leads.
     learners: Vec<LearnerProgress>,
+    overdue_promotion: Option<String>,
     reigns: LeaderHistory,
     logs: SmallMap<NodeId, u64>,
 }
@@ -82,9 +87,24 @@ impl StatusBoard {
     pub(crate) fn new(status: Status, revision: i64) -> StatusBoard {
         let (leadership, _) = watch::channel(Leadership::of(&status, None));
         let (reigns, logs) = (LeaderHistory::default(), SmallMap::new());
-        let inner = StatusState { status, revision, decisions: VecDeque::new(), learners: Vec::new(), reigns, logs };
+        let inner = StatusState {
+            status,
+            revision,
+            decisions: VecDeque::new(),
+            learners: Vec::new(),
+            overdue_promotion: None,
+            reigns,
+            logs,
+        };
         let term_and_role = Arc::new(ArcSwap::from_pointee(TermAndRole::of(&status)));
-        StatusBoard { inner: Arc::new(Mutex::new(inner)), term_and_role, leadership, logs_wanted: Arc::default() }
+        StatusBoard {
+            inner: Arc::new(Mutex::new(inner)),
+            term_and_role,
+            leadership,
+            startup: watch::Sender::new(StartupState::Replaying),
+            is_serving: Arc::default(),
+            logs_wanted: Arc::default(),
+        }
     }
 
     /// Notes where the replica stands; true if the leader is another than before.
@@ -108,6 +128,34 @@ impl StatusBoard {
             modified
         });
         changed
+    }
+
+    pub(crate) fn set_startup(&self, state: StartupState) {
+        self.is_serving.store(state == StartupState::Serving, Ordering::Release);
+        self.startup.send_replace(state);
+    }
+
+    pub(crate) fn startup(&self) -> StartupState {
+        *self.startup.borrow()
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        self.is_serving.load(Ordering::Acquire)
+    }
+
+    /// Returns once the member serves clients.
+    pub(crate) async fn serving(&self) {
+        // The sender is in `self`, so the channel stays open.
+        let _ = self.startup.subscribe().wait_for(|state| *state == StartupState::Serving).await;
+    }
+
+    pub(crate) fn set_overdue_promotion(&self, warning: Option<String>) {
+        self.inner().overdue_promotion = warning;
+    }
+
+    /// The warning about a member that should be voting by now.
+    pub(crate) fn overdue_promotion(&self) -> Option<String> {
+        self.inner().overdue_promotion.clone()
     }
 
     /// Notes how far the learners have come.

@@ -7,6 +7,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use storage::layout::{Contents, Layout, migrate};
 use storage::{
     BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, LOG_MARKER, LogOptions, MARKER, OpenError,
     OpenedMemberFolder, open_keyspace,
@@ -59,7 +60,7 @@ pub enum OpenStoppedMemberError {
 /// Opens it, and keeps the member from starting meanwhile. Leaves the log where it is.
 pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMemberFolder, Disk), OpenStoppedMemberError> {
     let nobody = || OpenStoppedMemberError::Nobody(data_dir.to_owned());
-    let found = fs::canonicalize(data_dir).and_then(|folder| Ok((fs::metadata(folder.join(MARKER))?.uid(), folder)));
+    let found = fs::canonicalize(data_dir).and_then(|folder| Ok((fs::metadata(Layout::of(&folder).path(MARKER))?.uid(), folder)));
     let (owner, folder) = found.map_err(|source| match source.kind() {
         ErrorKind::NotFound | ErrorKind::NotADirectory => nobody(),
         _ => OpenStoppedMemberError::Closed { folder: data_dir.to_owned(), source },
@@ -69,7 +70,10 @@ pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMem
     if let Some(log) = wal_dir.filter(|log| !log.join(LOG_MARKER).is_file()) {
         return Err(OpenStoppedMemberError::NoLog(log.to_owned()));
     }
-    let data = Disk::private(&folder);
+    if Contents::of(&folder).map_err(StartError::from)? == Contents::Migrating {
+        migrate(&folder).map_err(StartError::from)?;
+    }
+    let data = Layout::of(&folder).disk(Disk::private);
     let log = wal_dir.map(|folder| ConfiguredLogFolder { disk: Disk::private(folder), draw: unforeseen });
     match open_keyspace(Folders { data: data.clone(), log }, LogOptions::default(), DataFileCacheSizes::default()) {
         Ok(BlankOrKeyspaceFolder::Member(store)) => Ok((*store, data)),

@@ -5,32 +5,23 @@
 //!   log  ──▶ member/wal                             the entries after that, term and vote
 //! ```
 //!
-//! It is made apart, and comes to its place at once and whole. From then on Quorate refuses to start there, and ours is put aside. After a crash the same
-//! command either begins again or ends what was begun.
+//! After a crash the same command starts over or completes the conversion ([`Staging`]).
 //!
 //! The file with the births stays: should Quorate take the folder over once more, the other members know its disk again.
 
 use super::disk::{ExportError, cluster, write_moment};
 use super::error::StartError;
-use super::go_guard;
+use super::staging::{self, Staging, sync};
 use super::stopped::{self, OpenStoppedMemberError};
 use bolt::Writer;
 use consensus::{Position, Promise};
 use etcd::v2_store;
 use etcd::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
-use std::fs::{self, DirBuilder, File};
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use storage::{Identity, MARKER, OpenedMemberFolder};
-
-/// Go etcd's folder, and where it is made.
-const GO: &str = "member";
-const SCRATCH: &str = ".to-etcd";
-/// Where ours goes.
-const ASIDE: &str = "quorate-data";
-const PARTS: [&str; 4] = [MARKER, "journal", "log", "data"];
-const LOCK: &str = "lock";
+use storage::layout::{Contents, MEMBER, migrate};
+use storage::{BIRTHS, Disk, Fault, Identity, OpenedMemberFolder};
 
 /// How many bytes of the log are read at a time.
 const READ_BYTES: usize = 8 << 20;
@@ -41,9 +32,9 @@ pub enum FolderConversionError {
     /// The folder cannot be opened.
     #[error(transparent)]
     Stopped(#[from] OpenStoppedMemberError),
-    /// Something has the place of what is to come there.
-    #[error("{} is in the way; put it aside, or delete it if nobody needs it", .0.display())]
-    InTheWay(PathBuf),
+    /// The converted data could not be put in place.
+    #[error(transparent)]
+    Staging(#[from] Fault),
     /// Our own data cannot be used.
     #[error(transparent)]
     Folder(#[from] StartError),
@@ -64,32 +55,24 @@ pub enum FolderConversionError {
 
 /// Gives a stopped member's folder to Go etcd. Returns where our own files are.
 pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, FolderConversionError> {
-    let (go, aside, scratch) = (data_dir.join(GO), data_dir.join(ASIDE), data_dir.join(SCRATCH));
-    // It is there until all is done.
-    let begun = go.is_dir() && scratch.exists() && !scratch.join(GO).exists();
-    if !begun {
-        let (store, _) = stopped::open(data_dir, wal_dir)?;
-        if let Some(taken) = [(&go, go.is_dir()), (&aside, aside.exists())].into_iter().find(|(_, taken)| *taken) {
-            return Err(FolderConversionError::InTheWay(taken.0.clone()));
-        }
-        remove(&scratch)?;
-        make(&store, &scratch.join(GO)).and_then(|()| sync(&scratch)).and_then(|()| sync(data_dir)).inspect_err(|_| {
-            // The disk may be full, and the member has to be able to start again.
-            let _ = remove(&scratch);
-        })?;
-        go_guard::remove(data_dir).map_err(disk("remove", &go))?;
-        rename(&scratch.join(GO), &go)?;
-        sync(data_dir)?;
+    let staging = Staging::export(data_dir);
+    if staging.is_interrupted() {
+        return Ok(staging.finish()?);
     }
-    create(&aside)?;
-    for part in PARTS.iter().filter(|part| data_dir.join(part).exists()) {
-        rename(&data_dir.join(part), &aside.join(part))?;
+    let (mut store, _) = stopped::open(data_dir, wal_dir)?;
+    if matches!(Contents::of(data_dir), Ok(Contents::Legacy)) {
+        drop(store);
+        migrate(data_dir).map_err(StartError::from)?;
+        (store, _) = stopped::open(data_dir, wal_dir)?;
     }
-    sync(&aside)?;
-    remove(&data_dir.join(LOCK))?;
-    sync(data_dir)?;
-    remove(&scratch)?;
-    Ok(aside)
+    staging.clear()?;
+    let converted = staging.path.join(MEMBER);
+    make(&store, &converted).inspect_err(|_| {
+        // The disk may be full, and the member has to be able to start again.
+        let _ = staging.clear();
+    })?;
+    staging::copy(&data_dir.join(MEMBER).join(BIRTHS), &converted.join(BIRTHS))?;
+    Ok(staging.commit()?)
 }
 
 /// Makes a Go member's folder, durably.
@@ -113,7 +96,7 @@ fn make(store: &OpenedMemberFolder, folder: &Path) -> Result<(), FolderConversio
     let path = wal.join(FIRST_SEGMENT);
     let file = write_log(store, applied, BufWriter::new(new_file(&path)?), &path)?;
     file.into_inner().map_err(io::IntoInnerError::into_error).and_then(|file| file.sync_all()).map_err(disk("write", &path))?;
-    [&snap, &wal, folder].into_iter().try_for_each(sync)
+    Ok([&snap, &wal, folder].into_iter().try_for_each(sync)?)
 }
 
 fn write_log<W: Write>(store: &OpenedMemberFolder, applied: Position, out: W, path: &Path) -> Result<W, FolderConversionError> {
@@ -142,23 +125,7 @@ fn new_file(path: &Path) -> Result<File, FolderConversionError> {
 }
 
 fn create(folder: &Path) -> Result<(), FolderConversionError> {
-    DirBuilder::new().mode(0o700).recursive(true).create(folder).map_err(disk("create", folder))
-}
-
-fn remove(path: &Path) -> Result<(), FolderConversionError> {
-    let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
-    match removed {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(disk("remove", path)(error)),
-        _ => Ok(()),
-    }
-}
-
-fn rename(from: &Path, to: &Path) -> Result<(), FolderConversionError> {
-    fs::rename(from, to).map_err(disk("rename", from))
-}
-
-fn sync(folder: &Path) -> Result<(), FolderConversionError> {
-    File::open(folder).and_then(|open| open.sync_all()).map_err(disk("sync", folder))
+    Disk::private(folder).create_dir("").map_err(disk("create", folder))
 }
 
 fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConversionError {
@@ -170,7 +137,8 @@ fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConv
 mod tests {
     use super::*;
     use consensus::NodeId;
-    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, LogOptions, open_keyspace};
+    use std::fs;
+    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, LogOptions, MARKER, open_keyspace};
 
     #[test]
     fn what_a_crash_interrupted_is_ended() {
@@ -182,14 +150,13 @@ mod tests {
         drop(blank.create_keyspace(identity, Promise::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());
         let aside = give_to_etcd(folder, None).unwrap();
 
-        // As if ours had only begun to move.
-        fs::create_dir(folder.join(SCRATCH)).unwrap();
-        for part in [MARKER, "log"] {
-            fs::rename(aside.join(part), folder.join(part)).unwrap();
-        }
-        assert!(open().is_err(), "two programs could start there");
+        // The crash came before the last rename.
+        let staging = Staging::export(folder).path;
+        fs::create_dir(&staging).unwrap();
+        fs::rename(folder.join(MEMBER), staging.join("complete")).unwrap();
+        assert!(matches!(crate::inspect_data_dir(folder), Err(StartError::InterruptedExport(_))));
         assert_eq!(give_to_etcd(folder, None).unwrap(), aside);
-        let left = [MARKER, "log", SCRATCH].map(|part| folder.join(part).exists());
-        assert!(left == [false; 3] && folder.join("member/snap/db").is_file() && aside.join(MARKER).is_file());
+        assert_eq!(Contents::of(folder).unwrap(), Contents::GoEtcd);
+        assert!(!staging.exists() && aside.join(MARKER).is_file());
     }
 }

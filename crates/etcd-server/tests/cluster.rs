@@ -52,7 +52,7 @@ async fn a_killed_leader_is_replaced_at_once() {
     assert_eq!(cluster.client(leader).value("after").await, "2");
     // What a person reads in the morning: 2026-12-18T16:49:07Z m2 …
     for config in &cluster.configs {
-        let journal = std::fs::read_to_string(config.data_dir.join("journal")).expect("it has one");
+        let journal = std::fs::read_to_string(config.data_dir.join("member/journal")).expect("it has one");
         assert!(journal.lines().count() > 1, "{journal}");
         for line in journal.lines().filter(|line| !line.is_empty()) {
             let (time, rest) = line.split_once(' ').expect("a time");

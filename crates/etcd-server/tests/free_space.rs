@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 async fn a_large_compaction_leaves_holes_without_being_asked_to() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
-    let file = cluster.configs[0].data_dir.join("data/keyspace.data");
+    let file = cluster.configs[0].data_dir.join("member/snap/db");
     let wait_until = async |holds: fn(u64) -> bool| {
         let (begun, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
         while !holds(megabytes()) {

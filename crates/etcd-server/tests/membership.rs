@@ -13,18 +13,18 @@ use etcd_server::{ClusterState, Config, FatalError, StartError};
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 
-async fn list(client: &Client) -> Vec<Member> {
+pub(crate) async fn list(client: &Client) -> Vec<Member> {
     let request = MemberListRequest { linearizable: true };
     ClusterClient::new(client.channel.clone()).member_list(request).await.unwrap().into_inner().members
 }
 
-async fn add(client: &Client, url: &str, is_learner: bool) -> Result<Member, Status> {
+pub(crate) async fn add(client: &Client, url: &str, is_learner: bool) -> Result<Member, Status> {
     let request = MemberAddRequest { peer_ur_ls: vec![url.to_owned()], is_learner };
     Ok(ClusterClient::new(client.channel.clone()).member_add(request).await?.into_inner().member.unwrap())
 }
 
 /// Etcd counts a member as healthy once its links have stood for five seconds.
-async fn add_when_healthy(client: &Client, url: &str) -> Member {
+pub(crate) async fn add_when_healthy(client: &Client, url: &str) -> Member {
     loop {
         match add(client, url, false).await {
             Err(status) if status.code() == Code::Unavailable => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -38,7 +38,7 @@ async fn remove(client: &Client, id: u64) -> Result<(), Status> {
 }
 
 /// The settings of a member that joins `cluster`, and its place there.
-fn joiner(cluster: &mut Cluster) -> usize {
+pub(crate) fn joiner(cluster: &mut Cluster) -> usize {
     let peer = free_port();
     let name = format!("m{}", cluster.configs.len() + 1);
     let mut config = Config::new(&name, cluster.configs[0].data_dir.parent().unwrap().join(&name));
@@ -54,11 +54,11 @@ fn joiner(cluster: &mut Cluster) -> usize {
     cluster.configs.len() - 1
 }
 
-fn url(cluster: &Cluster, index: usize) -> String {
+pub(crate) fn url(cluster: &Cluster, index: usize) -> String {
     cluster.configs[index].initial_advertise_peer_urls[0].to_string()
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !holds().await {
         assert!(begun.elapsed() < Duration::from_secs(30), "{what}");
@@ -269,4 +269,20 @@ async fn who_was_not_added_is_told_how() {
     cluster.configs[new].initial_cluster_state = ClusterState::New;
     let refused = etcd_server::MemberHandle::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("start it with --initial-cluster-state=existing"), "{refused}");
+}
+
+#[tokio::test]
+async fn an_overdue_promotion_is_reported_until_the_member_votes() {
+    let mut cluster = Cluster::start(1, |config| config.election_timeout = Duration::from_millis(500)).await;
+    let new = joiner(&mut cluster);
+    add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
+    until("it is never overdue", async || cluster.http(0, "/quorate/journal").await.1.contains("promotion overdue")).await;
+    assert!(cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 1\n"));
+    assert!(cluster.http(0, "/quorate/status").await.1.contains(r#""overdue_promotion":"promotion overdue"#));
+    assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("promotion overdue"));
+    cluster.run(new).await;
+    assert!(cluster.members[new].as_mut().unwrap().ready().await);
+    assert!(!cluster.client(new).status().await.unwrap().is_learner);
+    until("it stays overdue", async || cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 0\n"))
+        .await;
 }

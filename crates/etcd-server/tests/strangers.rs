@@ -43,6 +43,12 @@ async fn with_two_new_disks() -> Cluster {
     cluster
 }
 
+async fn assert_keeps_old_data_and_does_not_serve(cluster: &Cluster) {
+    let status = cluster.client(2).status().await.unwrap();
+    assert_eq!((status.leader, status.header.unwrap().revision), (0, 2));
+    assert!(status.errors.concat().contains("this member is starting"), "{:?}", status.errors);
+}
+
 async fn found_by_two(cluster: &mut Cluster, found_anew: bool) {
     let [first, second] = [0, 1].map(|index| Config { found_anew, ..cluster.configs[index].clone() });
     let (first, second) = tokio::join!(MemberHandle::start(first), MemberHandle::start(second));
@@ -63,7 +69,7 @@ async fn who_kept_its_data_takes_nothing_from_a_cluster_that_was_founded_anew() 
     assert!(status.contains("m1 (") && status.contains("m2 (") && status.contains("another history"), "{status}");
     status_with_strangers(&cluster, 0, 1).await;
     cluster.client(1).put("key", "newer").await.unwrap();
-    assert_eq!(here(&cluster, 2, "key").await.as_deref(), Some("old"));
+    assert_keeps_old_data_and_does_not_serve(&cluster).await;
     let (code, health) = cluster.http(2, "/health").await;
     assert!(code == 503 && health.contains("another history"), "{code} {health}");
     assert_eq!(cluster.http(0, "/health").await.0, 200);
@@ -90,15 +96,16 @@ async fn an_operator_may_found_a_cluster_anew_all_the_same() {
     cluster.run(2).await;
     found_by_two(&mut cluster, true).await;
     cluster.client(0).put("key", "new").await.unwrap();
+    cluster.client(0).put("key", "newer").await.unwrap();
     status_with_strangers(&cluster, 2, 2).await;
-    assert_eq!(here(&cluster, 2, "key").await.as_deref(), Some("old"));
+    assert_keeps_old_data_and_does_not_serve(&cluster).await;
 }
 
 #[tokio::test]
 async fn no_cluster_is_founded_anew_beside_data_that_could_not_tell_it_from_their_own() {
     let mut cluster = with_two_new_disks().await;
     // As after an upgrade from a release that knew no births.
-    std::fs::remove_file(cluster.configs[2].data_dir.join("births")).unwrap();
+    std::fs::remove_file(cluster.configs[2].data_dir.join("member/births")).unwrap();
     cluster.run(2).await;
     let config = Config { found_anew: true, ..cluster.configs[0].clone() };
     let refused = MemberHandle::start(config).await.expect_err("the histories would be mixed").to_string();
@@ -117,7 +124,7 @@ async fn a_member_with_other_data_than_the_others_finds_that_out_before_it_serve
     assert!(cluster.members[2].as_mut().unwrap().ready().await);
     cluster.stop(2).await;
     // Nothing but the data tells it from the member that the others know.
-    std::fs::copy(folder.join("births"), other.join("births")).unwrap();
+    std::fs::copy(folder.join("member/births"), other.join("member/births")).unwrap();
     std::fs::remove_dir_all(&folder).unwrap();
     std::fs::rename(&other, &folder).unwrap();
     let config = Config { initial_corrupt_check: true, ..cluster.configs[2].clone() };

@@ -40,7 +40,7 @@ pub fn kind(command: &Command) -> EntryKind {
     }
 }
 
-/// An entry's data, as Go etcd 3.5 would write it for the request `id`.
+/// An entry's data, as Go etcd 3.6 would write it for the request `id`. Members of 3.5 and newer can apply it.
 ///
 /// Panics on [`Command::Unsupported`], which nobody proposes.
 pub fn encode(id: u64, command: &Command) -> Bytes {
@@ -51,12 +51,19 @@ pub fn encode(id: u64, command: &Command) -> Bytes {
     match command {
         Command::Put(request) => put::encode(id, caller, request),
         Command::Member(change) => ConfChange { id, change: change.clone() }.encode(),
+        _ => request(id, caller, command).encode_to_vec().into(),
+    }
+}
+
+/// Like [`encode`], but member attributes and the cluster version are v2 requests. etcd 3.4 needs that, and etcd 3.7 panics on it.
+pub fn encode_legacy(id: u64, command: &Command) -> Bytes {
+    match command {
         Command::MemberAttributes { id: member, name, client_urls } => {
             let attributes = Attributes { name: name.clone(), client_urls: client_urls.clone() };
             v2::attributes(id, NodeId(*member), &attributes)
         }
         Command::ClusterVersion(version) => v2::version(id, version),
-        _ => request(id, caller, command).encode_to_vec().into(),
+        _ => encode(id, command),
     }
 }
 
@@ -84,11 +91,15 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
             request.downgrade_info_set = Some(info);
         }
         Command::Auth(asked) => auth::encode(asked, &mut request),
-        Command::Put(_)
-        | Command::Member(_)
-        | Command::MemberAttributes { .. }
-        | Command::ClusterVersion(_)
-        | Command::By(..) => {
+        Command::MemberAttributes { id, name, client_urls } => {
+            let member_attributes = Some(membershippb::Attributes { name: name.clone(), client_urls: client_urls.clone() });
+            request.cluster_member_attr_set =
+                Some(membershippb::ClusterMemberAttrSetRequest { member_id: *id, member_attributes });
+        }
+        Command::ClusterVersion(version) => {
+            request.cluster_version_set = Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
+        }
+        Command::Put(_) | Command::Member(_) | Command::By(..) => {
             unreachable!("encode() has taken care of {command:?}")
         }
         Command::Unsupported(name) => panic!("nobody proposes {name}"),

@@ -8,8 +8,7 @@ pub const SERVER: &str = "3.5.16";
 /// The oldest cluster that we would join, which goes into a header of every peer request.
 pub const MIN_CLUSTER: &str = "3.0.0";
 
-/// The newest cluster that we join. Members of 3.6 write what those of 3.5 know, and read what we write; those of 3.7 do not read that any
-/// more (requests of v2, in which 3.5 announces members).
+/// The newest cluster that we join. [`check_supported`] enforces it.
 pub const MAX_CLUSTER: &str = "3.6.0";
 
 /// What the cluster's version becomes when all members are like us.
@@ -17,6 +16,25 @@ pub const CLUSTER: &str = "3.5.0";
 
 /// What `/version` says while the cluster's version is undecided.
 pub const UNDECIDED: &str = "not_decided";
+
+/// An etcd that is newer than [`MAX_CLUSTER`].
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "{subject} is at etcd version {found}, but Quorate supports clusters up to version {MAX_CLUSTER}. Nothing was changed. Keep running Go etcd, \
+     downgrade the cluster first, or restore a snapshot into a new Quorate cluster"
+)]
+pub struct UnsupportedVersion {
+    subject: String,
+    found: Version,
+}
+
+/// Rejects a cluster, peer or data directory whose version is newer than supported. An undecided version passes.
+pub fn check_supported(subject: impl fmt::Display, version: &str) -> Result<(), UnsupportedVersion> {
+    match Version::parse(version).zip(Version::parse(MAX_CLUSTER)) {
+        Some((found, max)) if found.release() > max.release() => Err(UnsupportedVersion { subject: subject.to_string(), found }),
+        _ => Ok(()),
+    }
+}
 
 /// A version. What may follow the three numbers (`-rc.1`, `+git`) is not kept.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -43,6 +61,11 @@ impl Version {
     /// What the cluster's version is made of: members that differ in `patch` alone speak the same.
     pub fn release(self) -> (u64, u64) {
         (self.major, self.minor)
+    }
+
+    /// Whether this etcd applies `cluster_member_attr_set` and `cluster_version_set`. Older ones panic on them.
+    pub fn has_v3_cluster_entries(self) -> bool {
+        self.release() >= (3, 5)
     }
 
     /// This version as a cluster's: without `patch`.

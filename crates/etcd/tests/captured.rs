@@ -159,7 +159,7 @@ fn we_would_have_said_the_same() {
         let DecodedEntry { id, command } = codec::decode(&entry).unwrap();
         if let (Some(id), Some(command)) = (id, command) {
             assert_eq!(codec::kind(&command), EntryKind::Command);
-            assert_eq!(codec::encode(id, &command), entry.data, "{command:?}");
+            assert_eq!(codec::encode_legacy(id, &command), entry.data, "{command:?}");
         }
     }
 }

@@ -66,6 +66,8 @@ pub struct Connection {
     pinged: bool,
     /// When to look at `heard`, or to give up `ending`.
     timer: Option<Pin<Box<Sleep>>>,
+    /// See [`Connection::delay_handshake`].
+    handshake_delay: Option<CallFuture>,
     /// How it ends, once the last frames are written.
     ending: Option<Result<()>>,
 }
@@ -85,12 +87,22 @@ impl Connection {
             heard: Instant::now(),
             pinged: false,
             timer: settings.pings.map(|pings| Box::pin(sleep(pings.interval))),
+            handshake_delay: None,
             ending: None,
         }
     }
 
+    /// Sends nothing until `until` completes or a request arrives. gRPC's load balancers use a connection only after the server's SETTINGS
+    /// frame. Plain HTTP clients, such as probes, do not wait for it (RFC 9113 §3.4).
+    pub fn delay_handshake(&mut self, until: CallFuture) {
+        self.handshake_delay = Some(until);
+    }
+
     /// Tells the client to go elsewhere. The connection ends when the calls that it has begun have.
     pub fn shut_down(&mut self) {
+        if self.handshake_delay.is_some() {
+            return self.end(Ok(()));
+        }
         self.shared.change(ConnectionState::begin_shutdown);
     }
 
@@ -107,6 +119,10 @@ impl Connection {
         if self.ending.is_some() {
             return Ok(true);
         }
+        if self.handshake_delay.as_mut().is_some_and(|until| until.as_mut().poll(cx).is_pending()) {
+            return Ok(!done_reading);
+        }
+        self.handshake_delay = None;
         self.keep_alive(cx)?;
         self.borrow_write_buffer();
         self.calls.run(CALLS_MAX);
@@ -182,6 +198,7 @@ impl Connection {
         for event in events {
             match event {
                 Event::Opened(stream, head) => {
+                    self.handshake_delay = None;
                     let body = RequestBody { shared: self.shared.clone(), stream };
                     self.calls.add(stream, (self.service)(head, body, Responder::new(self.shared.clone(), stream)));
                 }
@@ -233,6 +250,9 @@ impl Connection {
     }
 
     fn end(&mut self, how: Result<()>) {
+        if self.handshake_delay.take().is_some() {
+            self.shared.state().out.clear();
+        }
         self.shared.state().close_all();
         self.calls = OpenCalls::new(self.shared.clone());
         self.ending = Some(how);

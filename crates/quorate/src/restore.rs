@@ -53,6 +53,9 @@ fn tell(order: &RestoreOptions, restored: &RestoreReport) {
                 println!("{}: {}, {ends} entry {}{taken}", found.copy.display(), found.identity, found.last);
             }
         }
+        RestoredFrom::DataFile => eprintln!(
+            "Warning: this is a data file without its WAL. If its member was running or had crashed, the last seconds of writes may be missing."
+        ),
         RestoredFrom::Snapshot { .. } => {}
     }
     println!("{}: {identity}, with {keys} keys at revision {revision}, checksum {hash}", order.member.data_dir.display());

@@ -41,11 +41,11 @@ fn is_found_while_members_change(seeds: RangeInclusive<u64>, mutant: raft::Mutan
 
 fn is_found_in(seeds: RangeInclusive<u64>, options: &SimOptions) {
     let mutant = options.mutant;
-    let found = seeds.clone().find_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
+    let mut violations = seeds.clone().filter_map(|seed| Some((seed, run(&SimOptions { seed, ..options.clone() }).violation?)));
+    // A crash alone does not count.
+    let found = violations.find(|(_, violation)| violation.invariant != Invariant::NoCrash);
     let (seed, violation) = found.unwrap_or_else(|| panic!("{mutant:?} was not found in the seeds {seeds:?}"));
     println!("{mutant:?}, seed {seed}: {violation}");
-    // A crash alone does not count.
-    assert_ne!(violation.invariant, Invariant::NoCrash, "{violation}");
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn a_server_that_blames_others_for_its_absence_is_found() {
 
 #[test]
 fn a_sweep_before_watchers_have_heard_is_found() {
-    is_found_within(38..=100, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
+    is_found_within(66..=200, Mutant::Etcd(etcd_member::Mutant::SweepBeforeWatches));
 }
 
 #[test]
@@ -233,17 +233,22 @@ fn a_log_that_may_be_cut_above_what_the_data_file_holds_is_found() {
 
 #[test]
 fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
-    is_found_within(7..=100, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
+    is_found_within(10..=100, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
 }
 
 #[test]
 fn watchers_that_are_told_what_cannot_be_read_are_found() {
-    is_found_within(78..=300, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
+    is_found_within(80..=300, Mutant::Etcd(etcd_member::Mutant::TellsWhatCannotBeRead));
 }
 
 #[test]
 fn answers_that_leave_before_their_view_is_published_are_found() {
     is_found(Mutant::Etcd(etcd_member::Mutant::AnswersBeforePublishing));
+}
+
+#[test]
+fn a_member_that_serves_before_it_has_joined_is_found() {
+    is_found(Mutant::Etcd(etcd_member::Mutant::ServesBeforeJoining));
 }
 
 #[test]

@@ -14,7 +14,8 @@ use crate::marker::{self, sealed};
 use crate::store::OpenError;
 use consensus::{Birth, Births, NodeId};
 
-pub(crate) const FILE: &str = "births";
+/// The name of the births file.
+pub const FILE: &str = "births";
 const UNFINISHED: &str = "births.tmp";
 const FORMAT: u32 = 1;
 const TITLE: &str = "quorate births, format ";

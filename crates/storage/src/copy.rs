@@ -1,9 +1,10 @@
 //! Copies a stopped member's folder, to read it without changing it. Opening a folder writes to it, so the copy is opened instead.
 
 use crate::births;
-use crate::data::{self, DataFileCacheSizes, DataFolder};
+use crate::data::{self, DataFileCacheSizes, DataFolder, Machine};
 use crate::disk::{self, Disk, FileLock, RealFiles, fault};
 use crate::fault::DiskOperation;
+use crate::layout::Layout;
 use crate::log::{Log, LogOptions, remove_segments};
 use crate::log_folder::{self, ConfiguredLogFolder, Folders, LogOwner};
 use crate::marker::{self, LogMoveStage, MarkerFile};
@@ -73,13 +74,27 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<Folders, OpenErro
     Ok(copy.into())
 }
 
+/// Copies a data file without its directory to `to`, and loads it. `None` if `file` is not a data file.
+///
+/// # Errors
+///
+/// The file is corrupt, or the disk failed.
+pub fn duplicate_data_file(file: &Path, to: &Path) -> Result<Option<Machine>, OpenError> {
+    let Some(identity) = data::recorded_identity(file) else { return Ok(None) };
+    let copy = Disk::private(to);
+    let directory = DataFolder::open(&copy, identity, DataFileCacheSizes::default())?;
+    copy_file_as(file, &copy, data::FILE)?;
+    Ok(directory.load()?)
+}
+
 /// Copies all but a log that is in a folder of its own, and keeps members out for as long as the second is there.
 fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), OpenError> {
-    let source = Disk::real(from);
+    let from = &Layout::of(from);
+    let source = from.disk(Disk::real);
     source.list("").map_err(fault(&source, DiskOperation::List, ""))?;
     refuse_foreign(&source)?;
     let locked = lock_out(&source, from)?;
-    let copy = Disk::new(RealFiles::copy(to, from));
+    let copy = from.disk(|root| Disk::new(RealFiles::copy(to, root)));
     copy.create_dir("").map_err(fault(&copy, DiskOperation::Create, ""))?;
     copy_file(from, &copy, marker::FILE)?;
     copy_file(from, &copy, births::FILE)?;
@@ -103,9 +118,9 @@ fn owner(folder: &Path) -> Result<LogOwner, OpenError> {
 
 /// Copies a log folder.
 fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
-    let source = Disk::real(from);
+    let (source, copy) = (Disk::real(from), Disk::new(RealFiles::copy(to, from)));
+    let from = &Layout::of(from);
     let _locked = lock_out(&source, from)?;
-    let copy = Disk::new(RealFiles::copy(to, from));
     copy.create_dir("log").map_err(fault(&copy, DiskOperation::Create, "log"))?;
     copy_file(from, &copy, log_folder::FILE)?;
     for name in list(&source, "log")?.unwrap_or_default() {
@@ -115,9 +130,9 @@ fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
 }
 
 /// Keeps members from starting in a folder that is being copied. Needs no right to write there.
-fn lock_out(source: &Disk, from: &Path) -> Result<Option<FileLock>, OpenError> {
+fn lock_out(source: &Disk, from: &Layout) -> Result<Option<FileLock>, OpenError> {
     // Without the file nobody runs there.
-    let Ok(lock) = File::open(from.join(LOCK)) else { return Ok(None) };
+    let Ok(lock) = File::open(from.path(LOCK)) else { return Ok(None) };
     match FileLock::shared(lock) {
         Err(TryLockError::WouldBlock) => Err(OpenError::InUse { folder: source.describe("") }),
         // Where nothing can be locked, no member runs either.
@@ -126,8 +141,12 @@ fn lock_out(source: &Disk, from: &Path) -> Result<Option<FileLock>, OpenError> {
     }
 }
 
-fn copy_file(from: &Path, copy: &Disk, path: &str) -> Result<(), OpenError> {
-    let source: disk::File = match File::open(from.join(path)) {
+fn copy_file(from: &Layout, copy: &Disk, path: &str) -> Result<(), OpenError> {
+    copy_file_as(&from.path(path), copy, path)
+}
+
+fn copy_file_as(source: &Path, copy: &Disk, path: &str) -> Result<(), OpenError> {
+    let source: disk::File = match File::open(source) {
         // A missing file is reported when the copy is opened.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => Box::new(opened.map_err(fault(copy, DiskOperation::Open, path))?),

@@ -35,9 +35,12 @@ mod values;
 
 pub use error::DataError;
 pub use file::{DataFile, DurablePosition};
+pub(crate) use folder::FILE;
 pub use folder::{DataFolder, ReceiveError, SealedData};
 pub use frozen::FrozenValues;
 pub use moment::DataFileExportReader;
+pub use pages::is_data_file;
+pub(crate) use pages::recorded_identity;
 pub use store::{BlankOrKeyspaceFolder, OpenedMemberFolder, open_keyspace};
 pub use stream::SnapshotStream;
 pub use unnamed::AnonymousTempFile;

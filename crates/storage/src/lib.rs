@@ -10,7 +10,7 @@
 //!     journal, journal.old              the member's last decisions, in plain text
 //! ```
 //!
-//! The log may be in a folder of its own, on another disk ([`Folders`]).
+//! [`layout`] maps these names to paths in a data directory. The log may be in a folder of its own, on another disk ([`Folders`]).
 //!
 //! [`open_keyspace`] reads all of that and gives back an [`OpenedMemberFolder`], whose parts the caller distributes: its [`Log`] goes to the thread that
 //! writes, its [`LogReader`]s to the code that fetches old entries, its [`Machine`] with its [`DataFile`] to the replica and to the code that flushes
@@ -35,6 +35,7 @@ mod disk;
 mod fault;
 mod identity;
 mod journal;
+pub mod layout;
 mod log;
 mod log_folder;
 mod log_schedule;
@@ -43,12 +44,12 @@ mod pacing;
 mod store;
 pub mod zookeeper;
 
-pub use births::BirthsFile;
-pub use copy::{duplicate, duplicate_without_log, is_log_folder};
+pub use births::{BirthsFile, FILE as BIRTHS};
+pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_log_folder};
 pub use data::{
     AnonymousTempFile, BlankOrKeyspaceFolder, DataError, DataFile, DataFileCacheSizes, DataFileExportReader, DataFolder,
     DataValues, DurablePosition, FrozenValues, HistoryReader, Machine, OpenedMemberFolder, ReceiveError, SealedData,
-    SnapshotStream, open_keyspace,
+    SnapshotStream, is_data_file, open_keyspace,
 };
 pub use disk::{Disk, DiskFile, File, FileLock, FileSystem, Lock, LoosePermissions, keep_private};
 pub use fault::{DiskOperation, Fault};

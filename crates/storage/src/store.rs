@@ -235,9 +235,14 @@ pub(crate) fn refuse_foreign(disk: &Disk) -> Result<(), OpenError> {
         return Err(OpenError::Foreign { folder: folder(), owner: "ZooKeeper" });
     }
     // Other files, `.gitkeep` or a configuration, are in nobody's way and stay as they are.
-    match names.iter().find(|name| KEPT.contains(&name.as_str())) {
-        Some(name) if !holds(marker::FILE) => Err(OpenError::Unknown { folder: folder(), name: name.clone() }),
-        _ => Ok(()),
+    if holds(marker::FILE) {
+        return Ok(());
+    }
+    // Installers create empty directories in advance.
+    let is_empty = |name: &str| disk.list(name).is_ok_and(|names| names.iter().all(|name| name == "lost+found"));
+    match names.iter().find(|name| KEPT.contains(&name.as_str()) && !is_empty(name)) {
+        Some(name) => Err(OpenError::Unknown { folder: folder(), name: name.clone() }),
+        None => Ok(()),
     }
 }
 

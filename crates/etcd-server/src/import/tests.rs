@@ -5,6 +5,7 @@ use bolt::Writer;
 use consensus::NodeId;
 use etcd::backend::EncodedBucket;
 use etcd::wal::{Record, WalSegmentWriter};
+use std::fs;
 
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);
 const CLUSTER: u64 = 0xc04d_c330_3957_9536;
@@ -72,8 +73,12 @@ fn write(folder: &Path, restored: bool) {
             segment.write(&Record::Snapshot(Position::new(term, index))).expect("a snapshot's name");
         }
     }
-    let mut file = Writer::new(File::create(snap.join("db")).expect("a file")).expect("a file");
-    for EncodedBucket { name, rows } in buckets() {
+    write_db(folder, buckets());
+}
+
+fn write_db(data_dir: &Path, buckets: Vec<EncodedBucket>) {
+    let mut file = Writer::new(File::create(data_dir.join("member/snap/db")).expect("a file")).expect("a file");
+    for EncodedBucket { name, rows } in buckets {
         file.bucket(name.as_bytes()).expect("a bucket");
         rows.iter().for_each(|(key, value)| file.put(key, value).expect("a row"));
     }
@@ -87,7 +92,7 @@ fn a_member_of_etcd_3_6_goes_on_with_all_that_it_had() {
     let (identity, applied, last) = make(root.path()).expect("a member");
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
-    let new = Disk::private(&root.path().join(NEW));
+    let new = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
     let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
     assert_eq!(store.log.base(), Position::ZERO);
@@ -109,9 +114,33 @@ fn who_joins_a_restored_member_gets_what_was_restored() {
     let root = tempfile::tempdir().expect("a folder");
     write(root.path(), true);
     make(root.path()).expect("a member");
-    let new = Disk::private(&root.path().join(NEW));
+    let new = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
     let opened = open_keyspace(new, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(BlankOrKeyspaceFolder::Member(store)) = opened else { panic!("a member's folder") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));
+}
+
+#[test]
+fn the_data_of_etcd_3_7_is_rejected_by_the_import_and_by_the_check() {
+    for key in ["clusterVersion", "storageVersion"] {
+        let root = tempfile::tempdir().unwrap();
+        write(root.path(), false);
+        let mut buckets = buckets();
+        buckets.iter_mut().flat_map(|bucket| &mut bucket.rows).find(|row| row.0 == key.as_bytes()).unwrap().1 = b"3.7.0".to_vec();
+        write_db(root.path(), buckets);
+        let config = Config::new("m1", root.path());
+        let error = take_over(&config).unwrap_err().to_string();
+        assert!(error.contains("is at etcd version 3.7.0"), "{error}");
+        assert_eq!(crate::check_versions(&config).unwrap_err().to_string(), error);
+        assert_eq!(Disk::real(root.path()).list("").unwrap(), ["member"]);
+    }
+}
+
+#[test]
+fn member_attributes_and_the_cluster_version_are_encoded_as_etcd_3_6_does() {
+    for &(_, kind, data) in &ENTRIES[2..4] {
+        let decoded = codec::decode_data(kind, &data.into()).unwrap();
+        assert_eq!(codec::encode(decoded.id.unwrap(), &decoded.command.unwrap()), data);
+    }
 }

@@ -3,16 +3,18 @@
 //! All of it goes through the log, questions too, as in etcd. What never does is a password: it becomes a hash here, or is compared with one.
 
 use super::super::auth::PasswordHashingError;
-use super::super::handle::Operation;
+use super::super::handle::{NoAnswer, Operation};
 use super::caller::ContextWithCredentials;
-use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
+use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
 use bytes::Bytes;
 use etcd::error::KnownError;
 use etcd::pb::authpb;
 use etcd::pb::etcdserverpb as pb;
 use etcd::pb::etcdserverpb::auth_server::Auth;
 use keyspace::{Answer, AuthAnswer, AuthRequest, Command, PasswordHash, PermissionQuery, Query, StoredPasswordHash};
+use replica::Refusal;
 use std::sync::Arc;
+use std::time::Instant;
 use tonic::{Request, Response, Status};
 use tracing::warn;
 
@@ -61,6 +63,19 @@ fn answered(port: &ClientServiceContext, answer: Answer) -> AuthReply {
     }
 }
 
+/// Repeats a step of an authentication that a leader change interrupted. A duplicate only leaves an unused token.
+async fn across_elections(ctx: &ClientServiceContext, step: impl Fn() -> Operation) -> Result<Answer, Status> {
+    let deadline = Instant::now() + ctx.config.request_timeout();
+    loop {
+        let operation = step();
+        let is_read = matches!(operation, Operation::Read(_));
+        match ctx.handle.ask(operation).await {
+            Err(NoAnswer::Refused(Refusal::LeaderChanged | Refusal::ConnectionLost)) if Instant::now() < deadline => {}
+            outcome => return outcome.map_err(|why| no_answer(why, is_read))?.map_err(refused),
+        }
+    }
+}
+
 fn unhashed(why: PasswordHashingError) -> Status {
     match why {
         PasswordHashingError::Busy => known(KnownError::TooManyRequests),
@@ -84,13 +99,13 @@ impl Auth for AuthService {
         request: Request<pb::AuthenticateRequest>,
     ) -> Result<Response<pb::AuthenticateResponse>, Status> {
         let port = &self.0;
-        port.admit(request.metadata(), VoterRequirement::Voter)?;
+        port.admit_authentication(request.metadata())?;
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         let user = Bytes::from(name.clone());
         let mut compared = None;
         loop {
             let Answer::Credentials(StoredPasswordHash { password: hash, revision }) =
-                port.read(Query::Credentials(user.clone()), false).await?
+                across_elections(port, || Operation::Read(Query::Credentials(user.clone()))).await?
             else {
                 return Err(mixed_up(&Answer::Done));
             };
@@ -103,7 +118,7 @@ impl Auth for AuthService {
             }
             let token = port.logins.begin_token();
             let login = Command::Auth(AuthRequest::Authenticate { user: user.clone(), token: token.clone() });
-            let (header, answer) = answered(port, port.ask(Operation::Write(login)).await?)?;
+            let (header, answer) = answered(port, across_elections(port, || Operation::Write(login.clone())).await?)?;
             let AuthAnswer::LoggedIn { revision: now, after } = answer else { return Err(mixed_up(&Answer::Done)) };
             // Else he may have got another password meanwhile.
             if now == revision {

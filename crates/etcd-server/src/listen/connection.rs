@@ -99,7 +99,11 @@ async fn serve_http2(
     };
     let routing = router.clone();
     let service = Box::new(move |head, body, responder| routing.call(head, body, responder));
-    let connection = pin!(http2::Connection::new(Box::new(stream), settings, service));
+    let mut connection = pin!(http2::Connection::new(Box::new(stream), settings, service));
+    if let Some(board) = router.starting() {
+        // As with Go etcd, gRPC clients use their other endpoints meanwhile, or wait.
+        connection.delay_handshake(Box::pin(async move { board.serving().await }));
+    }
     to_its_end(connection, |connection| connection.get_mut().shut_down(), router, closing).await
 }
 

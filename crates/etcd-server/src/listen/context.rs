@@ -149,6 +149,13 @@ impl ClientServiceContext {
         Ok(needs_leader)
     }
 
+    /// Like [`Self::admit`], but an election is tolerated as for a stream. Clients authenticate before they reopen a watch, and cancel the watch
+    /// if that fails with "no leader".
+    pub(super) fn admit_authentication(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        let needs_leader = self.admitted(metadata, VoterRequirement::Voter, "unary")?;
+        if needs_leader && is_abandoned(self) { Err(known(KnownError::NoLeader)) } else { Ok(()) }
+    }
+
     /// Whether this member may begin a stream of answers that ends by itself: a snapshot, or a range in pieces.
     pub(super) fn admit_answers(&self, metadata: &MetadataMap, by: VoterRequirement) -> Result<(), Status> {
         let needs_leader = self.admitted(metadata, by, "stream")?;

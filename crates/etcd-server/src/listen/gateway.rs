@@ -50,9 +50,9 @@ pub(super) fn is_gateways(path: &str) -> bool {
     ["/v3/", "/v3beta/"].iter().any(|prefix| path.starts_with(prefix))
 }
 
-/// The response to a client for which there is no room.
-pub(super) fn no_room(why: &'static str) -> Response<Body> {
-    failure(&Status::unavailable(why))
+/// The response to a request that is not admitted.
+pub(super) fn reject(status: &Status) -> Response<Body> {
+    failure(status)
 }
 
 /// Answers a request to one of those paths. `named`: the connection's certificate names a user, whom nobody here is taken for.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use consensus::Role;
 use etcd::health::{DATA_CORRUPTION, LINEARIZABLE_READ, NON_LEARNER, SERIALIZABLE_READ};
 use etcd::json::Health;
+use etcd_member::StartupState;
 use keyspace::{AlarmKind, Answer, Query, RangeRequest};
 use tonic::Status;
 
@@ -58,7 +59,7 @@ impl HealthCheck {
 }
 
 /// Why this member may have no leader though others run, if it knows.
-fn alone_because(port: &ClientServiceContext) -> String {
+pub(super) fn alone_because(port: &ClientServiceContext) -> String {
     port.strangers.all().into_iter().map(|(_, why)| format!("; {why}")).collect()
 }
 
@@ -74,6 +75,11 @@ pub(super) async fn is_well(port: &ClientServiceContext, excluded: &[&str], seri
     }
     if !serializable && port.board.status().leader.is_none() {
         return Health::unwell(format!("RAFT NO LEADER{}", alone_because(port)));
+    }
+    // The serializable check is a liveness probe, and must pass without a quorum.
+    let startup = port.board.startup();
+    if let Some(why) = startup.not_ready().filter(|_| !serializable || startup == StartupState::Replaying) {
+        return Health::unwell(why);
     }
     match read(port, serializable).await {
         Ok(()) => Health::well(),

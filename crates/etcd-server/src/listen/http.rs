@@ -4,7 +4,7 @@ use super::super::handle::Operation;
 use super::super::metrics::Metrics;
 use super::super::peer::seen::PeerLinkReport;
 use super::context::ClientServiceContext;
-use super::health::{HealthCheck, LIVE, READY, is_well};
+use super::health::{HealthCheck, LIVE, READY, alone_because, is_well};
 use super::page;
 use bytes::Bytes;
 use core::time::Duration;
@@ -18,6 +18,7 @@ use keyspace::{Answer, Query};
 use serde::Serialize;
 use server::page::LinkState;
 use storage::Journal;
+use storage::layout::MEMBER;
 use tonic::body::Body;
 
 /// Why a member that does not take part yet is not ready.
@@ -92,7 +93,7 @@ pub(super) async fn answer(request: &Request<()>, port: &ClientServiceContext, w
         }
         "/version" => version(port).await,
         "/quorate/status" => text(StatusCode::OK, JSON, status(port)),
-        "/quorate/journal" => match server::journal_queue::read(&port.config.data_dir, Journal::tail).await {
+        "/quorate/journal" => match server::journal_queue::read(&port.config.data_dir.join(MEMBER), Journal::tail).await {
             Ok(lines) => text(StatusCode::OK, TEXT, lines),
             Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, why),
         },
@@ -135,7 +136,10 @@ async fn run_checks(port: &ClientServiceContext, path: &str, query: &QueryParame
         if excluded.contains(&name) {
             continue;
         }
-        let result = check.run(port).await;
+        let result = match port.board.startup().not_ready() {
+            Some(why) if kind != LIVEZ => Err(format!("{why}{}", alone_because(port))),
+            _ => check.run(port).await,
+        };
         port.metrics.health_check(kind, name, result.is_ok());
         results.push(CheckOutcome { name, failure: result.err() });
     }
@@ -170,6 +174,10 @@ struct StatusJson {
     id: String,
     pid: u32,
     version: &'static str,
+    /// replaying, joining or serving.
+    startup: &'static str,
+    /// The warning about a member that was added as a voter and does not vote yet.
+    overdue_promotion: Option<String>,
     role: String,
     term: u64,
     leader: Option<String>,
@@ -221,6 +229,8 @@ fn status(port: &ClientServiceContext) -> String {
         id: port.me.to_string(),
         pid: std::process::id(),
         version: env!("CARGO_PKG_VERSION"),
+        startup: port.board.startup().name(),
+        overdue_promotion: port.board.overdue_promotion(),
         role: status.role.to_string(),
         term: status.epoch,
         leader: status.leader.map(|leader| leader.to_string()),

@@ -32,12 +32,15 @@ impl Maintenance for MaintenanceService {
         let port = &ContextWithCredentials::of(&self.0, &request);
         port.admit(request.metadata(), VoterRequirement::Anyone)?;
         port.require(PermissionQuery::LoggedIn).await?;
+        let startup = port.board.startup();
         let Answer::Status(machine) = port.read(Query::Status, true).await? else { return Err(mixed_up(&Answer::Done)) };
         let status = port.board.status();
         let mut errors = Vec::new();
         if status.leader.is_none() {
             errors.push(KnownError::NoLeader.text().to_owned());
         }
+        errors.extend(startup.not_ready().map(str::to_owned));
+        errors.extend(port.board.overdue_promotion().filter(|_| status.role == Role::Leader));
         errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, name(alarm.alarm))));
         Ok(Response::new(pb::StatusResponse {
             header: Some(port.header().at(machine.revision)),

@@ -4,7 +4,8 @@ use super::caller::ClientCertificateUser;
 use super::context::ClientServiceContext;
 use super::gateway::websocket::{self, WebSocketCall};
 use super::grpc::Services;
-use super::{ClientPortApis, access, gateway, http, unary};
+use super::{ClientPortApis, access, gateway, http, startup, unary};
+use crate::status::StatusBoard;
 use http_body_util::BodyExt;
 use http2::{CallFuture, Head, RequestBody, Responder};
 use hyper::body::Incoming;
@@ -54,10 +55,15 @@ impl PerConnectionRouter {
         self.user.is_some()
     }
 
-    /// The services, if this client may call them by gRPC.
+    /// The services, if this client may call them by gRPC now.
     pub(super) fn grpc(&self) -> Option<&Services> {
         let is_offered = matches!(self.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly);
-        self.services.get().filter(|_| is_offered && !self.is_over_limit)
+        self.services.get().filter(|services| is_offered && !self.is_over_limit && services.port.board.is_serving())
+    }
+
+    /// The member's status, if it has not started serving yet.
+    pub(super) fn starting(&self) -> Option<StatusBoard> {
+        self.services.get().map(|services| &services.port.board).filter(|board| !board.is_serving()).cloned()
     }
 
     /// This connection's copy of the context. Every call clones the `Arc`, and threads must not contend for its reference count.
@@ -101,8 +107,15 @@ impl PerConnectionRouter {
             let Some(services) = self.services.get() else { return http::answer_early(&request.map(drop)).await };
             match self.offer {
                 _ if self.is_over_limit && grpc && request.uri().path() != PROBE => Status::unavailable(NO_ROOM).into_http(),
-                _ if self.is_over_limit && gateway::is_gateways(request.uri().path()) => gateway::no_room(NO_ROOM),
-                ClientPortApis::Everything | ClientPortApis::GrpcOnly if grpc => services.call(request).await,
+                _ if self.is_over_limit && gateway::is_gateways(request.uri().path()) => {
+                    gateway::reject(&Status::unavailable(NO_ROOM))
+                }
+                ClientPortApis::Everything | ClientPortApis::GrpcOnly if grpc => {
+                    match startup::admit(&services.port, request.uri().path()).await {
+                        Ok(()) => services.call(request).await,
+                        Err(status) => status.into_http(),
+                    }
+                }
                 ClientPortApis::Everything | ClientPortApis::HttpOnly => self.plain_http(request, services).await,
                 ClientPortApis::MetricsOnly => http::answer(&request.map(drop), &services.port, false).await,
                 ClientPortApis::GrpcOnly => http::not_found(),
@@ -124,6 +137,8 @@ impl PerConnectionRouter {
             config.json_gateway && gateway::is_gateways(request.uri().path()) && *request.method() != Method::OPTIONS;
         let mut answer = if access::is_preflight(&request) {
             Response::default()
+        } else if is_gateways && let Err(status) = startup::admit(&services.port, request.uri().path()).await {
+            gateway::reject(&status)
         } else if is_gateways && websocket::is_wanted(&request) {
             // Browsers ask nobody before they open one, so pages of other origins have to be refused here.
             if origin.is_none() && request.headers().contains_key(ORIGIN) {

@@ -13,7 +13,7 @@ use super::super::listen::descriptors::ConnectionSlots;
 use super::super::membership::{MembershipChangeHandle, MembershipRefusal};
 use super::super::status::StatusBoard;
 use super::caller;
-use super::identity::incarnation;
+use super::identity::{incarnation, urls_said};
 use super::pieces::Pieces;
 use super::stream::StreamBody;
 use super::watchdog::{WatchdogStream, WriteTimedOutFlag};
@@ -25,13 +25,14 @@ use etcd::error::KnownError;
 use etcd::json::{self, Member, PeerProbeResponse, Versions};
 use etcd::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
-    SNAPSHOT, StreamType, TAKEN, VERSION,
+    SNAPSHOT, StreamType, TAKEN, VERSION, parse_id,
 };
 use etcd::peer::{ReceivedMessage, message};
+use etcd::url::Url;
 use etcd::version::{SERVER, UNDECIDED};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -41,7 +42,6 @@ use server::clock::wall;
 use server::task::spawn;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -56,6 +56,8 @@ const AGREEING: Duration = Duration::from_millis(400);
 
 /// What a member says that does not know yet what its folder holds.
 pub(crate) const STARTING: &str = "this member is starting\n";
+/// Ours, with [`STARTING`]: the data directory is empty.
+pub(crate) const IS_EMPTY: HeaderName = HeaderName::from_static("x-quorate-is-empty");
 /// Ours, on an answer that says nothing for want of a quorum: this member has data.
 pub(crate) const HAS_DATA: HeaderName = HeaderName::from_static("x-quorate-has-data");
 
@@ -88,13 +90,37 @@ impl PeerPortState {
 #[derive(Default)]
 pub(crate) struct StartGate {
     port: OnceLock<PeerPortState>,
-    unborn: AtomicBool,
+    /// Whether the data directory was empty at the start.
+    is_empty: bool,
+    /// The identity with which this member is about to bootstrap.
+    unborn: OnceLock<storage::Identity>,
+    /// A peer that has dialed that identity already.
+    early_caller: OnceLock<Url>,
 }
 
 impl StartGate {
+    pub(crate) fn new(is_empty: bool) -> StartGate {
+        StartGate { is_empty, ..StartGate::default() }
+    }
+
     /// Notes that this member's folder is empty. Until it has founded a cluster, it answers callers that it knows no members.
-    pub(crate) fn say_unborn(&self) {
-        self.unborn.store(true, Ordering::Relaxed);
+    pub(crate) fn say_unborn(&self, identity: storage::Identity) {
+        let _ = self.unborn.set(identity);
+    }
+
+    /// A peer in whose cluster this member exists, although it has not bootstrapped yet.
+    pub(crate) fn early_caller(&self) -> Option<&Url> {
+        self.early_caller.get()
+    }
+
+    fn record_caller(&self, headers: &HeaderMap) {
+        let id = |name| headers.get(name).and_then(|value| value.to_str().ok()).and_then(parse_id);
+        if let Some(me) = self.unborn.get()
+            && (id(CLUSTER_ID), id(RAFT_TO)) == (Some(NodeId(me.cluster())), Some(me.member()))
+            && let Some(url) = urls_said(headers).and_then(|said| said.urls.into_iter().next())
+        {
+            let _ = self.early_caller.set(url);
+        }
     }
 
     /// From now on peers are served.
@@ -137,12 +163,17 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
     let service = service_fn(move |request| {
         let (gate, timed_out) = (gate.clone(), timed_out.clone());
         async move {
-            let unborn = gate.unborn.load(Ordering::Relaxed);
+            let unborn = gate.unborn.get().is_some();
             Ok::<_, Infallible>(match gate.port.get() {
                 Some(port) => answer_member(request, from, port, timed_out).await,
                 None if unborn && request.uri().path() == MEMBERS => in_json("[]\n".to_owned()),
                 // Members that start together ask each other at once whether they are known: silence would cost them a second.
-                None => text(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned()),
+                None => {
+                    gate.record_caller(request.headers());
+                    let mut response = text(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned());
+                    response.headers_mut().extend(gate.is_empty.then(|| (IS_EMPTY, HeaderValue::from_static("true"))));
+                    response
+                }
             })
         }
     });

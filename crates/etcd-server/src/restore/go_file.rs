@@ -51,6 +51,9 @@ pub enum GoFileError {
     /// Another program's.
     #[error("{} is a bbolt file, but not etcd's: it has no bucket `{KEYS}`; give a file that `snapshot save` wrote", .0.display())]
     Foreign(PathBuf),
+    /// A copy of a Quorate member's `member/snap/db`.
+    #[error("{} is a Quorate member's data file, not a snapshot: only `snapshot restore --skip-hash-check` reads it; use `snapshot save` for backups", .0.display())]
+    DataFile(PathBuf),
     /// It was saved otherwise.
     #[error("{} is not what was saved: the checksum at its end is of other bytes; copy it again from where it was saved", .0.display())]
     Changed(PathBuf),

@@ -5,15 +5,16 @@
 //!   <data-dir>/.restoring/new       the member, in the making
 //! ```
 //!
-//! It is within the folder that is to be, because that may be a disk of its own. What is made moves up when it is whole, with the file that
-//! says whose it is as the last: without that no member starts there.
+//! It is within the folder that is to be, because that may be a disk of its own. When the new `member` directory is complete, one rename moves it up.
 
 use super::RestoreFault;
+use crate::staging::{self, Staging};
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use storage::{FileLock, MARKER};
+use storage::FileLock;
+use storage::layout::MEMBER;
 
 const SCRATCH: &str = ".restoring";
 
@@ -23,9 +24,6 @@ pub(super) struct RestoreStagingFolder {
     data_dir: PathBuf,
     /// Whether the folder itself was there before.
     found: bool,
-    /// What is in its place already, to go again if the rest does not come.
-    placed: Vec<PathBuf>,
-    finished: bool,
     /// Keeps every other restore out.
     _locked: Option<FileLock>,
 }
@@ -41,16 +39,17 @@ impl RestoreStagingFolder {
         };
         match fs::read_dir(data_dir) {
             Ok(mut entries) => {
-                let harmless = |name: &std::ffi::OsStr| name == SCRATCH || name == "lost+found";
-                if entries.any(|entry| entry.is_ok_and(|entry| !harmless(&entry.file_name()))) {
+                let conversions = [Staging::import(data_dir), Staging::export(data_dir)];
+                let harmless =
+                    |name: &str| name == SCRATCH || name == "lost+found" || conversions.iter().any(|it| it.is_original(name));
+                if entries.any(|entry| entry.is_ok_and(|entry| !harmless(&entry.file_name().to_string_lossy()))) {
                     return Err(RestoreFault::Exists(data_dir.to_owned()));
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Err(RestoreFault::Exists(data_dir.to_owned())),
             Err(error) => return Err(disk("look into", data_dir)(error)),
         }
-        let scratch =
-            RestoreStagingFolder { data_dir: data_dir.to_owned(), found, placed: Vec::new(), finished: false, _locked: locked };
+        let scratch = RestoreStagingFolder { data_dir: data_dir.to_owned(), found, _locked: locked };
         let folder = scratch.path("");
         match fs::remove_dir_all(&folder) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(disk("remove", &folder)(error)),
@@ -74,38 +73,15 @@ impl RestoreStagingFolder {
     }
 
     /// Puts what was made into its place, durably.
-    pub(super) fn finish(mut self) -> Result<(), RestoreFault> {
-        let new = self.new_folder();
-        let sync = |folder: &Path| File::open(folder).and_then(|open| open.sync_all()).map_err(disk("sync", folder));
-        let entries = fs::read_dir(&new).map_err(disk("look into", &new))?;
-        let names = entries.flatten().map(|entry| entry.file_name()).filter(|name| name != MARKER);
-        for name in names {
-            let to = self.data_dir.join(&name);
-            fs::rename(new.join(&name), &to).map_err(disk("create", &to))?;
-            self.placed.push(to);
-        }
-        sync(&self.data_dir)?;
-        let marker = self.data_dir.join(MARKER);
-        fs::rename(new.join(MARKER), &marker).map_err(disk("create", &marker))?;
-        self.placed.push(marker);
-        sync(&self.data_dir)?;
-        self.finished = true;
-        match self.data_dir.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => sync(parent),
-            _ => sync(Path::new(".")),
-        }
+    pub(super) fn finish(self) -> Result<(), RestoreFault> {
+        staging::rename(&self.new_folder().join(MEMBER), &self.data_dir.join(MEMBER))?;
+        Ok(staging::sync(&self.data_dir.join(".."))?)
     }
 }
 
 impl Drop for RestoreStagingFolder {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(self.path(""));
-        if self.finished {
-            return;
-        }
-        for path in &self.placed {
-            let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
-        }
         if !self.found {
             // Only if nothing else is in it.
             let _ = fs::remove_dir(&self.data_dir);
@@ -143,13 +119,12 @@ mod tests {
         let data_dir = root.path().join("above/m1");
         let first = RestoreStagingFolder::within(&data_dir).unwrap();
         let new = first.new_folder();
-        fs::create_dir_all(new.join("log")).unwrap();
-        fs::write(new.join(MARKER), "").unwrap();
+        fs::create_dir_all(new.join(MEMBER)).unwrap();
         assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreFault::Busy(_))));
         first.finish().unwrap();
         assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreFault::Exists(_))));
         let left: Vec<_> = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        assert!(left.len() == 2 && left.contains(&MARKER.into()), "{left:?}");
+        assert_eq!(left, [MEMBER]);
     }
 
     #[test]

@@ -39,6 +39,8 @@ pub struct BackendStateWithoutKeys {
     pub removed: SmallSet<u64>,
     /// The version that all members spoke.
     pub cluster_version: Option<String>,
+    /// The version of the file's schema, since etcd 3.6.
+    pub storage_version: Option<String>,
     /// Users and roles.
     pub auth: AuthStore,
     /// Whether the members were on their way to an older version.
@@ -129,7 +131,9 @@ impl BackendStateWithoutKeys {
             b"finishedCompactRev" | b"scheduledCompactRev" => self.compacted = self.compacted.max(revision(value)?.main),
             // The members say as much.
             b"confState" => {}
-            b"storageVersion" if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) => {}
+            b"storageVersion" if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) => {
+                self.storage_version = Some(value.escape_ascii().to_string());
+            }
             b"storageVersion" => return Err(format!("{} is newer than this program", value.escape_ascii())),
             _ => return Err("it is not known".to_owned()),
         }

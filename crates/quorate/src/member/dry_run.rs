@@ -9,6 +9,7 @@ use etcd_server::{ClusterState, Config};
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
+use storage::layout::{Contents, Layout};
 use tls::{Acceptor, HandshakeThread, Settings};
 
 /// Looks at flags and variables, and at the data folder that they name.
@@ -40,9 +41,10 @@ fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFaul
         }
         check_certificates(settings).map_err(|why| ConfigFault::Rule(format!("TLS for {whose}: {why}")))?;
     }
+    etcd_server::check_versions(&config).map_err(|error| ConfigFault::Rule(error.to_string()))?;
     let is_first = matches!(contents(&config.data_dir), FolderContents::Nothing | FolderContents::Others(_));
     let mut facts = vec![("etcd member", config.name.clone()), ("data", data(&config, is_first))];
-    warnings.extend(folders::warnings(&config.data_dir, LOCK));
+    warnings.extend(folders::warnings(Layout::of(&config.data_dir).root(), LOCK));
     if let Some(log) = &config.wal_dir {
         facts.push(("log", log.display().to_string()));
         warnings.extend(folders::warnings(log, LOCK));
@@ -71,7 +73,7 @@ const LOCK: &str = "lock";
 
 /// The name of the member that last wrote into a folder, by its journal: when, who, an address in brackets, and what it did.
 fn last_name(folder: &Path) -> Option<String> {
-    let journal = fs::read(folder.join("journal")).ok()?;
+    let journal = fs::read(Layout::of(folder).path("journal")).ok()?;
     let journal = String::from_utf8_lossy(&journal);
     // A power failure may have torn the last line.
     journal.lines().rev().find_map(|line| Some(line.split_once(' ')?.1.split_once(" (")?.0.to_owned()))
@@ -91,8 +93,11 @@ fn listens(config: &Config) -> Vec<SocketAddr> {
 
 fn data(config: &Config, is_first: bool) -> String {
     let folder = config.data_dir.display();
-    if config.data_dir.join("member/snap/db").is_file() {
+    let contents = Contents::of(&config.data_dir).ok();
+    if contents == Some(Contents::GoEtcd) {
         format!("{folder}: a Go etcd member's, which Quorate takes over and goes on as")
+    } else if matches!(contents, Some(Contents::Legacy | Contents::Migrating)) {
+        format!("{folder}: a member's, in an earlier format; the next start moves the data into {folder}/member")
     } else if is_first {
         format!("{folder}: nothing yet")
     } else {
@@ -104,7 +109,7 @@ fn cluster(config: &Config) -> String {
     let names: Vec<&str> = config.initial_cluster.iter().map(|member| member.name.as_str()).collect();
     let names = names.join(", ");
     match config.initial_cluster_state {
-        _ if config.force_new_cluster => "a new one of this member alone, with what its folder holds".to_owned(),
+        _ if config.force_new_cluster => "a new one of this member alone, with its data, unless a quorum is running or the previous start had --force-new-cluster, too".to_owned(),
         ClusterState::Existing => format!("joins that of {names}, which has to know it (member add)"),
         ClusterState::New => format!("a new one of {names}, called {}", config.initial_cluster_token),
     }
@@ -147,7 +152,8 @@ mod tests {
         assert!(!root.path().join("m1").exists(), "nothing is written");
         let joins = look(&root.path().join("m1"), &["--initial-cluster-state=existing"]).ok().expect("it would start");
         assert!(fact(&joins, "cluster").starts_with("joins that of m1"));
-        std::fs::create_dir_all(root.path().join("m2/log")).expect("the temporary folder can be written");
+        std::fs::create_dir_all(root.path().join("m2/member")).expect("the temporary folder can be written");
+        std::fs::write(root.path().join("m2/member/quorate"), "").unwrap();
         let full = look(&root.path().join("m2"), &[]).ok().expect("it would start");
         assert!(fact(&full, "data").contains("goes on") && fact(&full, "cluster").is_empty());
         std::fs::create_dir_all(root.path().join("m3/version-2")).expect("the temporary folder can be written");

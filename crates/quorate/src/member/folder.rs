@@ -4,6 +4,7 @@ use super::fault::ConfigFault;
 use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
+use storage::layout::{Contents, MEMBER};
 
 /// What a data folder holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,17 +22,16 @@ pub(crate) enum FolderContents {
 }
 
 /// What only others write, and who they are.
-const OTHERS: [(&str, &str); 6] = [
+const OTHERS: [(&str, &str); 5] = [
     (".restoring", "an interrupted restore's"),
     ("quorate-log", "a log folder's"),
-    ("member", "a Go etcd's"),
     ("proxy", "a Go etcd proxy's"),
     ("version-2", "a ZooKeeper's"),
     ("myid", "a ZooKeeper's"),
 ];
 
 /// What a Quorate member writes.
-const OURS: [&str; 8] = ["quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
+const OURS: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
 
 /// Looks into a folder.
 pub(crate) fn contents(folder: &Path) -> FolderContents {
@@ -43,19 +43,18 @@ pub(crate) fn contents(folder: &Path) -> FolderContents {
         }
         Err(error) => return FolderContents::Unreadable(error.to_string()),
     };
-    // Go etcd has a folder called `member`. A file of that name keeps it away from a member's data.
-    let is_guard = |entry: &fs::DirEntry| entry.file_name() == "member" && entry.file_type().is_ok_and(|kind| kind.is_file());
-    let entries = entries.flatten().filter(|entry| !is_guard(entry));
-    let mut names: Vec<String> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    let mut names: Vec<String> = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
     if let Some((name, whose)) = OTHERS.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
         return FolderContents::Foreign(format!("{whose} data ({name})"));
     }
-    if names.iter().any(|name| OURS.contains(&name.as_str())) {
-        return FolderContents::Ours;
+    match etcd_server::inspect_data_dir(folder) {
+        Ok(Contents::Empty) => {}
+        Ok(Contents::GoEtcd) => return FolderContents::Foreign("a Go etcd's data (member)".to_owned()),
+        Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return FolderContents::Ours,
     }
     // A fresh file system has one of these.
-    match names.into_iter().find(|name| name != "lost+found") {
+    match names.into_iter().find(|name| name != "lost+found" && !OURS.contains(&name.as_str())) {
         Some(name) => FolderContents::Others(name),
         None => FolderContents::Nothing,
     }
@@ -91,21 +90,11 @@ pub(crate) fn resolved(path: &Path) -> PathBuf {
 
 /// Refuses to start a member on another system's data: it would begin as a stranger under an old name. What a Go member left is taken over.
 pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
-    if folder.join("member/snap/db").is_file() && !folder.join("quorate").exists() {
+    // A WAL directory would count as an incomplete data directory.
+    if !storage::is_log_folder(folder)
+        && etcd_server::inspect_data_dir(folder).map_err(|error| ConfigFault::Rule(error.to_string()))? == Contents::GoEtcd
+    {
         return Ok(());
-    }
-    if folder.join("member").is_dir() && folder.join("quorate").exists() && folder.join(".to-etcd").exists() {
-        return Err(ConfigFault::Rule(format!(
-            "`quorate to-etcd` was interrupted in {}; run it again, which gives the folder to Go etcd",
-            folder.display()
-        )));
-    }
-    if folder.join("member").is_dir() && folder.join("quorate").exists() {
-        return Err(ConfigFault::Rule(format!(
-            "the data folder {} holds a Quorate member's data and, in `member`, that of a Go etcd which was started there later, without it. If nobody \
-             needs what Go etcd has written since, move `member` away, and start again",
-            folder.display()
-        )));
     }
     match contents(folder) {
         FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => Ok(()),
@@ -146,16 +135,19 @@ mod tests {
         for (sub, names, expected) in [
             ("absent", &[][..], FolderContents::Nothing),
             ("fresh", &["lost+found"], FolderContents::Nothing),
-            ("ours", &["quorate", "log", "data"], FolderContents::Ours),
-            ("begun", &["data"], FolderContents::Ours),
-            ("etcd", &["member"], FolderContents::Foreign("a Go etcd's data (member)".to_owned())),
+            ("ours", &["member/quorate"], FolderContents::Ours),
+            ("legacy", &["quorate", "log/1.log"], FolderContents::Ours),
+            ("never joined", &["member/lock"], FolderContents::Nothing),
+            ("begun", &["data/keyspace.data"], FolderContents::Ours),
+            ("etcd", &["member/snap/db"], FolderContents::Foreign("a Go etcd's data (member)".to_owned())),
             ("log", &["log", "quorate-log"], FolderContents::Foreign("a log folder's data (quorate-log)".to_owned())),
             ("zookeeper", &["version-2"], FolderContents::Foreign("a ZooKeeper's data (version-2)".to_owned())),
             ("else", &["thesis.tex"], FolderContents::Others("thesis.tex".to_owned())),
         ] {
             let folder = root.path().join(sub);
             for name in names {
-                fs::create_dir_all(folder.join(name)).expect("the temporary folder can be written");
+                let path = folder.join(name);
+                fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(&path, "")).unwrap();
             }
             assert_eq!(contents(&folder), expected, "{sub}");
         }

@@ -8,7 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What members call their journals, the older part first.
-const NAMES: [[&str; 2]; 2] = [["journal.old", "journal"], ["quorate.journal.old", "quorate.journal"]];
+const NAMES: [[&str; 2]; 3] =
+    [["member/journal.old", "member/journal"], ["journal.old", "journal"], ["quorate.journal.old", "quorate.journal"]];
 
 /// A member's journal, from one place.
 struct LoadedJournal {

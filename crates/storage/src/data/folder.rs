@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(crate) const FOLDER: &str = "data";
-const FILE: &str = "data/keyspace.data";
+pub(crate) const FILE: &str = "data/keyspace.data";
 const UNFINISHED: &str = ".tmp";
 
 /// The folder of the data file. Clones are the same folder.

@@ -4,7 +4,7 @@
 //! checksum of ours, and its header goes into one sector of ours, which a power failure leaves as it was or as it should be.
 //!
 //! ```text
-//!   page 0       superblock, in the first sector:  magic 8 │ format u32 │ redb's length u64 │ … │ redb's header 320 │ … │ CRC-32C u32
+//!   page 0       superblock, in the first sector:  magic 8 │ format u32 │ redb's length u64 │ … │ redb's header 320 │ identity 16 │ … │ CRC-32C u32
 //!   page 1       checksums of the next 1024 pages, u32 each; 0: never written
 //!   pages 2 …    redb's pages 1 … 1024
 //!   page 1026    checksums of the 1024 after those, and so on
@@ -29,7 +29,8 @@ use rangemap::RangeSet;
 use redb::StorageBackend;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io;
+use std::io::{self, Read};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -46,13 +47,28 @@ pub(super) const FORMAT: u32 = 1;
 /// redb's header: two commit slots of 128 bytes after 64 bytes.
 const HEADER: usize = 320;
 const HEADER_AT: usize = 32;
+/// Makes a copy of the file readable without its directory. Earlier releases write zeros there.
+const IDENTITY_AT: usize = HEADER_AT + HEADER;
 const SUM_AT: usize = SECTOR - 4;
+
+/// Whether `path` is a Quorate data file.
+pub fn is_data_file(path: &Path) -> bool {
+    recorded_identity(path).is_some()
+}
+
+/// The owner that a data file names. Opening the file verifies it.
+pub(crate) fn recorded_identity(path: &Path) -> Option<Identity> {
+    let mut sector = [0; SECTOR];
+    std::fs::File::open(path).ok()?.read_exact(&mut sector).ok()?;
+    sector[IDENTITY_AT..].first_chunk().filter(|_| sector.starts_with(MAGIC)).copied().map(Identity)
+}
 
 /// The pages of a file. Clones are the same pages.
 pub(super) struct CheckedPages(Arc<CheckedPagesInner>);
 
 struct CheckedPagesInner {
     file: File,
+    identity: Identity,
     /// CRC-32C of the identity, with which every checksum begins.
     seed: u32,
     /// The contents of the pages in `State::batched`. It is locked before the state, and stays locked while they are written.
@@ -148,6 +164,7 @@ impl CheckedPages {
         let seed = crc32c::crc32c(&identity.0);
         CheckedPages(Arc::new(CheckedPagesInner {
             file,
+            identity,
             seed,
             batch: Mutex::default(),
             state: Mutex::new(state),
@@ -253,6 +270,7 @@ impl CheckedPages {
         sector[8..12].copy_from_slice(&FORMAT.to_le_bytes());
         sector[12..20].copy_from_slice(&state.length.to_le_bytes());
         sector[HEADER_AT..HEADER_AT + HEADER].copy_from_slice(&state.header);
+        sector[IDENTITY_AT..][..16].copy_from_slice(&self.0.identity.0);
         let sum = crc32c::crc32c_append(self.0.seed, &sector[..SUM_AT]);
         sector[SUM_AT..].copy_from_slice(&sum.to_le_bytes());
         self.0.file.write_at(0, &sector).map_err(|error| Failure::of(DiskOperation::Write, &error))

@@ -98,7 +98,7 @@ pub fn keep_private(folder: &Path) -> Result<(), LoosePermissions> {
 /// Whether a member writes a file of this name: `journal`, and `journal.old`.
 fn is_kept(name: &str) -> bool {
     let name = name.split_once('.').map_or(name, |(name, _)| name);
-    KEPT.contains(&name) || name == marker::FILE || name == LOCK
+    KEPT.contains(&name) || [marker::FILE, LOCK, "wal", "snap"].contains(&name)
 }
 
 fn restrict(path: &Path) -> io::Result<()> {

@@ -50,6 +50,7 @@ fn a_taken_port_names_its_holder() {
 fn a_foreign_folder_is_refused_by_name_and_left_alone() {
     let (_root, dir, port) = somewhere();
     fs::create_dir_all(dir.join("member/wal")).expect("the temporary folder can be written");
+    fs::create_dir(dir.join("member/snap")).and_then(|()| fs::write(dir.join("member/snap/db"), "")).unwrap();
     for fresh in ["", "--fresh"] {
         let options = options(&format!("--members 1 --base-port {port} --dir {} {fresh}", dir.display()));
         let sentence = prepare(&options, &plan(&options).expect("it fits")).expect_err("it is a Go etcd's");

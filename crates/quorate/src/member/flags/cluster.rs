@@ -20,7 +20,8 @@ pub(super) const FLAGS: &[Flag] = &[
         "Whether the cluster is to be founded or joined.",
     ),
     flag("initial-cluster-token", FlagKind::Text, "etcd-cluster", "Part of the cluster's identity, so that two cannot mix."),
-    flag("found-anew", FlagKind::Bool, "false", "Give up the data of a member that is back without a quorum.").ours(),
+    flag("found-anew", FlagKind::Bool, "false", "Bootstrap a new, EMPTY cluster even if a surviving member still has data.")
+        .ours(),
     flag("strict-reconfig-check", FlagKind::Bool, "true", "Refuse changes of membership that would lose the quorum."),
     flag("pre-vote", FlagKind::Bool, "true", "Ask before standing for election."),
     flag("discovery", FlagKind::Text, "", "The URL of a discovery service.").refused(DISCOVERY),
@@ -52,5 +53,10 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("max-learners", FlagKind::Number(u32::MAX as u64), "1", "How many learners a cluster may have.")
         .new_in_36()
         .warned("a cluster has one learner at a time, as in etcd 3.5"),
-    flag("force-new-cluster", FlagKind::Bool, "false", "Go on with this member's data, and without the other members."),
+    flag(
+        "force-new-cluster",
+        FlagKind::Bool,
+        "false",
+        "Remove all other members after quorum loss. Ignored if a quorum runs, or if the previous start had it.",
+    ),
 ];

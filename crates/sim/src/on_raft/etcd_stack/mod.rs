@@ -14,6 +14,7 @@ mod lease_audit;
 mod lease_clients;
 mod model;
 mod server;
+mod startup;
 mod views;
 mod watch_clients;
 
@@ -95,6 +96,8 @@ struct PendingRequest {
 enum Requester {
     KvClient(usize),
     LeaseClient(usize),
+    /// The member itself, for its announcement.
+    Startup,
 }
 
 /// The trace calls the clients callers and lessees.
@@ -103,6 +106,7 @@ impl fmt::Display for Requester {
         match self {
             Requester::KvClient(client) => write!(f, "Caller({client})"),
             Requester::LeaseClient(client) => write!(f, "Lessee({client})"),
+            Requester::Startup => f.write_str("Startup"),
         }
     }
 }
@@ -240,13 +244,13 @@ impl EtcdWorld {
         self.clients.count
     }
 
-    /// A random running member.
+    /// A random serving member.
     fn random_member(&mut self) -> Option<usize> {
         let member = match &self.clients.core {
             Some(core) => core[self.clients.chance.below(core.len() as u64) as usize],
             None => self.clients.chance.below(self.members.len() as u64) as usize,
         };
-        (self.members[member].process.is_some() && !self.members[member].paused).then_some(member)
+        (self.serves_clients(member) && !self.members[member].paused).then_some(member)
     }
 
     /// Sends a command. Returns its token.
@@ -332,6 +336,7 @@ impl EtcdWorld {
         match request.client {
             Requester::KvClient(client) => self.on_kv_answer(client, token, &answer),
             Requester::LeaseClient(client) => self.on_lease_answer(client, member, token, answer),
+            Requester::Startup => self.on_announce_answer(member, &answer),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::data_file_storage::failure;
 use super::flushes::PendingFlush;
+use super::startup::SimStartup;
 use super::views::{View, ViewRead};
 use super::{EtcdStack, EtcdWorld};
 use crate::invariant::Invariant;
@@ -27,6 +28,8 @@ pub(super) enum EtcdEvent {
     WatchClientActs(usize),
     /// A forwarded keep-alive reaches the leader.
     Renew { client: usize, at: usize, keep_alive: u64 },
+    /// A member that has started announces itself.
+    Announce { at: usize, incarnation: u64 },
     /// A member runs its housekeeping.
     Turn { at: usize, incarnation: u64 },
     /// The same, at a deadline.
@@ -54,6 +57,7 @@ impl EtcdEvent {
             | EtcdEvent::WatchClientActs(_)
             | EtcdEvent::DeliverResponse { .. } => None,
             EtcdEvent::Renew { at, .. }
+            | EtcdEvent::Announce { at, .. }
             | EtcdEvent::Turn { at, .. }
             | EtcdEvent::Tick { at, .. }
             | EtcdEvent::ReadPage { at, .. }
@@ -72,6 +76,7 @@ pub(super) struct SimEtcdServer {
     pub(super) incarnation: u64,
     pub(super) housekeeping: Housekeeping<DurablePosition>,
     pub(super) publisher: Publisher,
+    pub(super) startup: Option<SimStartup>,
     pub(super) view: Option<View>,
     options: Options,
     /// The number of the data file that the housekeeping knows.
@@ -113,6 +118,7 @@ impl SimEtcdServer {
             incarnation,
             housekeeping: Housekeeping::new(watches, applied, options.clone()),
             publisher: Publisher::new(&options),
+            startup: None,
             view: None,
             options,
             file_number: 0,
@@ -204,7 +210,8 @@ impl EtcdWorld {
         let installs = process.log_jobs.iter().any(|job| matches!(job, LogJob::Install(..))) && is_told();
         if new {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
-            self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);
+            self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options.clone());
+            self.begin_startup(member, &options);
             self.clients.servers[member].flushes_hang = self.clients.chance.one_in(1, 3);
         }
         let server = &mut self.clients.servers[member];
@@ -249,6 +256,7 @@ impl EtcdWorld {
         if self.check_machine(member) {
             self.resume_hung_flush(member, false);
             self.publish_view(member);
+            self.advance_startup(member);
             self.end_leaderless_streams(member, now);
             self.schedule_tick(member);
         }
@@ -377,7 +385,9 @@ impl EtcdWorld {
                 // Another thread may meet a fault of the file just after this one has looked for any.
                 self.keep_house(at);
             }
+            EtcdEvent::Announce { at, incarnation } if self.is_running(at, incarnation) => self.announce(at),
             EtcdEvent::Turn { .. }
+            | EtcdEvent::Announce { .. }
             | EtcdEvent::ReadView { .. }
             | EtcdEvent::Hash { .. }
             | EtcdEvent::Tick { .. }

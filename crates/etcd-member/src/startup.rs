@@ -1,0 +1,118 @@
+//! Decides when a member that has started serves clients.
+//!
+//! ```text
+//!   Replaying ── the stored commit index is applied ──▶ Joining ── its announcement is applied, and no promotion is pending ──▶ Serving
+//! ```
+//!
+//! Replaying is not enough: the commit index is not synced on its own, so it can be lower than a write that this member acknowledged. The
+//! announcement is proposed after the start, so it follows every entry that was committed before (etcd: `publishV3` closes `readych`).
+
+use crate::Options;
+use crate::mutant::Mutant;
+use consensus::{NodeId, StateMachine};
+use keyspace::{Keyspace, ValueStore};
+
+/// The phase of a member's startup. It never goes back.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StartupState {
+    /// Applying the committed entries of its own log.
+    Replaying,
+    /// Waiting for a leader, catching up, or waiting for its promotion.
+    Joining,
+    /// It has applied everything that was committed before it started.
+    Serving,
+}
+
+impl StartupState {
+    /// The name in the status.
+    pub fn name(self) -> &'static str {
+        match self {
+            StartupState::Replaying => "replaying",
+            StartupState::Joining => "joining",
+            StartupState::Serving => "serving",
+        }
+    }
+
+    /// Why the member does not serve clients yet.
+    pub fn not_ready(self) -> Option<&'static str> {
+        match self {
+            StartupState::Replaying => Some("this member is starting: it is replaying its log"),
+            StartupState::Joining => {
+                Some("this member is starting: it has not caught up with a leader yet, which needs a running quorum")
+            }
+            StartupState::Serving => None,
+        }
+    }
+}
+
+/// The startup state machine.
+#[derive(Debug)]
+pub struct Startup {
+    me: NodeId,
+    state: StartupState,
+    replay_until: u64,
+    is_announced: bool,
+}
+
+impl Startup {
+    /// For a member whose log has the commit index `committed`.
+    pub fn new(me: NodeId, committed: u64, options: &Options) -> Startup {
+        let is_announced = options.is_bent(Mutant::ServesBeforeJoining);
+        Startup { me, state: StartupState::Replaying, replay_until: committed, is_announced }
+    }
+
+    /// This process has applied an announcement that it proposed itself.
+    pub fn on_announced(&mut self) {
+        self.is_announced = true;
+    }
+
+    /// Advances the state. Call it after a view of `machine` was published.
+    pub fn advance<V: ValueStore>(&mut self, machine: &Keyspace<V>) -> StartupState {
+        if self.state == StartupState::Replaying && machine.applied().index >= self.replay_until {
+            self.state = StartupState::Joining;
+        }
+        // Clients take such a member for a voter, and do not retry a learner's errors.
+        let awaits_promotion = || machine.members().any(|member| member.id == self.me.0 && member.becomes_voter);
+        if self.state == StartupState::Joining && self.is_announced && !awaits_promotion() {
+            self.state = StartupState::Serving;
+        }
+        self.state
+    }
+
+    /// The state after the last [`Startup::advance`].
+    pub fn state(&self) -> StartupState {
+        self.state
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Machine, put};
+    use alloc::vec::Vec;
+    use consensus::Position;
+    use keyspace::{Command, Member, MemberChange};
+
+    #[test]
+    fn a_member_serves_after_the_replay_and_its_announcement() {
+        let (mut startup, mut machine) = (Startup::new(NodeId(1), 1, &Options::default()), Machine::new());
+        assert_eq!(startup.advance(&machine), StartupState::Replaying);
+        put(&mut machine, b"key", 1);
+        assert_eq!(startup.advance(&machine), StartupState::Joining);
+        startup.on_announced();
+        assert_eq!(startup.advance(&machine), StartupState::Serving);
+    }
+
+    #[test]
+    fn a_new_voter_serves_after_its_promotion_and_a_learner_before() {
+        for (becomes_voter, expected) in [(true, StartupState::Joining), (false, StartupState::Serving)] {
+            let (mut startup, mut machine) = (Startup::new(NodeId(1), 0, &Options::default()), Machine::new());
+            let member = Member { id: 1, is_learner: true, becomes_voter, ..Member::default() };
+            machine.apply(Position::new(1, 1), Command::Member(MemberChange::Add(member)), &mut Vec::new()).unwrap();
+            startup.on_announced();
+            assert_eq!(startup.advance(&machine), expected);
+            machine.apply(Position::new(1, 2), Command::Member(MemberChange::Promote { id: 1 }), &mut Vec::new()).unwrap();
+            assert_eq!(startup.advance(&machine), StartupState::Serving);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Opens the data directory at startup, after migrating an earlier format or importing Go etcd's data.
+
+use super::config::Config;
+use super::error::StartError;
+use super::staging::Staging;
+use super::{import, recovery_flags};
+use server::busy::busy;
+use server::clock::unforeseen;
+use std::path::Path;
+use storage::layout::{Contents, Layout, MEMBER, migrate};
+use storage::{
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, LogOptions, is_data_file, keep_private,
+    open_keyspace,
+};
+use tracing::{info, warn};
+
+/// What a member would start on in `data_dir`. Changes nothing.
+pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, StartError> {
+    if Staging::export(data_dir).is_interrupted() {
+        return Err(StartError::InterruptedExport(data_dir.to_owned()));
+    }
+    if import::is_interrupted(data_dir) {
+        return Ok(Contents::Migrating);
+    }
+    let (contents, db) = (Contents::of(data_dir)?, data_dir.join("member/snap/db"));
+    if contents == Contents::Current && !is_data_file(&db) && crate::restore::go_file::GoFile::open(&db).is_ok() {
+        return Err(StartError::ReplacedDataFile(db));
+    }
+    Ok(contents)
+}
+
+/// Locks and reads the data directory, in the current format.
+pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), StartError> {
+    // The path must be absolute: it is recorded in the WAL directory, and may be read from any working directory.
+    let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
+    import::resume(&data_dir)?;
+    match inspect_data_dir(&data_dir)? {
+        Contents::GoEtcd => busy(format!("taking over the data in {}", data_dir.display()), || import::take_over(config))?,
+        Contents::Legacy | Contents::Migrating => {
+            recovery_flags::record_legacy(config, &Disk::private(&data_dir))?;
+            migrate(&data_dir)?;
+            info!("migrated the data directory to format 3: the data is now in {}", data_dir.join(MEMBER).display());
+        }
+        Contents::Empty | Contents::Current => {}
+    }
+    if config.lossy_disk {
+        warn!("the disk forgets what was not synced when this process ends: for tests only");
+    }
+    let new_disk = if config.lossy_disk { Disk::lossy } else { Disk::private };
+    let layout = Layout::current(&data_dir);
+    let disk = layout.disk(new_disk);
+    let log = config.wal_dir.as_deref().map(|directory| ConfiguredLogFolder { disk: new_disk(directory), draw: unforeseen });
+    let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
+    let directories = Folders { data: disk.clone(), log };
+    let opened = busy(reading, || open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default()))?;
+    // The result of an unfinished conversion is outdated from now on.
+    [Staging::import(&data_dir), Staging::export(&data_dir)].iter().try_for_each(Staging::clear)?;
+    // Only now are they known to be a member's.
+    for directory in [&data_dir, layout.root()].into_iter().chain(config.wal_dir.as_deref()) {
+        if let Err(exposed) = keep_private(directory) {
+            warn!("{exposed}");
+        }
+    }
+    for link in ["log", "data"].map(|name| layout.path(name)).iter().filter(|path| path.is_symlink()) {
+        warn!("{} is a symbolic link: a backup of the member directory is complete only if it follows links", link.display());
+    }
+    Ok((opened, disk))
+}

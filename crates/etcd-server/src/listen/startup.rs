@@ -1,0 +1,25 @@
+//! Holds clients' requests until the member serves ([`etcd_member::Startup`]).
+
+use super::context::ClientServiceContext;
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::Status;
+
+/// Maximum wait of a status request. Then it is answered, with the startup state among its errors.
+const STATUS_WAIT: Duration = Duration::from_millis(500);
+
+/// Returns when the gRPC or gateway request for `path` may proceed.
+pub(super) async fn admit(ctx: &ClientServiceContext, path: &str) -> Result<(), Status> {
+    if ctx.board.is_serving() {
+        return Ok(());
+    }
+    let is_watch = path == "/etcdserverpb.Watch/Watch" || path.ends_with("/watch");
+    let _permit = ctx.meter.place(is_watch)?;
+    if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
+        let _ = timeout(STATUS_WAIT, ctx.board.serving()).await;
+        return Ok(());
+    }
+    // Many clients do not reopen a watch after an error.
+    let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.board.serving()).await;
+    ctx.board.startup().not_ready().map_or(Ok(()), |why| Err(Status::unavailable(format!("quorate: {why}"))))
+}

@@ -1,0 +1,79 @@
+//! Promotes a member that was added as a voter once it has caught up, and reports an overdue promotion.
+
+use super::decision_log::DecisionLogger;
+use super::membership::MembershipChangeHandle;
+use consensus::{Instant, NodeId};
+use etcd_member::CatchUp;
+use keyspace::Member;
+use server::clock::Clock;
+use std::time::Duration;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+/// Interval between samples of the new member's progress.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval between promotion requests to a Go leader.
+const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs on every member until it stops.
+pub(crate) async fn keep_promoting(membership: MembershipChangeHandle, journal: DecisionLogger) {
+    let (clock, shared) = (Clock::new(), &membership.transport.shared);
+    let mut pending: Option<(u64, CatchUp)> = None;
+    loop {
+        sleep(SAMPLE_INTERVAL).await;
+        // An overloaded replica rejects this read, too.
+        let Some(answer) = membership.handle.members().await else { continue };
+        let mut overdue = None;
+        if let Some(member) = answer.members.iter().find(|member| member.becomes_voter) {
+            pending.take_if(|(id, _)| *id != member.id);
+            let (_, catch_up) = pending.get_or_insert_with(|| (member.id, CatchUp::new(clock.now(), shared.election_timeout)));
+            overdue = catch_up.is_overdue(clock.now()).then(|| describe_overdue(member));
+            try_promote(&membership, member, catch_up, clock.now()).await;
+        }
+        shared.metrics.promotion_overdue(overdue.is_some());
+        if membership.board.overdue_promotion() != overdue {
+            membership.board.set_overdue_promotion(overdue.clone());
+            if let Some(warning) = overdue {
+                journal.warn(warning);
+            }
+        }
+    }
+}
+
+async fn try_promote(membership: &MembershipChangeHandle, member: &Member, catch_up: &mut CatchUp, now: Instant) {
+    if member.name.is_empty() {
+        // It has not announced itself.
+        return;
+    }
+    let (id, transport) = (NodeId(member.id), &membership.transport);
+    let progress = membership.board.learners().into_iter().find(|learner| learner.id == id);
+    let Some(progress) = progress.filter(|_| transport.connected().contains_key(&id)) else {
+        catch_up.interrupt();
+        // A Go leader does not know that the member is to become a voter.
+        let leader = membership.board.status().leader;
+        if let Some(leader) = transport.seen().into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
+            let _ = membership.promote_at(leader.id, member.id).await;
+            sleep(REQUEST_INTERVAL).await;
+        }
+        return;
+    };
+    if catch_up.on_progress(now, progress.matched, progress.last) {
+        match membership.promote_here(member.id, |_| true).await {
+            Ok(_) => info!(member = member.name, "has caught up, and is a voter from now on"),
+            Err(why) => warn!(member = member.name, ?why, "could not promote a member that has caught up"),
+        }
+        catch_up.interrupt();
+    }
+}
+
+fn describe_overdue(member: &Member) -> String {
+    let advice = if member.name.is_empty() {
+        "Start it, check that it can reach the leader, or remove it"
+    } else {
+        "Check its process, network and disk, promote it with `member promote`, or remove it"
+    };
+    format!(
+        "promotion overdue: member {:x} was added as a voter, but has not caught up and does not vote yet. {advice}",
+        member.id
+    )
+}

@@ -1,0 +1,93 @@
+//! Keeps a recovery flag that was left in the configuration from splitting the cluster.
+//!
+//! `--force-new-cluster` acts only at the first of consecutive starts that have it, and only if no quorum is running. A file in the data
+//! directory records that the previous start had it. An ignored flag does not stop the member, which may be needed for the quorum.
+
+use super::config::Config;
+use super::error::{FatalError, StartError};
+use super::last_member::{self, RecoverError, running_quorum};
+use super::peer::http::HttpClient;
+use std::io;
+use storage::layout::RECOVERY_FLAG;
+use storage::{Disk, DiskOperation, Fault, Journal, OpenedMemberFolder};
+use tracing::{info, warn};
+
+/// Applies the flags to a member that has data.
+pub(crate) async fn apply(
+    config: &Config,
+    store: &mut OpenedMemberFolder,
+    disk: &Disk,
+    client: &HttpClient,
+) -> Result<(), StartError> {
+    if config.found_anew {
+        warn!(
+            "--found-anew is ignored because this member has data. Remove it: after a quorum loses its disks, it would abandon the remaining data"
+        );
+    }
+    if !config.force_new_cluster {
+        return Ok(());
+    }
+    let ignore = |why: &str| {
+        warn!(
+            "--force-new-cluster is ignored because {why}. Remove the flag. To recover from quorum loss, stop all members and run `quorate recover {} --yes`",
+            config.data_dir.display()
+        );
+    };
+    if was_seen(disk).map_err(fault(disk))? {
+        ignore("the previous start had it, too");
+        return Ok(());
+    }
+    let summary = match last_member::look(store) {
+        Ok(summary) => summary,
+        Err(RecoverError::Folder(error)) => return Err(error),
+        Err(why) => return Err(FatalError::Log(why.to_string()).into()),
+    };
+    if summary.is_alone() {
+        info!("--force-new-cluster: this is the only member already");
+    } else if let Some(running) = running_quorum(&summary, client).await {
+        ignore(&format!("the cluster still has a quorum (running: {running})"));
+    } else {
+        last_member::write(&summary, store, disk)?;
+        warn!(
+            removed = last_member::describe(&summary.others),
+            "--force-new-cluster: this member is now the only one of its cluster, with all entries of its log. Remove the flag"
+        );
+    }
+    Ok(())
+}
+
+/// Records durably whether this start has `--force-new-cluster`. Called before the cluster can grow.
+pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), Fault> {
+    let update = || {
+        match (was_seen(disk)?, config.force_new_cluster) {
+            (false, false) => return Ok(()),
+            (false, true) => disk.create(RECOVERY_FLAG)?.sync()?,
+            (true, false) => disk.remove(RECOVERY_FLAG)?,
+            // The previous start may have crashed before its sync.
+            (true, true) => {}
+        }
+        disk.sync_dir("")
+    };
+    update().map_err(fault(disk))
+}
+
+/// Before a migration: earlier releases kept no record. But a start with the flag began with this member as the only voter, which their
+/// journal shows.
+pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), Fault> {
+    if !config.force_new_cluster {
+        return Ok(());
+    }
+    let lines = Journal::tail(disk, usize::MAX)?;
+    // Each file of the journal repeats the heading of the start.
+    let heading = lines.iter().rfind(|line| line.text.contains(" began in cluster "));
+    let mut since_start = lines.iter().skip_while(|line| Some(*line) != heading);
+    if since_start.any(|line| line.text.ends_with("it is the only voter")) { record(config, disk) } else { Ok(()) }
+}
+
+fn was_seen(disk: &Disk) -> io::Result<bool> {
+    Ok(disk.list("")?.iter().any(|name| name == RECOVERY_FLAG))
+}
+
+fn fault(disk: &Disk) -> impl FnOnce(io::Error) -> Fault {
+    |source| Fault { action: DiskOperation::Write, path: disk.describe(RECOVERY_FLAG), source }
+}

@@ -1,0 +1,77 @@
+//! Settings for a single start do not split a cluster when they stay in the configuration.
+
+use crate::membership::{add_when_healthy, joiner, list, until, url};
+use crate::support::Cluster;
+use etcd_server::{
+    ClusterState, Config, FatalError, MemberHandle, RecoverError, StartError, look_at_last_member, recover_last_member,
+};
+
+async fn grow(cluster: &mut Cluster) {
+    let new = joiner(cluster);
+    add_when_healthy(&cluster.client(0), &url(cluster, new)).await;
+    cluster.run(new).await;
+    assert!(cluster.members[new].as_mut().unwrap().ready().await);
+}
+
+#[tokio::test]
+async fn a_recovery_does_not_act_while_a_quorum_runs() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    cluster.stop(0).await;
+    let data_dir = cluster.configs[0].data_dir.clone();
+    let recovered = tokio::task::spawn_blocking(move || recover_last_member(&data_dir, None)).await.unwrap();
+    assert!(matches!(recovered, Err(RecoverError::HasQuorum(_))), "{recovered:?}");
+    // The remaining peer has a quorum together with this member.
+    cluster.stop(1).await;
+    cluster.configs[0].force_new_cluster = true;
+    cluster.run(0).await;
+    assert!(cluster.members[0].as_mut().unwrap().ready().await);
+    assert_eq!(list(&cluster.client(0)).await.len(), 3);
+}
+
+#[tokio::test]
+async fn force_new_cluster_acts_again_only_after_a_start_without_it() {
+    let mut cluster = Cluster::start(1, |config| config.force_new_cluster = true).await;
+    grow(&mut cluster).await;
+    cluster.kill(1).await;
+    cluster.kill(0).await;
+    for (has_flag, others) in [(true, 1), (true, 1), (false, 1), (true, 0)] {
+        cluster.configs[0].force_new_cluster = has_flag;
+        cluster.run(0).await;
+        cluster.kill(0).await;
+        assert_eq!(look_at_last_member(&cluster.configs[0].data_dir, None).unwrap().others.len(), others);
+    }
+}
+
+#[tokio::test]
+async fn the_first_member_of_a_grown_cluster_does_not_bootstrap_again_after_losing_its_data() {
+    let mut cluster = Cluster::start(1, |_| {}).await;
+    grow(&mut cluster).await;
+    grow(&mut cluster).await;
+    cluster.kill(0).await;
+    std::fs::remove_dir_all(cluster.configs[0].data_dir.join("member")).unwrap();
+    // The wait for a peer's connection is three of these.
+    let heartbeat_interval = std::time::Duration::from_millis(900);
+    let started = MemberHandle::start(Config { heartbeat_interval, ..cluster.configs[0].clone() }).await;
+    assert!(matches!(started, Err(StartError::AlreadyBootstrapped { .. })), "{started:?}");
+
+    // While the peers are down it cannot know. It stops when they return.
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    for index in 0..3 {
+        cluster.run(index).await;
+    }
+    assert!(matches!(cluster.members[0].as_mut().unwrap().ended().await, Err(FatalError::DuplicateCluster)));
+}
+
+#[tokio::test]
+async fn a_peer_that_lost_its_data_does_not_block_a_recovery() {
+    let mut cluster = Cluster::start(2, |_| {}).await;
+    cluster.kill(0).await;
+    cluster.kill(1).await;
+    std::fs::remove_dir_all(&cluster.configs[1].data_dir).unwrap();
+    tokio::spawn(MemberHandle::start(Config { initial_cluster_state: ClusterState::Existing, ..cluster.configs[1].clone() }));
+    until("the peer does not start", async || cluster.configs[1].data_dir.exists()).await;
+    cluster.configs[0].force_new_cluster = true;
+    cluster.run(0).await;
+    assert_eq!(list(&cluster.client(0)).await.len(), 1);
+}

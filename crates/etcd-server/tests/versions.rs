@@ -1,0 +1,33 @@
+//! A member stays out of a cluster that is newer than supported.
+
+use crate::support::Cluster;
+use etcd_server::{ClusterState, MemberHandle, StartError, check_versions};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+
+async fn serve_version(listener: TcpListener, body: &str) {
+    loop {
+        let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+        while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+        let response = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        lines.into_inner().write_all(response.as_bytes()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_join_a_bootstrap_and_a_check_beside_etcd_3_7_fail_before_writing() {
+    for (state, body) in [
+        (ClusterState::Existing, r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#),
+        (ClusterState::New, r#"{"etcdserver":"3.7.1","etcdcluster":"not_decided","storage":"unknown"}"#),
+    ] {
+        let cluster = Cluster::planned(3, |config| config.initial_cluster_state = state);
+        let address = cluster.configs[2].listen_peer_urls[0].as_str().trim_start_matches("http://");
+        tokio::spawn(serve_version(TcpListener::bind(address).await.unwrap(), body));
+        let config = cluster.configs[0].clone();
+        let started = MemberHandle::start(config.clone()).await.map(drop);
+        for result in [started, tokio::task::spawn_blocking(move || check_versions(&config)).await.unwrap()] {
+            assert!(matches!(result, Err(StartError::Version(_))), "{result:?}");
+        }
+        assert!(!cluster.configs[0].data_dir.exists());
+    }
+}

@@ -1,0 +1,218 @@
+//! The layout of an etcd member's data directory.
+//!
+//! Runbooks back up, move and delete `<data-dir>/member`, and installers test for its `wal` and `snap`. So format 3 keeps everything there,
+//! under etcd's names. Formats 1 and 2 have the same files directly in the data directory, under the names that this crate uses.
+//!
+//! ```text
+//!   formats 1 and 2                   format 3
+//!   quorate, births, lock, journal    member/quorate, …
+//!   log/                              member/wal/
+//!   data/keyspace.data                member/snap/db     Go etcd opens this file first, and refuses to start: it is not a bbolt file
+//! ```
+
+mod migration;
+
+pub use migration::migrate;
+
+use crate::data::{self, is_data_file};
+use crate::disk::{Disk, File, FileSystem, Lock};
+use crate::marker;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The subdirectory that holds all of a member's data.
+pub const MEMBER: &str = "member";
+
+/// The file that exists if the previous start had `--force-new-cluster`.
+pub const RECOVERY_FLAG: &str = "force-new-cluster";
+
+/// Path components in formats 1 and 2, and in format 3.
+const RENAMED: [(&str, &str); 3] = [("log", "wal"), (data::FOLDER, "snap"), ("keyspace.data", "db")];
+
+/// The kind of data in a data directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Contents {
+    /// No member's data.
+    Empty,
+    /// Format 3.
+    Current,
+    /// Format 1 or 2.
+    Legacy,
+    /// Format 1 or 2, and the migration was interrupted.
+    Migrating,
+    /// Go etcd's data.
+    GoEtcd,
+}
+
+/// A data directory on which a member must not start.
+#[derive(Debug, thiserror::Error)]
+pub enum LayoutError {
+    /// It holds the data of two members.
+    #[error(
+        "{} holds two members' data: that of an earlier Quorate release (quorate, births, log, data, journal), and other data in `member`. \
+         Move the one that you do not need out of the directory",
+        .0.display()
+    )]
+    Ambiguous(PathBuf),
+    /// It was restored from a backup of `member` in format 2.
+    #[error(
+        "{}/member is a file and holds no data: earlier Quorate releases kept their data beside it. Restore the whole data directory or a \
+         snapshot, or delete the file to start an empty member",
+        .0.display()
+    )]
+    PlaceholderOnly(PathBuf),
+    /// It holds only a part of a member's data.
+    #[error(
+        "{} is part of a member's data, but the rest is missing. Restore the whole directory or a snapshot, or move it away to start an empty \
+         member",
+        .0.display()
+    )]
+    Incomplete(PathBuf),
+    /// It is a `member` directory.
+    #[error("{} is a `member` directory, not a data directory: name it `member` and pass its parent as --data-dir", .0.display())]
+    MemberDirectory(PathBuf),
+}
+
+impl Contents {
+    /// Inspects a data directory without changing it.
+    pub fn of(data_dir: &Path) -> Result<Contents, LayoutError> {
+        let member = data_dir.join(MEMBER);
+        if is_member_directory(data_dir) {
+            return Err(LayoutError::MemberDirectory(data_dir.to_owned()));
+        }
+        if has_marker(data_dir) {
+            return if migration::has_conflict(data_dir) {
+                Err(LayoutError::Ambiguous(data_dir.to_owned()))
+            } else if member.is_dir() {
+                Ok(Contents::Migrating)
+            } else {
+                Ok(Contents::Legacy)
+            };
+        }
+        if has_marker(&member) {
+            return Ok(Contents::Current);
+        }
+        if member.is_file() {
+            return Err(LayoutError::PlaceholderOnly(data_dir.to_owned()));
+        }
+        let db = member.join("snap/db");
+        if db.is_file() && !is_data_file(&db) {
+            return Ok(Contents::GoEtcd);
+        }
+        let parts = [member.join("wal"), member.join("snap"), data_dir.join("log"), data_dir.join(data::FOLDER)];
+        parts.into_iter().find(|part| has_entries(part)).map_or(Ok(Contents::Empty), |part| Err(LayoutError::Incomplete(part)))
+    }
+}
+
+fn has_marker(directory: &Path) -> bool {
+    directory.join(marker::FILE).is_file()
+}
+
+fn is_member_directory(directory: &Path) -> bool {
+    has_marker(directory) && directory.join("snap").is_dir() && !directory.join(data::FOLDER).exists()
+}
+
+fn has_entries(directory: &Path) -> bool {
+    fs::read_dir(directory).is_ok_and(|entries| entries.flatten().any(|entry| entry.file_name() != "lost+found"))
+}
+
+/// The location of a member's files.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    data_dir: PathBuf,
+    root: PathBuf,
+    has_etcd_names: bool,
+}
+
+impl Layout {
+    /// Format 3 in `data_dir`, which need not exist.
+    pub fn current(data_dir: &Path) -> Layout {
+        Layout { data_dir: data_dir.to_owned(), root: data_dir.join(MEMBER), has_etcd_names: true }
+    }
+
+    /// The layout that `directory` has: it is a data directory of any format, a copy of `member`, or a WAL directory.
+    pub fn of(directory: &Path) -> Layout {
+        if has_marker(&directory.join(MEMBER)) && !has_marker(directory) {
+            return Layout::current(directory);
+        }
+        Layout { data_dir: directory.to_owned(), root: directory.to_owned(), has_etcd_names: is_member_directory(directory) }
+    }
+
+    /// The directory with the marker, the lock and the journal.
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// The real path of a file, by its name on a [`Disk`].
+    pub fn path(&self, name: &str) -> PathBuf {
+        if self.has_etcd_names { self.root.join(etcd_name(name)) } else { self.root.join(name) }
+    }
+
+    /// The member's disk. `open` makes a disk of [`Layout::root`].
+    pub fn disk(&self, open: impl FnOnce(&Path) -> Disk) -> Disk {
+        let root = open(&self.root);
+        if self.has_etcd_names { Disk::new(EtcdNames { root, data_dir: self.data_dir.clone() }) } else { root }
+    }
+}
+
+fn etcd_name(path: &str) -> String {
+    let rename = |component| RENAMED.iter().find(|(ours, _)| *ours == component).map_or(component, |&(_, etcds)| etcds);
+    path.split('/').map(rename).collect::<Vec<_>>().join("/")
+}
+
+/// Translates this crate's file names to those of format 3.
+struct EtcdNames {
+    root: Disk,
+    data_dir: PathBuf,
+}
+
+impl FileSystem for EtcdNames {
+    fn open(&self, path: &str) -> io::Result<File> {
+        self.root.open(&etcd_name(path))
+    }
+
+    fn create(&self, path: &str) -> io::Result<File> {
+        self.root.create(&etcd_name(path))
+    }
+
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let rename = |name: String| RENAMED.iter().find(|(_, etcds)| *etcds == name).map_or(name, |(ours, _)| (*ours).to_owned());
+        let mut names: Vec<String> = self.root.list(&etcd_name(directory))?.into_iter().map(rename).collect();
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.root.rename(&etcd_name(from), &etcd_name(to))
+    }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        self.root.remove(&etcd_name(path))
+    }
+
+    fn create_dir(&self, path: &str) -> io::Result<()> {
+        self.root.create_dir(&etcd_name(path))
+    }
+
+    fn sync_dir(&self, directory: &str) -> io::Result<()> {
+        self.root.sync_dir(&etcd_name(directory))
+    }
+
+    fn lock(&self, path: &str) -> io::Result<Lock> {
+        self.root.lock(&etcd_name(path))
+    }
+
+    /// Messages and WAL directories name a member by its data directory, in every format.
+    fn describe(&self, path: &str) -> String {
+        if path.is_empty() { self.data_dir.display().to_string() } else { self.root.describe(&etcd_name(path)) }
+    }
+
+    fn other(&self, directory: &str) -> Option<Disk> {
+        Some(Layout::of(Path::new(directory)).disk(Disk::real))
+    }
+
+    fn inode(&self, directory: &str) -> io::Result<String> {
+        self.root.inode(&etcd_name(directory))
+    }
+}

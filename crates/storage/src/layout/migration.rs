@@ -1,0 +1,183 @@
+//! Migrates a data directory of format 1 or 2 to format 3, with renames only.
+//!
+//! Each step is durable before the next, and does nothing if it is repeated. The marker moves last, so a start after a crash resumes the
+//! migration. Earlier releases refuse to start as soon as `member/snap` exists, which is the first move.
+
+use super::{MEMBER, RECOVERY_FLAG, etcd_name, has_entries};
+use crate::disk::{Disk, fault};
+use crate::fault::DiskOperation;
+use crate::marker::{self, MarkerFile};
+use crate::store::{LOCK, OpenError, lock};
+use crate::{births, data};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// Format 2 has a text file named `member`.
+    RemovePlaceholder,
+    CreateMember,
+    Move(&'static str),
+    RenameDataFile,
+}
+
+const STEPS: [Step; 11] = [
+    Step::RemovePlaceholder,
+    Step::CreateMember,
+    Step::Move(data::FOLDER),
+    Step::RenameDataFile,
+    Step::Move("log"),
+    Step::Move(births::FILE),
+    Step::Move(RECOVERY_FLAG),
+    Step::Move("journal.old"),
+    Step::Move("journal"),
+    Step::Move(LOCK),
+    Step::Move(marker::FILE),
+];
+
+/// Migrates a directory whose [`Contents`](super::Contents) are `Legacy` or `Migrating`.
+///
+/// # Errors
+///
+/// A member is running there, the marker is invalid, or the disk failed.
+pub fn migrate(data_dir: &Path) -> Result<(), OpenError> {
+    run(data_dir, &STEPS)
+}
+
+fn run(data_dir: &Path, steps: &[Step]) -> Result<(), OpenError> {
+    let disk = Disk::private(data_dir);
+    let _lock = lock(&disk)?;
+    if MarkerFile::read(&disk)?.is_none() {
+        // Another process has completed the migration.
+        return Ok(());
+    }
+    for &step in steps {
+        let name = if let Step::Move(name) = step { name } else { MEMBER };
+        execute(step, data_dir).map_err(fault(&disk, DiskOperation::Rename, name))?;
+    }
+    Ok(())
+}
+
+fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
+    let member = data_dir.join(MEMBER);
+    let snap = member.join("snap");
+    match step {
+        Step::RemovePlaceholder if member.is_file() => fs::remove_file(&member)?,
+        Step::CreateMember => Disk::private(&member).create_dir("")?,
+        Step::Move(name) if is_pending(data_dir, name) => move_into_member(data_dir, name)?,
+        Step::RenameDataFile if snap.join("keyspace.data").exists() => fs::rename(snap.join("keyspace.data"), snap.join("db"))?,
+        _ => {}
+    }
+    [&snap, &member, data_dir]
+        .into_iter()
+        .filter(|path| path.is_dir())
+        .try_for_each(|directory| File::open(directory)?.sync_all())
+}
+
+/// A mount point or a lower layer of an overlay cannot move, and a relative symbolic link would break. Those stay, and `member` links to them.
+fn move_into_member(data_dir: &Path, name: &str) -> io::Result<()> {
+    let (from, to) = (data_dir.join(name), data_dir.join(MEMBER).join(etcd_name(name)));
+    let link = || symlink(Path::new("..").join(name), &to);
+    if from.is_dir() && fs::read_link(&from).is_ok_and(|target| target.is_relative()) {
+        return link();
+    }
+    match fs::rename(&from, &to) {
+        Err(error) if matches!(error.kind(), ErrorKind::ResourceBusy | ErrorKind::CrossesDevices) && from.is_dir() => link(),
+        renamed => renamed,
+    }
+}
+
+fn is_pending(data_dir: &Path, name: &str) -> bool {
+    let link = fs::read_link(data_dir.join(MEMBER).join(etcd_name(name)));
+    data_dir.join(name).symlink_metadata().is_ok() && !link.is_ok_and(|target| target == Path::new("..").join(name))
+}
+
+/// Whether `member` holds data that this migration did not move there.
+pub(super) fn has_conflict(data_dir: &Path) -> bool {
+    let member = data_dir.join(MEMBER);
+    let is_taken = |name: &str| is_pending(data_dir, name) && has_entries(&member.join(etcd_name(name)));
+    let has_two_data_files = ["snap/keyspace.data", "snap/db"].iter().all(|name| member.join(name).exists());
+    member.join(marker::FILE).exists() || is_taken("log") || is_taken(data::FOLDER) || has_two_data_files
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layout::{Contents, Layout, LayoutError};
+    use crate::{BirthsFile, BlankOrKeyspaceFolder, DataFileCacheSizes, Identity, LogOptions, OpenedMemberFolder, open_keyspace};
+    use consensus::{Birth, Entry, EntryKind, NodeId, Position, Promise};
+
+    const PROMISE: Promise = Promise { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
+
+    fn open(disk: Disk) -> Result<BlankOrKeyspaceFolder, OpenError> {
+        open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default())
+    }
+
+    fn legacy_member(data_dir: &Path) -> OpenedMemberFolder {
+        let disk = Disk::private(data_dir);
+        let Ok(BlankOrKeyspaceFolder::Blank(blank)) = open(disk.clone()) else { panic!("not empty") };
+        let entry = Entry { position: Position::new(1, 1), kind: EntryKind::Command, data: "entry".into() };
+        let store = blank.create_keyspace(Identity::of(1, NodeId(2)), PROMISE, vec![entry], DataFileCacheSizes::default());
+        BirthsFile::open(&disk, NodeId(2), Birth::new(9).unwrap()).unwrap();
+        fs::write(data_dir.join(MEMBER), "placeholder").unwrap();
+        store.unwrap()
+    }
+
+    fn assert_migrated(data_dir: &Path) {
+        assert_eq!(Contents::of(data_dir).unwrap(), Contents::Current);
+        assert!(data::is_data_file(&data_dir.join("member/snap/db")));
+        let disk = Layout::current(data_dir).disk(Disk::private);
+        assert_eq!(BirthsFile::read(&disk).unwrap().unwrap().get(NodeId(2)), Birth::new(9));
+        let Ok(BlankOrKeyspaceFolder::Member(store)) = open(disk) else { panic!("the member is gone") };
+        assert_eq!((store.recovered.promise, store.recovered.last), (PROMISE, 1));
+    }
+
+    #[test]
+    fn a_migration_resumes_after_a_crash_at_every_step() {
+        for done in 0..STEPS.len() {
+            let root = tempfile::tempdir().unwrap();
+            drop(legacy_member(root.path()));
+            run(root.path(), &STEPS[..done]).unwrap();
+            assert!(matches!(Contents::of(root.path()), Ok(Contents::Legacy | Contents::Migrating)), "{done}");
+            assert_eq!(open(Disk::private(root.path())).is_ok(), done < 3, "an earlier release, after {done} steps");
+            migrate(root.path()).unwrap();
+            assert_migrated(root.path());
+            assert_eq!(Disk::real(root.path()).list("").unwrap(), [MEMBER]);
+        }
+    }
+
+    #[test]
+    fn a_running_member_is_not_migrated() {
+        let root = tempfile::tempdir().unwrap();
+        let _running = legacy_member(root.path());
+        assert!(matches!(migrate(root.path()), Err(OpenError::InUse { .. })));
+        assert_eq!(Contents::of(root.path()).unwrap(), Contents::Legacy);
+    }
+
+    #[test]
+    fn a_wal_behind_a_relative_link_stays_reachable() {
+        let root = tempfile::tempdir().unwrap();
+        let data_dir = root.path().join("m1");
+        drop(legacy_member(&data_dir));
+        fs::rename(data_dir.join("log"), root.path().join("fast")).unwrap();
+        symlink("../fast", data_dir.join("log")).unwrap();
+        run(&data_dir, &STEPS[..STEPS.len() - 1]).unwrap();
+        assert_eq!(Contents::of(&data_dir).unwrap(), Contents::Migrating);
+        migrate(&data_dir).unwrap();
+        assert_migrated(&data_dir);
+    }
+
+    #[test]
+    fn other_data_in_member_is_never_merged_with_the_old_layout() {
+        for other in ["member/quorate", "member/snap/db", "member/wal/0.wal"] {
+            let root = tempfile::tempdir().unwrap();
+            drop(legacy_member(root.path()));
+            fs::remove_file(root.path().join(MEMBER)).unwrap();
+            let other = root.path().join(other);
+            fs::create_dir_all(other.parent().unwrap()).and_then(|()| fs::write(&other, "x")).unwrap();
+            assert!(matches!(Contents::of(root.path()), Err(LayoutError::Ambiguous(_))), "{other:?}");
+        }
+    }
+}

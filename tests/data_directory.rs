@@ -1,0 +1,108 @@
+//! Runbooks that treat `<data-dir>/member` as all of the data, and the data directories of earlier releases.
+
+use crate::support::{Cluster, Kind, Member, said, signal, wait};
+use rustix::process::Signal;
+use std::process::{Command, Output};
+
+/// Runs a shell script beside the data directory `m1`.
+fn try_shell(member: &Member, script: &str) -> Output {
+    Command::new("sh")
+        .args(["-ec", &format!("quorate() {{ \"$Q\" \"$@\"; }}\n{script}")])
+        .current_dir(member.data_dir().parent().unwrap())
+        .env("Q", env!("CARGO_BIN_EXE_quorate"))
+        .env("RELEASES", concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/stored"))
+        .env("ETCDCTL_ENDPOINTS", &member.client)
+        .output()
+        .unwrap()
+}
+
+fn shell(member: &Member, script: &str) -> String {
+    let output = try_shell(member, script);
+    assert!(output.status.success(), "{script}: {}", said(&output));
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+/// Stops the member, runs a script, and starts the member.
+fn offline(member: &mut Member, script: &str) {
+    signal(member.pid(), Signal::TERM);
+    wait("the member to stop", || member.has_ended());
+    shell(member, script);
+    member.spawn();
+    member.wait_healthy();
+}
+
+#[test]
+fn member_is_all_of_the_data() {
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let member = &mut cluster.members[0];
+    shell(
+        member,
+        "test -d m1/member/wal -a -d m1/member/snap; quorate put key saved; quorate snapshot save backup.db; quorate put key cold",
+    );
+    for (runbook, value) in [
+        ("cp -a m1/member copy; cp m1/member/snap/db db; rm -r m1/member", ""),
+        ("rm -r m1; mkdir m1; cp -a copy m1/member", "cold"),
+        ("quorate snapshot restore backup.db --data-dir new; rm -r m1/member; mv new/member m1", "saved"),
+        ("rm -r m1/member; quorate snapshot restore db --skip-hash-check --data-dir m1", "cold"),
+        ("rm -r m1/member/*; mkdir m1/member/wal m1/member/snap", ""),
+        ("rm -r m1/member; quorate restore copy --data-dir m1", "cold"),
+    ] {
+        offline(member, runbook);
+        assert_eq!(shell(member, "quorate get key --print-value-only"), value, "{runbook}");
+    }
+}
+
+#[test]
+fn a_partial_backup_does_not_start_as_an_empty_member() {
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let member = &mut cluster.members[0];
+    shell(member, "quorate snapshot save backup.db");
+    member.kill();
+    shell(member, "mv m1/member copy");
+    for (runbook, error) in [
+        ("echo placeholder > m1/member", "member is a file and holds no data"),
+        ("mkdir m1/member; cp -a copy/snap m1/member", "but the rest is missing"),
+        ("cp -a copy/* m1", "is a `member` directory"),
+        ("cp -a copy m1/member; cp backup.db m1/member/snap/db", "was replaced with a snapshot"),
+        ("tar -xf \"$RELEASES/etcd-25df464.tar.gz\"; cp -a copy m1/member", "holds two members' data"),
+    ] {
+        shell(member, &format!("rm -r m1; mkdir m1; {runbook}"));
+        member.spawn();
+        wait(error, || member.has_ended());
+        assert!(member.log_contains(&[error]), "{runbook}");
+    }
+}
+
+/// tests/stored/README.md lists what the archives hold.
+#[test]
+fn the_data_of_earlier_releases_is_migrated_completely_and_can_be_rolled_back() {
+    let manual = include_str!("../docs/install.md");
+    let rollback = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented rollback");
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let member = &mut cluster.members[0];
+    let assert_complete = |member: &Member| {
+        let read = |arguments: &str| shell(member, &format!("quorate get {arguments} --print-value-only"));
+        assert_eq!(["key", "key --rev 2", "leased", "unflushed"].map(read), ["second", "first", "x", "y"]);
+        assert!(shell(member, "quorate lease list").contains("found 1 leases"));
+    };
+    for release in ["25df464", "4d11ca59", "4d11ca59-wal-dir"] {
+        let unpack = format!("rm -rf m1 wal old; tar --no-same-owner -xf \"$RELEASES/etcd-{release}.tar.gz\"");
+        let wal_dir = release.ends_with("wal-dir").then(|| member.data_dir().with_file_name("wal"));
+        let copies = if wal_dir.is_some() { "old wal" } else { "old" };
+        offline(member, &format!("{unpack}; mv m1 old; quorate restore {copies} --data-dir m1"));
+        assert_complete(member);
+        member.tell("--wal-dir", wal_dir.as_deref());
+        for script in [unpack, format!("cd m1; {rollback}; test -f data/keyspace.data -a -f quorate")] {
+            offline(member, &script);
+            assert_complete(member);
+            assert_eq!(shell(member, "ls -A m1"), "member");
+        }
+    }
+}
+
+#[test]
+fn force_new_cluster_does_not_act_at_an_upgrade_if_the_earlier_release_may_have_started_with_it() {
+    let mut cluster = Cluster::start_with(&[Kind::Quorate], &["--force-new-cluster"], &[]);
+    offline(&mut cluster.members[0], "rm -r m1; tar --no-same-owner -xf \"$RELEASES/etcd-4d11ca59.tar.gz\"");
+    assert!(cluster.members[0].log_contains(&["--force-new-cluster is ignored"]));
+}
