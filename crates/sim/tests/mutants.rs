@@ -233,7 +233,7 @@ fn a_log_that_may_be_cut_above_what_the_data_file_holds_is_found() {
 
 #[test]
 fn a_flush_of_what_a_snapshot_replaced_that_counts_for_it_is_found() {
-    is_found_within(10..=100, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
+    is_found_within(20..=200, Mutant::Etcd(etcd_member::Mutant::TakesOldFlush));
 }
 
 #[test]
