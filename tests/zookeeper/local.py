@@ -19,7 +19,13 @@ def monitored(key):
 
 def again(client, where=address):
     """The session that a client gets that comes with its own."""
-    return Connection(where, session=client.session, password=client.password)
+    for _ in range(10):
+        try:
+            return Connection(where, session=client.session, password=client.password)
+        except Closed:
+            # While Java closes a session, it can close that session's new connection before the response is sent.
+            time.sleep(0.1)
+    raise AssertionError(f"{where} closes every connection of session {client.session:x}")
 
 
 def ask(client, op, body, wanted=0):
