@@ -33,6 +33,9 @@ async fn who_finds_no_room_is_told_so_and_monitors_are_answered_all_the_same() {
         assert_eq!(raw::ask(url, "GET", path, "", b""), "200", "{path}");
     }
     assert_eq!(clients::call(url, "/grpc.health.v1.Health/Check", clients::framed(b"")).await.as_deref(), Some("0"));
+    for headers in ["", "connection: upgrade\r\nupgrade: websocket\r\n"] {
+        assert_eq!(raw::ask(url, "POST", "/v3/kv/range", headers, b""), "503", "{headers}");
+    }
     let said = std::fs::read_to_string(&log).expect("its log");
     assert_eq!(said.matches("300 open files").count(), 1, "{said}");
 

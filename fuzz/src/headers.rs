@@ -64,8 +64,12 @@ pub(crate) fn run(data: &[u8]) {
     RUNTIME.with_borrow(|runtime| {
         runtime.block_on(async {
             let faults = [fault(bytes, usize::MAX).await, fault(bytes, usize::from(*size) + 1).await];
-            // How large a window is depends on how far calls have come; all else on the bytes alone.
-            if !faults.iter().flatten().any(|fault| fault.contains("window")) {
+            // Window sizes and stream states depend on how far calls have come; all else on the bytes alone.
+            if !faults
+                .iter()
+                .flatten()
+                .any(|fault| ["window", "closed stream", "stream ids"].iter().any(|text| fault.contains(text)))
+            {
                 assert_eq!(faults[0], faults[1]);
             }
         });

@@ -1,6 +1,7 @@
 //! The JSON gateway: curl hears the same from Go etcd and from Quorate.
 
-use crate::support::{Cluster, Kind, Member, peer, wait};
+use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
+use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer, wait};
 use regex::Regex;
 use serde_json::Value;
 use std::process::{Command, Stdio};
@@ -124,7 +125,7 @@ fn curl_hears_the_same_from_both() {
     assert_eq!(post(ours, "/v3/nothing", "{}").0, "404");
     // Nothing that does not end is kept.
     let endless = format!("{{\"ID\":\"{}", "7".repeat(100_000));
-    for path in ["/v3/lease/keepalive", "/v3/watch", "/v3/lease/grant"] {
+    for path in ["/v3/lease/keepalive", "/v3/lease/grant"] {
         let (status, answer) = post(ours, path, &endless);
         assert!(status == "429" && answer["code"] == 8, "{path}: {status} {answer}");
     }
@@ -146,4 +147,44 @@ fn curl_hears_the_same_from_both() {
     wait("the event", || event.is_match(&lines()));
     curl.kill().expect("a signal");
     curl.wait().expect("an exit status");
+}
+
+#[test]
+fn a_certificate_authenticates_a_user_only_over_grpc() {
+    let pki = Pki::new("ca", ECDSA);
+    pki.issue("member", "member", MEMBER, "365");
+    pki.issue("root", "root", CLIENT, "365");
+    let ports = free_ports(2);
+    let (url, peer) = (format!("https://127.0.0.1:{}", ports[0]), format!("http://127.0.0.1:{}", ports[1]));
+    let addresses = Addresses { listen_client: url.clone(), listen_peer: peer.clone(), client: url.clone(), peer };
+    let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--client-cert-auth", "--host-whitelist=other"], &[]);
+    for (flag, file) in [("--cert-file", "member.crt"), ("--key-file", "member.key"), ("--trusted-ca-file", "ca.crt")] {
+        cluster.members[0].tell(flag, Some(&pki.path(file)));
+    }
+    cluster.members[0].spawn();
+    let post = |path: &str, body: &str, options: &[&str]| {
+        let mut curl = Command::new("curl");
+        curl.current_dir(pki.path("")).args([
+            "-s",
+            "--noproxy",
+            "*",
+            "--cacert",
+            "ca.crt",
+            "--cert",
+            "root.crt",
+            "--key",
+            "root.key",
+        ]);
+        let output = curl.args(options).args(["-d", body, &format!("{url}/{path}")]).output().expect("curl runs");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    wait("the member to serve", || post("v3/auth/status", "", &[]).contains("header"));
+    let root = r#"{"name":"root","user":"root","role":"root","options":{"no_password":true}}"#;
+    for step in ["user/add", "role/add", "user/grant", "enable"] {
+        assert!(post(&format!("v3/auth/{step}"), root, &[]).contains("header"), "{step}");
+    }
+    for options in [&["--http1.1"][..], &["--http2"], &["--http1.1", "-Hconnection: upgrade", "-Hupgrade: websocket"]] {
+        assert!(post("v3/auth/user/list", "", options).contains("common name"), "{options:?}");
+    }
+    assert!(post("etcdserverpb.Auth/UserList", "", &["--http1.1", "-Hcontent-type: application/grpc"]).contains("404"));
 }

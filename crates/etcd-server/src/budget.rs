@@ -53,9 +53,18 @@ impl BudgetShare {
 
     /// Takes `bytes` more; false, and nothing taken, if there are not so many left.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
-        let most = self.budget.most;
+        self.resize(self.bytes.saturating_add(bytes), 0)
+    }
+
+    /// Sets the share to `total` bytes. Returns false, and changes nothing, if growing would exceed the budget by more than `headroom`.
+    pub(crate) fn resize(&mut self, total: usize, headroom: usize) -> bool {
+        if total < self.bytes {
+            self.budget.held.fetch_sub(self.bytes - total, Ordering::Relaxed);
+            self.bytes = total;
+        }
+        let (bytes, most) = (total - self.bytes, self.budget.most.saturating_add(headroom));
         let add = |held: usize| held.checked_add(bytes).filter(|&sum| sum <= most);
-        let grown = self.budget.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+        let grown = bytes == 0 || self.budget.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         if grown {
             self.bytes += bytes;
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   socket ──▶ threads (which one serves it) ──▶ entrance (in the clear, or encrypted: then a handshake on another thread)
-//!          ──▶ connection (HTTP/1.1 or HTTP/2, whichever the client speaks) ──▶ router
+//!          ──▶ connection (HTTP/1.1 or HTTP/2, whichever the client speaks) ──▶ guards ──▶ router
 //!                ├─ one request, one answer ──▶ unary ─┬─▶ kv, watch, lease, cluster, maintenance, auth, health
 //!                ├─ other gRPC ───────────────▶ grpc ──┘
 //!                ├─ /v3/… ────────────────────▶ gateway ──▶ the same services, with JSON
@@ -17,12 +17,15 @@ mod campaign;
 mod cluster;
 mod connection;
 mod context;
+mod deadline;
 pub(crate) mod descriptors;
 mod election;
 mod encoded_keys;
 mod gateway;
 mod grpc;
+mod grpc_framing;
 mod grpc_health;
+mod guards;
 mod health;
 mod http;
 mod kv;
@@ -35,9 +38,11 @@ mod long_write;
 mod maintenance;
 mod messages;
 mod metered;
+mod metered_reader;
 mod page;
 mod range_stream;
 mod reads;
+mod request_buffer;
 mod router;
 mod rpcs;
 mod startup;
@@ -55,6 +60,7 @@ use acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
 use descriptors::ConnectionSlots;
 use etcd::url::Url;
 use grpc::Services;
+use request_buffer::RequestBudget;
 use server::panic_watch::PanicWatch;
 use server::task::spawn;
 use server::threads::ClientThreads;
@@ -108,6 +114,7 @@ struct ConnectionServer {
     closing: signal::Receiver<bool>,
     connected: mpsc::Sender<Infallible>,
     places: Arc<ConnectionSlots>,
+    request_budget: RequestBudget,
 }
 
 impl Listeners {
@@ -145,6 +152,7 @@ impl Listeners {
             closing: told,
             connected,
             places: ConnectionSlots::for_clients(),
+            request_budget: RequestBudget::new(),
         };
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
         for port in clients.extract_if(.., |port| port.offer == ClientPortApis::MetricsOnly) {
@@ -177,7 +185,7 @@ impl Listeners {
         self.gate.open(peers);
         let listeners = std::mem::take(&mut *self.clients.lock().expect("nobody panics while holding it"));
         let Some(reception) = self.reception.lock().expect("nobody panics while holding it").clone() else { return };
-        let _ = reception.services.set(Services::new(Arc::new(clients)));
+        let _ = reception.services.set(Services::new(Arc::new(clients), reception.request_budget.clone()));
         for port in listeners {
             spawn(self.panic_watch.task(accept(port, reception.clone(), self.threads.clone())));
         }

@@ -5,7 +5,9 @@ mod client_port;
 mod cluster;
 #[cfg(target_os = "linux")]
 mod free_space;
+mod guards;
 mod lease_port;
+mod limits;
 mod lock_port;
 mod long_range;
 mod membership;

@@ -1,6 +1,7 @@
 //! A member serves clients only once it has its state.
 
 use crate::membership::{add, joiner, until, url};
+use crate::support::transports::{Outcome, TRANSPORTS};
 use crate::support::{Client, Cluster};
 use etcd::pb::etcdserverpb::auth_client::AuthClient;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
@@ -48,7 +49,9 @@ async fn a_member_that_restarts_without_a_quorum_is_alive_and_makes_clients_wait
     let mut grpc = TcpStream::connect(cluster.address(0)).await.unwrap();
     grpc.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("this member is starting"));
-    assert_eq!(serializable_revision(cluster.client(0)).await.unwrap_err().code(), Code::Unavailable);
+    let (range, request) = (("etcdserverpb.KV/Range", "v3/kv/range"), r#"{"key":"YQ==","serializable":true}"#);
+    let reads = TRANSPORTS.map(|transport| transport.call(cluster.address(0), range, request, &[]));
+    assert_eq!(futures_util::future::join_all(reads).await, TRANSPORTS.map(|_| Outcome::Failed(Code::Unavailable)));
     let mut frame = [0; 9];
     assert!(grpc.try_read(&mut frame).is_err(), "a load balancer would use this connection");
 

@@ -1,12 +1,12 @@
 //! One implementation of gRPC calls for all methods. It treats messages as bytes; only a message's type knows how to encode and decode it.
 //!
 //! ```text
-//!   HTTP/2 ◀──▶ tonic ◀── bytes ──▶ server::CallHandler ◀── message ──▶ a service of `pb`
-//!                       ◀── bytes ──▶ client::Client  ◀── message ──▶ who calls
+//!   HTTP/2 ◀─────────── bytes ──▶ server::CallHandler ◀── message ──▶ a service of `pb`
+//!   HTTP/2 ◀─▶ tonic ◀─ bytes ──▶ client::Client      ◀── message ──▶ who calls
 //! ```
 //!
-//! tonic's own generated code would be compiled anew for each method and each type of connection. A server may call a
-//! [`server::CallHandler::Unary`] without tonic.
+//! tonic's own generated code would be compiled anew for each method and each type of connection. The server does not use tonic's
+//! framing either: its buffers keep the size of a stream's largest message, and cannot be charged to a budget.
 
 pub mod client;
 pub mod server;
@@ -15,10 +15,12 @@ use bytes::{Buf, BufMut, Bytes};
 use prost::DecodeError;
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::codegen::tokio_stream::Stream;
+use tonic::codegen::BoxStream;
+use tonic::codegen::tokio_stream::{Stream, StreamExt};
 
 /// Before each message stand a byte that says whether it is compressed, and four for its length.
 pub const PREFIX_BYTES: usize = 5;
@@ -136,20 +138,20 @@ impl Decoder for ProtobufCodec {
 }
 
 /// Messages that arrive one after the other.
-#[derive(Debug)]
 pub struct Streaming<T> {
-    bytes: tonic::Streaming<Bytes>,
+    /// Never locked: the mutex only makes the type `Sync`.
+    bytes: Mutex<BoxStream<Bytes>>,
     kind: PhantomData<fn() -> T>,
 }
 
 impl<T: Message> Streaming<T> {
-    fn new(bytes: tonic::Streaming<Bytes>) -> Streaming<T> {
-        Streaming { bytes, kind: PhantomData }
+    fn new(bytes: impl Stream<Item = Result<Bytes, Status>> + Send + 'static) -> Streaming<T> {
+        Streaming { bytes: Mutex::new(Box::pin(bytes)), kind: PhantomData }
     }
 
     /// The next one; `None`: that was the last.
     pub async fn message(&mut self) -> Result<Option<T>, Status> {
-        self.bytes.message().await?.map(read).transpose()
+        self.next().await.transpose()
     }
 }
 
@@ -157,7 +159,13 @@ impl<T: Message> Stream for Streaming<T> {
     type Item = Result<T, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let next = ready!(Pin::new(&mut self.bytes).poll_next(cx));
+        let next = ready!(self.bytes.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll_next(cx));
         Poll::Ready(next.map(|bytes| bytes.and_then(read)))
+    }
+}
+
+impl<T> std::fmt::Debug for Streaming<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Streaming").finish_non_exhaustive()
     }
 }

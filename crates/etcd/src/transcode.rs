@@ -8,10 +8,15 @@
 //! compare with.
 
 mod from_json;
+mod list_items;
 mod schema;
 mod to_json;
 mod wire;
 
 pub use from_json::from_json;
+pub use list_items::count_list_items;
 pub use schema::{MessageType, MethodDescriptor};
 pub use to_json::{JsonForm, to_json};
+
+/// Maximum depth of nested messages, the same as in the protobuf decoder.
+const DEPTH_MAX: usize = 100;

@@ -3,7 +3,7 @@
 use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::{ConnectionError, Frame};
 use crate::state::{ConnectionPhase, ConnectionState, Event};
-use crate::{CallFuture, ConnectionSettings, Head, RequestBody, Responder};
+use crate::{CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder};
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
@@ -62,6 +62,8 @@ pub struct Connection {
     unflushed: bool,
     /// Written during this poll.
     written_bytes: usize,
+    /// Memory charged for unwritten frames.
+    charged_bytes: usize,
     heard: Instant,
     pinged: bool,
     /// When to look at `heard`, or to give up `ending`.
@@ -84,12 +86,18 @@ impl Connection {
             partial: Vec::new(),
             unflushed: false,
             written_bytes: 0,
+            charged_bytes: 0,
             heard: Instant::now(),
             pinged: false,
             timer: settings.pings.map(|pings| Box::pin(sleep(pings.interval))),
             handshake_delay: None,
             ending: None,
         }
+    }
+
+    /// Charges the connection's buffers to a budget. Streams that exceed it are reset with ENHANCE_YOUR_CALM.
+    pub fn limit_memory(&mut self, reservation: MemoryReservation) {
+        self.shared.state().memory.reservation = Some(reservation);
     }
 
     /// Sends nothing until `until` completes or a request arrives. gRPC's load balancers use a connection only after the server's SETTINGS
@@ -129,6 +137,11 @@ impl Connection {
         // Answers leave even if the calls have used up the task's share.
         let is_written = pin!(unconstrained(poll_fn(|cx| self.write(cx)))).poll(cx)?.is_ready();
         let mut state = self.shared.state();
+        let backlog = state.out.len().saturating_sub(LENT_BYTES_MAX);
+        state.memory.release(std::mem::replace(&mut self.charged_bytes, backlog));
+        if !state.memory.charge(backlog) {
+            return Err(Error::new(ErrorKind::OutOfMemory, "the client does not read, and the memory limit is reached"));
+        }
         if state.phase == ConnectionPhase::Draining && state.streams.is_empty() {
             drop(state);
             self.end(Ok(()));
@@ -254,6 +267,7 @@ impl Connection {
             self.shared.state().out.clear();
         }
         self.shared.state().close_all();
+        self.shared.state().events.clear();
         self.calls = OpenCalls::new(self.shared.clone());
         self.ending = Some(how);
         self.timer = Some(Box::pin(sleep(CLOSE_TIMEOUT)));
@@ -296,6 +310,8 @@ impl Future for Connection {
 impl Drop for Connection {
     /// Streams hold wakers, and wakers hold the streams.
     fn drop(&mut self) {
-        self.shared.state().close_all();
+        let mut state = self.shared.state();
+        state.close_all();
+        state.memory.reservation = None;
     }
 }

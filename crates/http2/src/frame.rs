@@ -50,6 +50,7 @@ pub(crate) enum ErrorCode {
     StreamClosed = 5,
     FrameSize = 6,
     RefusedStream = 7,
+    Cancel = 8,
     Compression = 9,
     EnhanceYourCalm = 11,
 }
@@ -98,6 +99,16 @@ impl<'a> Frame<'a> {
             rest.get(..rest.len().checked_sub(usize::from(*padding))?)
         };
         content().ok_or(ConnectionError(ErrorCode::Protocol, "a frame is shorter than its padding"))
+    }
+
+    /// Whether a HEADERS or PRIORITY frame makes its stream depend on itself (RFC 7540 §5.3.1).
+    pub(crate) fn depends_on_itself(&self) -> bool {
+        let priority = match self.kind {
+            HEADERS if self.has(HAS_PRIORITY) => self.payload.get(usize::from(self.has(PADDED))..),
+            PRIORITY => Some(self.payload),
+            _ => None,
+        };
+        priority.and_then(<[u8]>::first_chunk).is_some_and(|&parent| u32::from_be_bytes(parent) & NUMBER_MAX == self.stream)
     }
 
     /// The payload of a kind that has a fixed length.

@@ -1,9 +1,9 @@
-//! The headers of a request, as Go's gRPC server takes them.
+//! Validates the headers of a request: gRPC calls as Go's gRPC server does, other requests by RFC 9113 §8.
 //!
-//! Go ignores most headers that HTTP/2 forbids. It does not look at `:authority` either, so clients write there what they like: gRPC's C core
+//! Go's gRPC ignores most headers that HTTP/2 forbids. It does not look at `:authority` either, so clients write there what they like: gRPC's C core
 //! all members' addresses (`a:2379,b:2379`), clientv3 3.4 a URL, 3.5.0 `#initially=[a:2379]`.
 
-use http::header::{HOST, HeaderName, HeaderValue};
+use http::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, Uri, Version};
 
@@ -11,7 +11,7 @@ use http::{Method, Request, Uri, Version};
 const OVERHEAD: usize = 32;
 
 /// A request may have so many fields. One byte of a block is enough for one, and each takes 72 here.
-const FIELDS_MAX: usize = 256;
+pub const FIELDS_MAX: usize = 256;
 
 /// A header. It is validated once, when the client first sends it.
 #[derive(Clone, Debug)]
@@ -35,8 +35,11 @@ enum HeaderKind {
     Path,
     Authority,
     Field(HeaderName),
-    /// The call goes on without it.
-    Ignored,
+    Scheme,
+    Te,
+    ContentLength,
+    /// Specific to HTTP/1.1 connections (§8.2.2).
+    HopByHop,
     /// It ends the call.
     Refused,
 }
@@ -47,8 +50,10 @@ impl ClassifiedName {
             b":method" => HeaderKind::Method,
             b":path" => HeaderKind::Path,
             b":authority" => HeaderKind::Authority,
-            b":scheme" | b"te" | b"content-length" => HeaderKind::Ignored,
-            b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => HeaderKind::Ignored,
+            b":scheme" => HeaderKind::Scheme,
+            b"te" => HeaderKind::Te,
+            b"content-length" => HeaderKind::ContentLength,
+            b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => HeaderKind::HopByHop,
             b"connection" => HeaderKind::Refused,
             _ => HeaderName::from_lowercase(name).map_or(HeaderKind::Refused, HeaderKind::Field),
         };
@@ -83,9 +88,29 @@ pub struct Head {
     path: HeaderValue,
     authority: Option<HeaderValue>,
     fields: Vec<(HeaderName, HeaderValue)>,
+    is_grpc: bool,
+    /// The length that the body must have.
+    pub(crate) content_length: Option<u64>,
+    /// Approximate size in memory.
+    pub(crate) bytes: usize,
+}
+
+/// Whether a `content-type` is one of gRPC's.
+pub fn is_grpc(content_type: &HeaderValue) -> bool {
+    content_type.as_bytes().starts_with(b"application/grpc")
 }
 
 impl Head {
+    /// Whether the request is a gRPC call.
+    pub fn is_grpc(&self) -> bool {
+        self.is_grpc
+    }
+
+    /// The value of the first field with this name.
+    pub fn field(&self, wanted: &str) -> Option<&HeaderValue> {
+        self.fields.iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value)
+    }
+
     /// The path and the query, as they were sent.
     pub fn path(&self) -> &[u8] {
         self.path.as_bytes()
@@ -116,44 +141,74 @@ impl Head {
 }
 
 /// Makes a [`Head`] of headers.
+#[derive(Default)]
 pub(crate) struct HeadBuilder {
     method: Option<Method>,
     path: Option<HeaderValue>,
     authority: Option<HeaderValue>,
+    has_scheme: bool,
+    content_length: Option<u64>,
     fields: Vec<(HeaderName, HeaderValue)>,
-    /// So many bytes may still come. `None`: the call is refused.
-    room: Option<usize>,
+    /// Number of headers other than pseudo-headers, including those that are not kept.
+    field_count: usize,
+    bytes: usize,
+    bytes_max: usize,
+    pub(crate) is_malformed: bool,
+    /// The request breaks a rule that Go's gRPC server does not enforce.
+    is_malformed_unless_grpc: bool,
 }
 
 impl HeadBuilder {
     pub(crate) fn new(bytes_max: usize) -> HeadBuilder {
-        HeadBuilder { method: None, path: None, authority: None, fields: Vec::new(), room: Some(bytes_max) }
+        HeadBuilder { bytes_max, ..HeadBuilder::default() }
     }
 
     pub(crate) fn add(&mut self, header: &Header) {
         // One byte may stand for 4 KB that were sent before, so the limit comes first.
-        self.room = self.room.and_then(|room| room.checked_sub(header.bytes()));
-        if self.room.is_none() {
-            return;
-        }
-        match (&header.name.kind, &header.value) {
-            (HeaderKind::Ignored, _) => {}
-            (HeaderKind::Authority, value) => self.authority.clone_from(value),
-            (HeaderKind::Method, Some(value)) if self.method.is_none() => match Method::from_bytes(value.as_bytes()) {
-                Ok(method) => self.method = Some(method),
-                Err(_) => self.room = None,
-            },
-            (HeaderKind::Path, Some(value)) if self.path.is_none() => self.path = Some(value.clone()),
-            (HeaderKind::Field(name), Some(value)) if self.fields.len() < FIELDS_MAX => {
-                self.fields.push((name.clone(), value.clone()))
-            }
-            _ => self.room = None,
-        }
+        self.bytes = self.bytes.saturating_add(header.bytes());
+        self.is_malformed = self.is_malformed || self.bytes > self.bytes_max || !self.accept(header);
     }
 
-    /// `None`: the request is malformed (RFC 9113 §8.1.1).
+    fn accept(&mut self, header: &Header) -> bool {
+        let Some(value) = &header.value else { return false };
+        match &header.name.kind {
+            HeaderKind::Refused => return false,
+            // Pseudo-headers come first, and once each (§8.3).
+            HeaderKind::Method | HeaderKind::Path | HeaderKind::Authority | HeaderKind::Scheme if self.field_count > 0 => {
+                return false;
+            }
+            HeaderKind::Method => {
+                return Method::from_bytes(value.as_bytes()).is_ok_and(|method| self.method.replace(method).is_none());
+            }
+            HeaderKind::Path => return self.path.replace(value.clone()).is_none(),
+            HeaderKind::Authority => return self.authority.replace(value.clone()).is_none(),
+            HeaderKind::Scheme => return !std::mem::replace(&mut self.has_scheme, true),
+            HeaderKind::Te => self.is_malformed_unless_grpc |= value != "trailers",
+            HeaderKind::HopByHop => self.is_malformed_unless_grpc = true,
+            HeaderKind::ContentLength => {
+                let length = value.to_str().ok().and_then(|length| length.parse().ok());
+                self.content_length = self.content_length.or(length);
+                self.is_malformed_unless_grpc |= length.is_none() || length != self.content_length;
+            }
+            HeaderKind::Field(name) => self.fields.push((name.clone(), value.clone())),
+        }
+        self.field_count += 1;
+        self.field_count <= FIELDS_MAX
+    }
+
+    /// Trailers have no pseudo-headers (§8.1).
+    pub(crate) fn is_valid_as_trailers(&self) -> bool {
+        !self.is_malformed && !self.has_scheme && self.method.is_none() && self.path.is_none() && self.authority.is_none()
+    }
+
+    /// `None`: the request is malformed (§8.1.1).
     pub(crate) fn finish(self) -> Option<Head> {
-        self.room?;
-        Some(Head { method: self.method?, path: self.path?, authority: self.authority, fields: self.fields })
+        let (method, path) = (self.method?, self.path?);
+        let is_grpc = self.fields.iter().find(|(name, _)| name == CONTENT_TYPE).is_some_and(|(_, value)| is_grpc(value));
+        let has_target = self.has_scheme && (path.as_bytes().starts_with(b"/") || path == "*");
+        let is_valid = !self.is_malformed && (is_grpc || (has_target && !self.is_malformed_unless_grpc));
+        let bytes = self.bytes.saturating_add(size_of_val(&self.fields[..]));
+        let content_length = self.content_length.filter(|_| !is_grpc);
+        is_valid.then_some(Head { method, path, authority: self.authority, fields: self.fields, is_grpc, content_length, bytes })
     }
 }

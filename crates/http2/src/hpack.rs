@@ -1,6 +1,7 @@
 //! Reads blocks of headers as HTTP/2 compresses them (RFC 7541), and writes them uncompressed.
 
 use crate::head::{ClassifiedName, Header};
+use httlib_huffman::encoder::table::ENCODE_TABLE;
 use httlib_huffman::{DecoderSpeed, decode};
 use http::{HeaderMap, StatusCode};
 use std::borrow::Cow;
@@ -111,6 +112,10 @@ impl DynamicTable {
     /// Reads a whole block. `None` if it is malformed.
     pub(crate) fn read(&mut self, block: &[u8], mut found: impl FnMut(&Header)) -> Option<()> {
         let mut rest = Reader(block);
+        while let Some(0x20..=0x3f) = rest.0.first() {
+            self.bytes_max = Some(rest.integer(5)?).filter(|&size| size <= TABLE_BYTES)?;
+            self.shrink();
+        }
         while let Some(&first) = rest.0.first() {
             // §6: how a field is written shows in its first bits.
             match first {
@@ -120,10 +125,8 @@ impl DynamicTable {
                     found(&header);
                     self.remember(header);
                 }
-                0x20..=0x3f => {
-                    self.bytes_max = Some(rest.integer(5)?).filter(|&size| size <= TABLE_BYTES)?;
-                    self.shrink();
-                }
+                // Size updates must precede all fields (§4.2).
+                0x20..=0x3f => return None,
                 UNINDEXED_PATH => self.unindexed_path(&mut rest, &mut found)?,
                 0x00..=0x1f => found(&self.literal(&mut rest, 4)?),
             }
@@ -214,7 +217,10 @@ impl<'a> Reader<'a> {
         }
         let mut plain = Vec::with_capacity(length * 2);
         decode(text, &mut plain, DecoderSpeed::FourBits).ok()?;
-        Some(Cow::Owned(plain))
+        // The padding is at most seven bits, all ones. The library also accepts zeros.
+        let bits: usize = plain.iter().map(|&byte| usize::from(ENCODE_TABLE[usize::from(byte)].0)).sum();
+        let ones = text.last().map_or(0, |last| last.trailing_ones().min(7) as usize);
+        (length * 8 <= bits + ones).then_some(Cow::Owned(plain))
     }
 }
 

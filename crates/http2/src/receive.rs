@@ -7,7 +7,10 @@ use crate::frame::{
 };
 use crate::head::HeadBuilder;
 use crate::send::WARNING_PING;
-use crate::state::{ConnectionPhase, ConnectionState, Event, Stream, UnfinishedHead, wake};
+use crate::state::{BlockStart, ConnectionPhase, ConnectionState, Event, Stream, UnfinishedHead, wake};
+
+/// Header bytes per stream that are not charged: the service limits the number of ordinary calls.
+const UNCHARGED_HEAD_BYTES: usize = 2 << 10;
 
 const fn wrong(why: &'static str) -> ConnectionError {
     ConnectionError(ErrorCode::Protocol, why)
@@ -47,7 +50,7 @@ impl ConnectionState {
             (SETTINGS, _) => self.on_settings(frame),
             (PING, _) => self.on_ping(frame),
             (WINDOW_UPDATE, _) => self.on_window_update(frame),
-            (PRIORITY, _) => frame.fixed::<5>().map(drop),
+            (PRIORITY, _) => self.on_priority(frame),
             (PUSH_PROMISE, _) => Err(wrong("a client cannot push")),
             (CONTINUATION, _) => Err(wrong("CONTINUATION follows no HEADERS")),
             // GOAWAY is about streams that a server opens. Unknown kinds are ignored (§4.1).
@@ -62,12 +65,15 @@ impl ConnectionState {
             return Err(ConnectionError(ErrorCode::FlowControl, "more data than the connection's window allows"));
         }
         let mut dropped = counted;
-        // On a stream that we have closed, data may have been on its way (§5.1).
         if let Some(stream) = self.streams.get_mut(&id) {
             if stream.ended {
                 self.reset(id, ErrorCode::StreamClosed);
             } else if !stream.window.admit(counted) {
                 self.reset(id, ErrorCode::FlowControl);
+            } else if !stream.count_content(content.len(), frame.has(END_STREAM)) {
+                self.reset(id, ErrorCode::Protocol);
+            } else if !self.memory.charge(content.len()) {
+                self.reset(id, ErrorCode::EnhanceYourCalm);
             } else {
                 dropped -= content.len();
                 stream.unread.extend_from_slice(content);
@@ -75,6 +81,8 @@ impl ConnectionState {
                 stream.window.release(dropped, id, &mut self.out);
                 wake(&mut stream.reader);
             }
+        } else if id > self.last_reset {
+            self.reset(id, ErrorCode::StreamClosed);
         }
         self.window.release(dropped, 0, &mut self.out);
         Ok(())
@@ -85,15 +93,15 @@ impl ConnectionState {
         if stream.is_multiple_of(2) {
             return Err(wrong("a client's streams have odd numbers"));
         }
+        let start = BlockStart { stream, ends_stream, depends_on_itself: frame.depends_on_itself() };
         if frame.has(END_HEADERS) {
-            return self.on_block(stream, ends_stream, block);
+            return self.on_block(start, block);
         }
-        self.unfinished = Some(UnfinishedHead { stream, ends_stream, block: block.to_vec() });
-        Ok(())
+        self.await_continuation(UnfinishedHead { start, block: block.to_vec() }, block.len())
     }
 
     fn on_continuation(&mut self, mut head: UnfinishedHead, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        if (frame.kind, frame.stream) != (CONTINUATION, head.stream) {
+        if (frame.kind, frame.stream) != (CONTINUATION, head.start.stream) {
             return Err(wrong("another frame stands between those of one block of headers"));
         }
         if head.block.len() + frame.payload.len() > self.settings.head_bytes_max as usize {
@@ -104,47 +112,73 @@ impl ConnectionState {
         }
         head.block.extend_from_slice(frame.payload);
         if frame.has(END_HEADERS) {
-            return self.on_block(head.stream, head.ends_stream, &head.block);
+            self.memory.release(head.block.len() - frame.payload.len());
+            return self.on_block(head.start, &head.block);
+        }
+        self.await_continuation(head, frame.payload.len())
+    }
+
+    /// A block cannot be skipped (§4.3), so the connection ends if there is no memory for it.
+    fn await_continuation(&mut self, head: UnfinishedHead, added_bytes: usize) -> Result<(), ConnectionError> {
+        if !self.memory.charge(added_bytes) {
+            return Err(ConnectionError(ErrorCode::EnhanceYourCalm, "the memory limit for requests is reached"));
         }
         self.unfinished = Some(head);
         Ok(())
     }
 
     /// A block is read even if its call is refused: later ones refer to it (§4.3).
-    fn on_block(&mut self, id: u32, ends_stream: bool, block: &[u8]) -> Result<(), ConnectionError> {
+    fn on_block(&mut self, start: BlockStart, block: &[u8]) -> Result<(), ConnectionError> {
+        let BlockStart { stream: id, ends_stream, depends_on_itself } = start;
         let mut head = HeadBuilder::new(self.settings.head_bytes_max as usize);
         let read = self.table.read(block, |header| head.add(header));
         read.ok_or(ConnectionError(ErrorCode::Compression, "a block of headers cannot be read"))?;
+        head.is_malformed |= depends_on_itself;
         if id <= self.last_stream {
-            self.on_trailers(id, ends_stream);
-            return Ok(());
+            return self.on_trailers(id, ends_stream && head.is_valid_as_trailers());
         }
         self.last_stream = id;
         match head.finish() {
             None => self.reset(id, ErrorCode::Protocol),
+            Some(head) if ends_stream && head.content_length.is_some_and(|length| length > 0) => {
+                self.reset(id, ErrorCode::Protocol)
+            }
             // The client may try such a call again (§8.7).
             Some(_) if self.phase == ConnectionPhase::Draining || self.streams.len() >= self.settings.streams_max as usize => {
                 self.reset(id, ErrorCode::RefusedStream);
             }
             Some(head) => {
-                self.streams.insert(id, Stream::new(self.settings.stream_window, ends_stream));
-                self.events.push(Event::Opened(id, head));
+                self.streams.insert(id, Stream::new(self.settings.stream_window, ends_stream, head.content_length));
+                if head.bytes <= UNCHARGED_HEAD_BYTES || self.charge(id, head.bytes) {
+                    self.events.push(Event::Opened(id, head));
+                }
             }
         }
         Ok(())
     }
 
     /// Trailers end a request (§8.1). Nobody here needs what they say.
-    fn on_trailers(&mut self, id: u32, ends_stream: bool) {
+    fn on_trailers(&mut self, id: u32, is_valid: bool) -> Result<(), ConnectionError> {
         match self.streams.get_mut(&id) {
-            None => {}
+            None if id <= self.last_reset => {}
+            None if id == self.last_stream => return Err(ConnectionError(ErrorCode::StreamClosed, "HEADERS on a closed stream")),
+            None => return Err(wrong("stream ids must increase")),
             Some(stream) if stream.ended => self.reset(id, ErrorCode::StreamClosed),
-            Some(_) if !ends_stream => self.reset(id, ErrorCode::Protocol),
+            Some(stream) if !is_valid || stream.expected_bytes.is_some_and(|left| left > 0) => {
+                self.reset(id, ErrorCode::Protocol)
+            }
             Some(stream) => {
                 stream.ended = true;
                 wake(&mut stream.reader);
             }
         }
+        Ok(())
+    }
+
+    /// Priorities are validated and ignored (§5.3.2). The stream may be idle, where RST_STREAM is not allowed (§6.4).
+    fn on_priority(&self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
+        frame.fixed::<5>()?;
+        if frame.depends_on_itself() { Err(wrong("a stream depends on itself")) } else { Ok(()) }
     }
 
     fn on_settings(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {

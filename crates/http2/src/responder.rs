@@ -25,6 +25,16 @@ impl Responder {
         Responder { shared, stream, ended: false }
     }
 
+    /// Charges memory to the connection until the response is sent. If the budget is exhausted, resets the stream and returns false.
+    pub fn charge(&self, bytes: usize) -> bool {
+        self.shared.change(|state| state.charge(self.stream, bytes))
+    }
+
+    /// A handle that can end the response while the call owns the responder.
+    pub fn abort_handle(&self) -> AbortHandle {
+        AbortHandle { shared: self.shared.clone(), stream: self.stream }
+    }
+
     /// Sends any answer. Its body is asked for more only when the client has had room for all before.
     pub async fn respond<B: Body<Data = Bytes> + Unpin>(mut self, response: Response<B>) {
         let (mut head, mut body) = response.into_parts();
@@ -90,5 +100,23 @@ impl Drop for Responder {
                 }
             });
         }
+    }
+}
+
+/// Ends a response early.
+pub struct AbortHandle {
+    shared: Arc<SharedConnectionState>,
+    stream: u32,
+}
+
+impl AbortHandle {
+    /// Sends `head` if the response has not begun, or else `trailers`. A stream that is blocked in the middle of its data is reset.
+    pub fn abort(self, head: &EncodedResponseHeaders, trailers: &EncodedResponseHeaders) {
+        self.shared.change(|state| match state.streams.get(&self.stream) {
+            None => {}
+            Some(stream) if stream.writer.is_some() => state.reset(self.stream, ErrorCode::Cancel),
+            Some(stream) if stream.has_sent_headers => state.send_headers(self.stream, trailers, true),
+            Some(_) => state.send_headers(self.stream, head, true),
+        });
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::frame::{
     self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
-    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, RST_STREAM, SETTINGS, WINDOW_UPDATE,
+    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, NUMBER_MAX, PAYLOAD_MAX, PING, SETTINGS, WINDOW_UPDATE,
 };
 use crate::hpack::{EMPTY_TABLE, EncodedResponseHeaders};
 use crate::state::{ConnectionPhase, ConnectionState, FIRST_WINDOW, wake};
@@ -24,6 +24,10 @@ impl ConnectionState {
             (INITIAL_WINDOW_SIZE, self.settings.stream_window),
             (MAX_HEADER_LIST_SIZE, self.settings.head_bytes_max),
         ] {
+            // An absent limit means unlimited (§6.5.2). Go's gRPC omits it, too.
+            if value == u32::MAX {
+                continue;
+            }
             payload.extend_from_slice(&setting.to_be_bytes());
             payload.extend_from_slice(&value.to_be_bytes());
         }
@@ -35,9 +39,8 @@ impl ConnectionState {
 
     /// Sends headers. Flow control does not hold them back (§5.2.1).
     pub(crate) fn send_headers(&mut self, id: u32, EncodedResponseHeaders(block): &EncodedResponseHeaders, ends_stream: bool) {
-        if !self.streams.contains_key(&id) {
-            return;
-        }
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        stream.has_sent_headers = true;
         let with_size = std::mem::take(&mut self.owes_table_size).then(|| [&[EMPTY_TABLE], &block[..]].concat());
         let mut rest = with_size.as_deref().unwrap_or(block);
         let (mut kind, mut flags) = (HEADERS, if ends_stream { END_STREAM } else { 0 });
@@ -107,7 +110,7 @@ impl ConnectionState {
     /// Closes an answered stream. If the client is still sending its request, RST_STREAM with NO_ERROR asks it to stop (§8.1).
     fn answered(&mut self, id: u32) {
         if self.close(id) == Some(false) {
-            frame::write(&mut self.out, RST_STREAM, 0, id, &(ErrorCode::NoError as u32).to_be_bytes());
+            self.reset(id, ErrorCode::NoError);
         }
     }
 

@@ -4,6 +4,7 @@ use crate::ConnectionSettings;
 use crate::frame::{self, ErrorCode, RST_STREAM, WINDOW_UPDATE};
 use crate::head::Head;
 use crate::hpack::DynamicTable;
+use crate::memory::MemoryAccount;
 use bytes::{Bytes, BytesMut};
 use std::collections::{HashMap, VecDeque};
 use std::task::{Poll, Waker};
@@ -23,6 +24,9 @@ pub(crate) struct ConnectionState {
     pub(crate) streams: ByStream<Stream>,
     /// The newest stream that the client has opened.
     pub(crate) last_stream: u32,
+    /// The highest stream that the server has reset. Frames for closed streams up to it may have been in flight, and are ignored (§5.1).
+    pub(crate) last_reset: u32,
+    pub(crate) memory: MemoryAccount,
     pub(crate) table: DynamicTable,
     /// Headers whose last frame has not arrived.
     pub(crate) unfinished: Option<UnfinishedHead>,
@@ -60,6 +64,11 @@ pub(crate) struct Stream {
     pub(crate) unread: BytesMut,
     /// The client has sent all.
     pub(crate) ended: bool,
+    /// The part of `content-length` that has not arrived.
+    pub(crate) expected_bytes: Option<u64>,
+    /// Memory charged until the stream closes, in addition to `unread`.
+    pub(crate) charged_bytes: usize,
+    pub(crate) has_sent_headers: bool,
     pub(crate) window: ReceiveWindow,
     /// Updates of the client's window minus what was sent.
     pub(crate) send_window: i64,
@@ -69,9 +78,16 @@ pub(crate) struct Stream {
     pub(crate) writer: Option<Waker>,
 }
 
-pub(crate) struct UnfinishedHead {
+/// The properties of the HEADERS frame that starts a block.
+#[derive(Clone, Copy)]
+pub(crate) struct BlockStart {
     pub(crate) stream: u32,
     pub(crate) ends_stream: bool,
+    pub(crate) depends_on_itself: bool,
+}
+
+pub(crate) struct UnfinishedHead {
+    pub(crate) start: BlockStart,
     pub(crate) block: Vec<u8>,
 }
 
@@ -115,9 +131,27 @@ impl ReceiveWindow {
 }
 
 impl Stream {
-    pub(crate) fn new(window: u32, ended: bool) -> Stream {
+    pub(crate) fn new(window: u32, ended: bool, expected_bytes: Option<u64>) -> Stream {
         let (unread, window) = (BytesMut::new(), ReceiveWindow::new(window));
-        Stream { unread, ended, window, send_window: 0, blocked_bytes: 0, reader: None, writer: None }
+        Stream {
+            unread,
+            ended,
+            expected_bytes,
+            charged_bytes: 0,
+            has_sent_headers: false,
+            window,
+            send_window: 0,
+            blocked_bytes: 0,
+            reader: None,
+            writer: None,
+        }
+    }
+
+    /// Counts body bytes. Returns false if they contradict `content-length` (§8.1.1).
+    pub(crate) fn count_content(&mut self, bytes: usize, is_last: bool) -> bool {
+        let Some(expected) = self.expected_bytes else { return true };
+        self.expected_bytes = expected.checked_sub(bytes as u64);
+        self.expected_bytes.is_some_and(|left| left == 0 || !is_last)
     }
 }
 
@@ -129,6 +163,8 @@ impl ConnectionState {
             phase: ConnectionPhase::Greeting,
             streams: ByStream::default(),
             last_stream: 0,
+            last_reset: 0,
+            memory: MemoryAccount::default(),
             table: DynamicTable::default(),
             unfinished: None,
             events: Vec::new(),
@@ -157,6 +193,7 @@ impl ConnectionState {
     pub(crate) fn take_unread(&mut self, id: u32) -> Bytes {
         let Some(stream) = self.streams.get_mut(&id) else { return Bytes::new() };
         let bytes = std::mem::take(&mut stream.unread).freeze();
+        self.memory.release(bytes.len());
         if !stream.ended {
             stream.window.release(bytes.len(), id, &mut self.out);
         }
@@ -164,9 +201,22 @@ impl ConnectionState {
         bytes
     }
 
+    /// Charges memory to a stream until it closes. Resets the stream and returns false if the budget is exhausted.
+    pub(crate) fn charge(&mut self, id: u32, bytes: usize) -> bool {
+        let Some(stream) = self.streams.get_mut(&id) else { return false };
+        let fits = self.memory.charge(bytes);
+        if fits {
+            stream.charged_bytes += bytes;
+        } else {
+            self.reset(id, ErrorCode::EnhanceYourCalm);
+        }
+        fits
+    }
+
     /// Ends a stream, and tells the client why (§5.4.2).
     pub(crate) fn reset(&mut self, id: u32, code: ErrorCode) {
         frame::write(&mut self.out, RST_STREAM, 0, id, &(code as u32).to_be_bytes());
+        self.last_reset = self.last_reset.max(id.min(self.last_stream));
         self.cancel(id);
     }
 
@@ -185,7 +235,8 @@ impl ConnectionState {
 
     /// Forgets a stream. Returns whether the client had sent all, if the stream was open.
     pub(crate) fn close(&mut self, id: u32) -> Option<bool> {
-        let Stream { unread, ended, blocked_bytes, mut reader, mut writer, .. } = self.streams.remove(&id)?;
+        let Stream { unread, ended, charged_bytes, blocked_bytes, mut reader, mut writer, .. } = self.streams.remove(&id)?;
+        self.memory.release(unread.len() + charged_bytes);
         self.window.release(unread.len(), 0, &mut self.out);
         // A client that gives no credit may cancel any number of blocked calls.
         if blocked_bytes > 0 && self.blocked.len() > 2 * self.streams.len() {

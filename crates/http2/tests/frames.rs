@@ -26,14 +26,13 @@ fn open(stream: u32, path: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn headers_are_taken_as_go_takes_them() {
+async fn grpc_headers_are_accepted_as_in_go() {
     let (mut client, _server) = Client::connect(USUAL).await;
     let mut streams = (1..).step_by(2);
     for (odd, wanted) in [
         ((":authority", "a:2379,b:2379"), Ok(r#"{"host": "a:2379,b:2379"}"#)),
         ((":authority", "#initially=[http://a:1]"), Ok(r##"{"host": "#initially=[http://a:1]"}"##)),
         ((":authority", ""), Ok(r#"{"host": ""}"#)),
-        ((":scheme", "a b"), Ok("{}")),
         (("keep-alive", "5"), Ok("{}")),
         (("proxy-connection", "x"), Ok("{}")),
         (("transfer-encoding", "chunked"), Ok("{}")),
@@ -46,8 +45,11 @@ async fn headers_are_taken_as_go_takes_them() {
         (("connection", "close"), Err(PROTOCOL_ERROR)),
         (("fine", "yes"), Ok(r#"{"fine": "yes"}"#)),
     ] {
-        // The path lacks its slash. The second time both are known by their numbers: the newest of the table is 62.
-        for block in [block(&[(":path", "headers"), odd]), vec![0x83, 0x80 | 63, 0x80 | 62]] {
+        // The path lacks its slash. The second time all are known by their numbers: the newest of the table is 62.
+        for block in [
+            block(&[(":path", "headers"), odd, ("content-type", "application/grpc")]),
+            vec![0x83, 0x80 | 64, 0x80 | 63, 0x80 | 62],
+        ] {
             let stream = streams.next().unwrap();
             client.say(&frame(HEADERS, WHOLE, stream, &block)).await;
             assert_eq!(client.answer(stream).await, wanted.map(str::to_owned), "{odd:?}");
@@ -113,6 +115,12 @@ async fn a_mistake_that_concerns_the_connection_ends_it_with_a_reason() {
         ([frame(HEADERS, 0, 1, &[]), frame(PING, 0, 0, &[0; 8])].concat(), PROTOCOL_ERROR),
         (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
         (endless, ENHANCE_YOUR_CALM),
+        // Huffman code that is padded with zeros.
+        (frame(HEADERS, WHOLE, 1, &[1, 0x81, 0x18]), COMPRESSION_ERROR),
+        ([ask(5, "/never"), ask(3, "/never")].concat(), PROTOCOL_ERROR),
+        ([open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4]), ask(1, "/never")].concat(), STREAM_CLOSED),
+        (frame(PRIORITY, 0, 1, &[0, 0, 0, 1, 9]), PROTOCOL_ERROR),
+        (frame(HEADERS, WHOLE, 1, &[0x83, 0x20]), COMPRESSION_ERROR),
         (frame(PING, 0, 0, &[0; 7]), FRAME_SIZE_ERROR),
         (frame(PING, 0, 1, &[0; 8]), PROTOCOL_ERROR),
         (frame(SETTINGS, 0, 0, &[0; 5]), FRAME_SIZE_ERROR),
@@ -132,8 +140,15 @@ async fn a_mistake_that_concerns_the_connection_ends_it_with_a_reason() {
 
 #[tokio::test]
 async fn a_mistake_on_one_stream_ends_that_one() {
+    let two_bytes = frame(HEADERS, END_HEADERS, 1, &block(&[(":path", "/never"), ("content-length", "2")]));
     for (bytes, code) in [
         ([ask(1, "/never"), frame(DATA, 0, 1, b"x")], STREAM_CLOSED),
+        ([[open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4])].concat(), frame(DATA, 0, 1, b"x")], STREAM_CLOSED),
+        ([open(1, "/never"), frame(HEADERS, WHOLE, 1, &[0x83])], PROTOCOL_ERROR),
+        ([frame(HEADERS, 0x20, 1, &[0, 0, 0, 1, 9]), frame(CONTINUATION, END_HEADERS, 1, &[0x83, 0x86, 0x84])], PROTOCOL_ERROR),
+        ([two_bytes.clone(), frame(DATA, 0, 1, b"abc")], PROTOCOL_ERROR),
+        ([two_bytes.clone(), frame(DATA, END_STREAM, 1, b"a")], PROTOCOL_ERROR),
+        ([two_bytes, frame(HEADERS, WHOLE, 1, &[])], PROTOCOL_ERROR),
         ([open(1, "/never"), frame(DATA, 0, 1, &[0; 16_384]).repeat(4)], FLOW_CONTROL_ERROR),
         ([open(1, "/never"), frame(WINDOW_UPDATE, 0, 1, &[0; 4])], PROTOCOL_ERROR),
         ([open(1, "/never"), frame(WINDOW_UPDATE, 0, 1, &[0x7f, 0xff, 0xff, 0xff])], FLOW_CONTROL_ERROR),
@@ -186,7 +201,8 @@ async fn what_nobody_will_read_gives_its_room_back() {
         let data = frame(DATA, 0, stream, &[0; 16_384]);
         client.say(&[open(stream, "/never"), data.clone(), frame(RST_STREAM, 0, stream, &[0; 4]), data].concat()).await;
     }
-    let frames = client.settle().await;
+    let mut frames = client.settle().await;
+    frames.retain(|frame| frame.kind != RST_STREAM);
     assert!(frames.iter().all(|frame| (frame.kind, frame.stream) == (WINDOW_UPDATE, 0)), "{frames:?}");
     let returned: u32 = frames.iter().map(|frame| u32::from_be_bytes(frame.payload[..].try_into().unwrap())).sum();
     assert_eq!(returned, 40 * 16_384);
@@ -242,4 +258,69 @@ async fn a_client_that_sets_the_size_of_its_table_hears_that_it_stays_empty() {
     client.say(&[frame(SETTINGS, 0, 0, &[0, 1, 0, 0, 0, 0]), ask(1, "/bytes/0"), ask(3, "/bytes/0")].concat()).await;
     assert_eq!(client.until(|frame| frame.kind == HEADERS).await.payload, [0x20, 0x88]);
     assert_eq!(client.until(|frame| frame.kind == HEADERS).await.payload, [0x88]);
+}
+
+#[tokio::test]
+async fn malformed_requests_other_than_grpc_are_reset() {
+    let (mut client, _server) = Client::connect(USUAL).await;
+    let path = (":path", "/headers");
+    let added = [
+        path,
+        (":method", "GET"),
+        (":scheme", "http"),
+        (":status", "200"),
+        ("te", "gzip"),
+        ("upgrade", "h2c"),
+        ("content-length", "1"),
+        ("content-length", "x"),
+    ];
+    let others = [block(&[("a", "b"), path]), block(&[(":path", "")]), block(&[]), vec![0x83, 0x84], vec![0x86, 0x84]];
+    for (block, stream) in added.map(|header| block(&[path, header])).into_iter().chain(others).zip((1..).step_by(2)) {
+        client.say(&frame(HEADERS, WHOLE, stream, &block)).await;
+        assert_eq!(client.answer(stream).await, Err(PROTOCOL_ERROR), "{}", block.escape_ascii());
+    }
+}
+
+#[tokio::test]
+async fn frames_in_flight_to_a_stream_that_the_server_reset_are_ignored() {
+    let (mut client, _server) = Client::connect(USUAL).await;
+    client.say(&open(1, "/headers")).await;
+    client.until(|frame| frame.kind == RST_STREAM).await;
+    client.say(&[frame(DATA, 0, 1, b"x"), frame(HEADERS, WHOLE, 1, &[])].concat()).await;
+    assert_eq!(client.settle().await, []);
+}
+
+#[tokio::test]
+async fn headers_may_have_exactly_the_advertised_size() {
+    let head_bytes_max = (":methodPOST:schemehttp:path/headersab".len() + 4 * 32) as u32;
+    let (mut client, _server) = Client::connect(ConnectionSettings { head_bytes_max, ..USUAL }).await;
+    for (stream, value) in [(1, "b"), (3, "bb")] {
+        client.say(&frame(HEADERS, WHOLE, stream, &block(&[(":path", "/headers"), ("a", value)]))).await;
+        assert_eq!(client.answer(stream).await.is_ok(), value == "b");
+    }
+}
+
+#[tokio::test]
+async fn headers_and_unread_data_are_charged_until_their_stream_closes() {
+    let settings = ConnectionSettings { connection_window: 1 << 30, head_bytes_max: 1 << 30, ..USUAL };
+    let (mut client, _server) = Client::connect(settings).await;
+    let large_head = [&block(&[(":path", "/never")])[..], &[0x40, 1, b'a', 0x7f, 0x81, 0x1e], &[b'v'; 3968], &[0xbe; 3]].concat();
+    let (mut ids, fitting) = ((1..).step_by(2), MEMORY_BYTES / 16_384);
+    for has_data in [true, false, true] {
+        let streams: Vec<u32> = ids.by_ref().take(fitting + 10).collect();
+        for &id in &streams {
+            let with_data = [open(id, "/never"), frame(DATA, 0, id, &[0; 16_384])].concat();
+            client.say(&if has_data { with_data } else { frame(HEADERS, WHOLE, id, &large_head) }).await;
+        }
+        let resets = client.settle().await;
+        assert!(
+            (8..=12).contains(&resets.len()) && resets.iter().all(|reset| reset.payload[3] == ENHANCE_YOUR_CALM),
+            "{resets:?}"
+        );
+        for id in streams {
+            client.say(&frame(RST_STREAM, 0, id, &[0; 4])).await;
+        }
+    }
+    client.say(&[frame(HEADERS, 0, 9999, &[]), frame(CONTINUATION, 0, 9999, &[0; 16_384]).repeat(fitting + 2)].concat()).await;
+    assert_eq!(client.until(|frame| frame.kind == GOAWAY).await.payload[7], ENHANCE_YOUR_CALM);
 }

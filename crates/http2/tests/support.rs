@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 pub(crate) const DATA: u8 = 0;
 pub(crate) const HEADERS: u8 = 1;
+pub(crate) const PRIORITY: u8 = 2;
 pub(crate) const RST_STREAM: u8 = 3;
 pub(crate) const SETTINGS: u8 = 4;
 pub(crate) const PING: u8 = 6;
@@ -22,6 +23,9 @@ pub(crate) const CONTINUATION: u8 = 9;
 pub(crate) const END_STREAM: u8 = 1;
 pub(crate) const ACK: u8 = 1;
 pub(crate) const END_HEADERS: u8 = 4;
+
+/// The memory budget of each connection.
+pub(crate) const MEMORY_BYTES: usize = 2 << 20;
 
 pub(crate) const USUAL: ConnectionSettings = ConnectionSettings {
     stream_window: 65_535,
@@ -45,7 +49,8 @@ pub(crate) fn service(waiting: &Arc<()>) -> Service {
     Box::new(move |head, body, responder| {
         let waiting = waiting.clone();
         Box::pin(async move {
-            let request = head.into_request().expect("a path");
+            let mut request = head.into_request().expect("a path");
+            request.headers_mut().remove("content-type");
             match request.uri().path() {
                 "/echo" => {
                     let trailers = HeaderMap::from_iter([("end".try_into().unwrap(), "yes".try_into().unwrap())]);
@@ -72,6 +77,7 @@ pub(crate) fn serve(settings: ConnectionSettings) -> (DuplexStream, Server) {
     let task = tokio::spawn(async move {
         socket.read_exact(&mut [0; PREFACE.len()]).await?;
         let mut connection = Connection::new(Box::new(socket), settings, service);
+        connection.limit_memory(Box::new(|bytes| bytes <= MEMORY_BYTES));
         tokio::select! {
             ended = &mut connection => return ended,
             () = told.notified() => connection.shut_down(),
@@ -87,7 +93,7 @@ pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
 
 /// A POST whose headers the client remembers, as most do.
 pub(crate) fn block(headers: &[(&str, &str)]) -> Vec<u8> {
-    let mut block = vec![0x83];
+    let mut block = vec![0x83, 0x86];
     for (name, value) in headers {
         block.extend([&[0x40, name.len() as u8][..], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat());
     }

@@ -41,14 +41,12 @@ pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
 
 /// The answer to a request that calls this member by another name than it has.
 pub(super) fn refuse<B>(request: &Request<B>, config: &Config) -> Option<Response<Body>> {
-    let named = request.headers().get(HOST).and_then(|host| host.to_str().ok());
-    let named = named.or_else(|| request.uri().authority().map(|authority| authority.as_str())).unwrap_or_default();
-    let host =
-        named.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit())).map_or(named, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    if allows(&config.host_whitelist, ANY) || allows(&config.host_whitelist, host) {
-        return None;
-    }
+    // A request may name several hosts: in an absolute target, and in repeated headers. All must be allowed.
+    let headers = request.headers().get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
+    let mut hosts = request.uri().authority().map(|authority| authority.as_str()).into_iter().chain(headers).map(host_name);
+    let first = hosts.next().unwrap_or_default();
+    let host = std::iter::once(first).chain(hosts).find(|host| !allows(&config.host_whitelist, host))?;
+    let host = format!("{host:.255}");
     let words = format!(
         "quorate: this member is not called {host:?}. To allow that name, start it with --host-whitelist={host}; with TLS every name is allowed\n"
     );
@@ -56,6 +54,12 @@ pub(super) fn refuse<B>(request: &Request<B>, config: &Config) -> Option<Respons
     *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     Some(answer)
+}
+
+fn host_name(authority: &str) -> &str {
+    let split = authority.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
+    let host = split.map_or(authority, |(host, _)| host);
+    host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
 
 /// Of no names at all is every one allowed, as in etcd.

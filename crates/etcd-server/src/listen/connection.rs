@@ -2,10 +2,13 @@
 
 use super::acceptor::Schemes;
 use super::descriptors::ConnectionSlot;
+use super::guards::Guards;
+use super::metered_reader::{BufferedBytes, MeteredReader};
 use super::router::{PerConnectionRouter, boxed};
 use super::{ClientPortApis, ConnectionServer, closed};
 use crate::config::Config;
-use http2::{ConnectionSettings, KeepAlive, PREFACE};
+use http_body_util::BodyExt;
+use http2::{ConnectionSettings, KeepAlive, MemoryReservation, PREFACE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -20,6 +23,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::watch as signal;
 use tokio::time::timeout;
+use tonic::body::Body;
 use tracing::debug;
 
 /// What a client may send on one stream, and on all of a connection, before it has to wait. A client that comes back may have a hundred thousand
@@ -28,6 +32,8 @@ const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 64 << 20;
 /// The most bytes of a request's headers, as with Go's gRPC.
 const HEADERS_BYTES: u32 = 16 << 20;
+/// Maximum size of an HTTP/1.1 request head, as in Go's net/http.
+const HTTP1_HEAD_BYTES: usize = (1 << 20) + 4096;
 /// How long a client may take to show which HTTP it speaks. It holds a place that others wait for.
 const FIRST_WORD_PATIENCE: Duration = Duration::from_secs(10);
 /// How long it may take to send the head of a request.
@@ -42,7 +48,7 @@ pub(super) async fn serve(
     (offer, speech): (ClientPortApis, Schemes),
     reception: ConnectionServer,
 ) {
-    let ConnectionServer { entrance, config, services, mut closing, connected, .. } = reception;
+    let ConnectionServer { entrance, config, services, mut closing, connected, request_budget, .. } = reception;
     let patience = if place.is_over_limit { OVER_LIMIT_PATIENCE } else { FIRST_WORD_PATIENCE };
     // Boxed, as is HTTP/1.1 below: an open connection of gRPC keeps the memory of neither.
     let entering = Box::pin(async {
@@ -57,11 +63,13 @@ pub(super) async fn serve(
     let Some((stream, user, first)) = entered else { return };
     // Only where every client must show a certificate does its name count for a user's (etcd: AuthInfoFromTLS).
     let user = user.filter(|_| config.client_tls.require_client_certificate);
-    let router = Arc::new(PerConnectionRouter::new(services, offer, stream.is_secure(), user, place.is_over_limit));
+    let guards =
+        Guards { offer, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: place.is_over_limit };
+    let router = Arc::new(PerConnectionRouter::new(services, guards, user));
     let ended = if first == PREFACE {
-        serve_http2(stream, &config, &router, &mut closing).await
+        serve_http2(stream, &config, request_budget.connection(), &router, &mut closing).await
     } else {
-        Box::pin(serve_http1(first, stream, &router, &mut closing)).await
+        Box::pin(serve_http1(first, stream, request_budget.connection(), &router, &mut closing)).await
     };
     if let Err(error) = ended {
         debug!(%error, "a client's connection ended");
@@ -85,6 +93,7 @@ async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
 async fn serve_http2(
     stream: Stream,
     config: &Config,
+    reservation: MemoryReservation,
     router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
@@ -100,6 +109,7 @@ async fn serve_http2(
     let routing = router.clone();
     let service = Box::new(move |head, body, responder| routing.call(head, body, responder));
     let mut connection = pin!(http2::Connection::new(Box::new(stream), settings, service));
+    connection.limit_memory(reservation);
     if let Some(board) = router.starting() {
         // As with Go etcd, gRPC clients use their other endpoints meanwhile, or wait.
         connection.delay_handshake(Box::pin(async move { board.serving().await }));
@@ -110,24 +120,35 @@ async fn serve_http2(
 async fn serve_http1(
     first: Vec<u8>,
     stream: Stream,
+    reservation: MemoryReservation,
     router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
     let (reader, writer) = tokio::io::split(stream);
-    let stream = Stream::plain(tokio::io::join(Cursor::new(first).chain(reader), writer));
-    let routing = router.clone();
-    let service = service_fn(move |request| {
-        let answer = routing.clone().answer(boxed(request));
+    let buffered = BufferedBytes::default();
+    let reader = MeteredReader::new(Cursor::new(first).chain(reader), buffered.clone(), reservation);
+    let stream = Stream::plain(tokio::io::join(reader, writer));
+    let service = service_fn(|request| {
+        buffered.clear();
+        let buffered = buffered.clone();
+        let delivered = move |frame| {
+            buffered.clear();
+            frame
+        };
+        let answer = router.clone().answer(boxed(request).map(|body| Body::new(body.map_frame(delivered))));
         async { Ok::<_, Infallible>(answer.await) }
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEAD_PATIENCE);
+    http.timer(TokioTimer::new())
+        .header_read_timeout(HEAD_PATIENCE)
+        .max_buf_size(HTTP1_HEAD_BYTES)
+        .max_headers(http2::FIELDS_MAX);
     let connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
     to_its_end(connection, |connection| connection.graceful_shutdown(), router, closing).await.map_err(io::Error::other)?;
 
     let Some((call, services)) = router.take_upgrade() else { return Ok(()) };
     let once = call.answers_once();
-    let mut call = pin!(call.run(services, router.has_user()));
+    let mut call = pin!(call.run(services, &buffered));
     tokio::select! {
         () = &mut call => {}
         // Its client hears what has become of a write.
@@ -150,7 +171,7 @@ async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
         ended = &mut connection => return ended,
         () = closed(closing) => Duration::MAX,
         // One request is answered, then the connection ends.
-        asked = async { timeout(OVER_LIMIT_PATIENCE, router.asked.notified()).await }, if router.is_over_limit => {
+        asked = async { timeout(OVER_LIMIT_PATIENCE, router.asked.notified()).await }, if router.guards.is_over_limit => {
             if asked.is_ok() { LEAVING } else { OVER_LIMIT_PATIENCE }
         }
     };

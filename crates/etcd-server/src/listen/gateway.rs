@@ -16,9 +16,8 @@ pub(super) mod websocket;
 
 pub(super) use long_json::UnreadKeysSlot;
 
+use super::deadline::Deadline;
 use super::grpc::Services;
-use super::messages::MessageCounter;
-use crate::metrics::ShardedCounter;
 use crate::workers::make;
 use answers::{GrpcResponseReader, failure, lines};
 use bytes::Bytes;
@@ -28,7 +27,6 @@ use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, H
 use hyper::{Method, Request, Response, StatusCode};
 use methods::RpcDescriptor;
 use requests::JsonRequestReader;
-use std::sync::LazyLock;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -37,13 +35,6 @@ const MUCH_BYTES: usize = 64 << 10;
 /// Headers that begin so are handed on without that.
 const METADATA: &str = "grpc-metadata-";
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
-
-/// A counter that no scrape reads. All calls share it: one of their own would take 4 KiB each.
-static UNREPORTED: LazyLock<ShardedCounter> = LazyLock::new(ShardedCounter::default);
-
-/// As in etcd, where it is a sentence of its own.
-const CERTIFICATE_NAMES_USER: &str =
-    "the common name of a client's certificate is no user name for the JSON gateway; use a certificate without one, and log in";
 
 /// Whether a path belongs to the gateway.
 pub(super) fn is_gateways(path: &str) -> bool {
@@ -55,28 +46,28 @@ pub(super) fn reject(status: &Status) -> Response<Body> {
     failure(status)
 }
 
-/// Answers a request to one of those paths. `named`: the connection's certificate names a user, whom nobody here is taken for.
-pub(super) async fn answer(request: Request<Body>, services: &Services, named: bool) -> Response<Body> {
-    if named && services.port.logins.are_needed() {
-        return failure(&Status::invalid_argument(CERTIFICATE_NAMES_USER));
-    }
+/// Answers a request to one of those paths.
+pub(super) async fn answer(request: Request<Body>, services: &Services, deadline: Deadline) -> Response<Body> {
     let Some(method) = methods::find(request.uri().path()) else { return plain(StatusCode::NOT_FOUND) };
     if request.method() != Method::POST {
         let mut answer = plain(StatusCode::METHOD_NOT_ALLOWED);
         answer.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         return answer;
     }
-    call(request, method, services).await.unwrap_or_else(|status| failure(&status))
+    deadline.limit(Box::pin(call(request, method, services, deadline))).await.unwrap_or_else(|status| failure(&status))
 }
 
-async fn call(request: Request<Body>, method: &RpcDescriptor, services: &Services) -> Result<Response<Body>, Status> {
+async fn call(
+    request: Request<Body>,
+    method: &RpcDescriptor,
+    services: &Services,
+    deadline: Deadline,
+) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    // What is counted is the call that becomes of it.
-    let body =
-        services.port.meter.request(body, method.takes_many, UNREPORTED.clone(), MessageCounter::new(UNREPORTED.clone()))?;
+    let permit = services.request_budget.call(method.takes_many)?;
     // Bytes are a third longer in base64, and fields have names.
     let limit = services.request_bytes_max(method.about_leases).saturating_mul(3) / 2;
-    let requests = JsonRequestReader::new(body, method.input, limit);
+    let requests = JsonRequestReader::new(body, &services.request_budget, method.input, limit);
     let body = if method.takes_many { requests.stream(method.stays_open).await? } else { requests.only().await? };
     let mut inner = Request::new(body);
     *inner.method_mut() = Method::POST;
@@ -85,13 +76,15 @@ async fn call(request: Request<Body>, method: &RpcDescriptor, services: &Service
     let unread = UnreadKeysSlot::default();
     inner.extensions_mut().insert(unread.clone());
     let place = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
+    // The inner call takes its own permit.
+    drop(permit);
     let answer = services.call_inside(inner).await;
     let mut answers = GrpcResponseReader::new(answer, place)?;
     let output = method.output;
     if method.answers_many {
         // An error that comes first is the answer's own.
         let first = answers.next().await?;
-        return Ok(json(Body::new(lines(first, answers, output, services.port.clone()))));
+        return Ok(json(Body::new(lines(first, answers, output, deadline, services.port.clone()))));
     }
     let message = answers.next().await?.unwrap_or_default();
     let told = to_json(output, message).await?;
@@ -111,7 +104,7 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
         let name = name.as_str();
         let named = match name.strip_prefix(METADATA) {
             Some(rest) => HeaderName::try_from(rest).ok(),
-            None if name == AUTHORIZATION.as_str() || name == "grpc-timeout" => HeaderName::try_from(name).ok(),
+            None if name == AUTHORIZATION.as_str() => HeaderName::try_from(name).ok(),
             None => None,
         };
         if let Some(name) = named.filter(|name| name != CONTENT_TYPE && name != TE) {

@@ -4,6 +4,7 @@ use super::auth::AuthService;
 use super::cluster::ClusterService;
 use super::context::ClientServiceContext;
 use super::election::ElectionService;
+use super::grpc_framing::{self, ENCODING, MessageReader, is_gzip};
 use super::grpc_health::HealthService;
 use super::kv::KvService;
 use super::lease::LeaseService;
@@ -11,6 +12,7 @@ use super::lock::LockService;
 use super::maintenance::MaintenanceService;
 use super::messages::MessageCounter;
 use super::metered::weigh;
+use super::request_buffer::RequestBudget;
 use super::rpcs::{CallMetricsGuard, MethodMetrics, RpcTable};
 use super::watch::WatchService;
 use etcd::grpc::server::CallHandler;
@@ -20,17 +22,19 @@ use etcd::pb::health::health_server;
 use etcd::pb::v3electionpb::election_server;
 use etcd::pb::v3lockpb::lock_server;
 use etcd::request_id::RequestIdGenerator;
+use http_body_util::BodyExt;
 use hyper::{Request, Response};
 use server::clock::wall;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Semaphore;
 use tonic::body::Body;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
 /// What a message may be longer than the largest request that is taken: then it is refused by us, with etcd's words.
 const OVERHEAD: usize = 512 << 10;
 
-/// The longest request about a lease that is read: two numbers are the most that one says. Keep-alives are not metered, so they are kept short.
+/// The longest request about a lease that is read: two numbers are the most that one says.
 const LEASE_BYTES_MAX: usize = 4 << 10;
 
 /// The service whose requests are that short.
@@ -49,12 +53,13 @@ pub(super) struct Services {
     election: Arc<ElectionService>,
     health: Arc<HealthService>,
     pub(super) rpcs: RpcTable,
+    pub(super) request_budget: RequestBudget,
     /// As many calls of the JSON gateway go on at a time as of one client's connection: in etcd they share one (`--max-concurrent-streams`).
     pub(super) gateway_calls: Arc<Semaphore>,
 }
 
 impl Services {
-    pub(super) fn new(port: Arc<ClientServiceContext>) -> Services {
+    pub(super) fn new(port: Arc<ClientServiceContext>, request_budget: RequestBudget) -> Services {
         let ids = Arc::new(Mutex::new(RequestIdGenerator::new(port.me, wall().0)));
         let streams = usize::try_from(port.config.max_concurrent_streams).unwrap_or(usize::MAX);
         Services {
@@ -69,23 +74,24 @@ impl Services {
             election: Arc::new(ElectionService::new(port.clone(), ids)),
             health: Arc::new(HealthService(port.clone())),
             rpcs: RpcTable::new(&port.metrics),
+            request_budget,
             port,
         }
     }
 
     pub(super) async fn call(&self, request: Request<Body>) -> Response<Body> {
-        let Some(rpc) = self.rpcs.find(request.uri().path().as_bytes()) else {
-            let path = request.uri().path().to_owned();
-            return name_method(self.route(request).await, &path);
-        };
-        let call = self.begin(rpc);
-        let (head, body) = request.into_parts();
-        let (bytes, messages) = (self.port.metrics.grpc_received_bytes().clone(), MessageCounter::new(rpc.received.clone()));
-        let answer = match self.port.meter.request(body, rpc.is_stream(), bytes, messages) {
-            Ok(body) => weigh(mend_size_limit(self.route(Request::from_parts(head, Body::new(body))).await)).await,
-            Err(refused) => refused.into_http(),
-        };
-        call.follow(answer)
+        let Some(rpc) = self.rpcs.find(request.uri().path().as_bytes()) else { return self.call_inside(request).await };
+        let (bytes, mut messages) = (self.port.metrics.grpc_received_bytes().clone(), MessageCounter::new(rpc.received.clone()));
+        let request = request.map(|body| {
+            Body::new(body.map_frame(move |frame| {
+                if let Some(data) = frame.data_ref() {
+                    bytes.inc_by(data.len() as u64);
+                    messages.pass(data);
+                }
+                frame
+            }))
+        });
+        self.call_inside(request).await
     }
 
     /// How long a message may be that is read at all.
@@ -96,24 +102,40 @@ impl Services {
     /// A call of this member's own, made of something that is not gRPC.
     pub(super) async fn call_inside(&self, request: Request<Body>) -> Response<Body> {
         let path = request.uri().path().to_owned();
-        let Some(rpc) = self.rpcs.find(path.as_bytes()) else { return name_method(self.route(request).await, &path) };
-        let call = self.begin(rpc);
-        call.follow(weigh(mend_size_limit(self.route(request).await)).await)
-    }
-
-    fn begin(&self, rpc: &Arc<MethodMetrics>) -> CallMetricsGuard {
-        CallMetricsGuard::begin(rpc.clone(), self.port.config.extensive_metrics)
-    }
-
-    async fn route(&self, request: Request<Body>) -> Response<Body> {
-        let path = request.uri().path().to_owned();
-        let Some((service, name)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
-            return Status::unimplemented(format!("malformed method name: {path:?}")).into_http();
-        };
-        match self.method(service, name) {
-            Ok(method) => method.answer(request, self.request_bytes_max(service == LEASE)).await,
-            Err(unknown) => unknown.into_http(),
+        let rpc = self.rpcs.find(path.as_bytes());
+        let call = rpc.map(|rpc| CallMetricsGuard::begin(rpc.clone(), self.port.config.extensive_metrics));
+        let response = self.route(&path, rpc, request).await.unwrap_or_else(Status::into_http);
+        match call {
+            Some(call) => call.follow(weigh(response).await),
+            None => name_method(response, &path),
         }
+    }
+
+    async fn route(
+        &self,
+        path: &str,
+        rpc: Option<&Arc<MethodMetrics>>,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Status> {
+        let Some((service, name)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
+            return Err(Status::unimplemented(format!("malformed method name: \"{path:.128}\"")));
+        };
+        let method = self.method(service, name)?;
+        let permit = self.request_budget.call(rpc.is_some_and(|rpc| rpc.is_long_lived()))?;
+        let (head, body) = request.into_parts();
+        let reader = MessageReader {
+            buffer: self.request_budget.buffer(body),
+            budget: self.request_budget.clone(),
+            limit: self.request_bytes_max(service == LEASE),
+            is_gzip: is_gzip(head.headers.get(ENCODING))?,
+            rpc: rpc.cloned(),
+        };
+        let (messages, share) =
+            if rpc.is_some_and(|rpc| rpc.is_stream()) { (reader.all(), None) } else { reader.first().await? };
+        let request = tonic::Request::from_parts(MetadataMap::from_headers(head.headers), head.extensions, messages);
+        let response = grpc_framing::response(method.call(request).await?, (permit, share));
+        // Other methods limit their responses before they read them.
+        Ok(if matches!(name, "Watch" | "Observe") { response.map(|body| self.port.meter.clone().stream(body)) } else { response })
     }
 
     /// A method, for one call.
@@ -128,9 +150,9 @@ impl Services {
             "v3lockpb.Lock" => lock_server::method(&self.lock, name),
             "v3electionpb.Election" => election_server::method(&self.election, name),
             "grpc.health.v1.Health" => health_server::method(&self.health, name),
-            unknown => return Err(Status::unimplemented(format!("unknown service {unknown}"))),
+            unknown => return Err(Status::unimplemented(format!("unknown service {unknown:.128}"))),
         };
-        method.ok_or_else(|| Status::unimplemented(format!("unknown method {name} for service {service}")))
+        method.ok_or_else(|| Status::unimplemented(format!("unknown method {name:.128} for service {service}")))
     }
 }
 
@@ -145,21 +167,4 @@ fn name_method(answer: Response<Body>, path: &str) -> Response<Body> {
         return answer;
     }
     Status::unimplemented(format!("{}: {NOT_BUILT}", path.trim_start_matches('/'))).into_http()
-}
-
-/// A message that is too long to be read at all: Go's gRPC has another code for that than ours, and clients ask for codes.
-fn mend_size_limit(answer: Response<Body>) -> Response<Body> {
-    let Some(status) = Status::from_header_map(answer.headers()) else { return answer };
-    mend_status(&status).map_or(answer, Status::into_http)
-}
-
-/// The same for a status; `None`: it is about something else.
-pub(super) fn mend_status(status: &Status) -> Option<Status> {
-    if status.code() != Code::OutOfRange || !status.message().contains("message length too large") {
-        return None;
-    }
-    // "… found 3145739 bytes, the limit is: 2097152 bytes"
-    let mut numbers = status.message().split(|letter: char| !letter.is_ascii_digit()).filter(|part| !part.is_empty());
-    let (found, limit) = (numbers.next().unwrap_or("?"), numbers.next().unwrap_or("?"));
-    Some(Status::resource_exhausted(format!("grpc: received message larger than max ({found} vs. {limit})")))
 }

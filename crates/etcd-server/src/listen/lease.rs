@@ -5,7 +5,6 @@ use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
 use super::super::quota::LEASE_BYTES;
 use super::caller::ContextWithCredentials;
 use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
-use super::grpc::mend_status;
 use super::leaderless::led;
 use etcd::error::KnownError;
 use etcd::grpc::Streaming;
@@ -84,13 +83,10 @@ impl Lease for LeaseService {
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
         let port = ContextWithCredentials::of(&self.port, &request);
-        let renewals =
-            request.into_inner().map(move |request| {
-                let port = port.clone();
-                async move {
-                    LeaseService::keep_alive(&port, request.map_err(|status| mend_status(&status).unwrap_or(status))?.id).await
-                }
-            });
+        let renewals = request.into_inner().map(move |request| {
+            let port = port.clone();
+            async move { LeaseService::keep_alive(&port, request?.id).await }
+        });
         let renewals = renewals.buffered(RENEWED_AT_A_TIME);
         Ok(Response::new(if needs_leader { led(&self.port, renewals) } else { Box::pin(renewals) }))
     }

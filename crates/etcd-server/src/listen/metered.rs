@@ -1,20 +1,17 @@
-//! Limits the memory that requests and responses of slow clients may hold.
+//! Limits the memory that responses to slow clients may hold. For requests, see `request_buffer`.
 //!
-//! A request counts from its first byte to its last, an answer until the client's window took its last byte: one that sends half
-//! a message on each of ten thousand streams, or asks for everything and reads nothing, is refused more instead of being buffered
-//! without end.
+//! A response counts until the client's window has taken its last byte. A client that requests everything and reads nothing is rejected.
 
-use super::super::budget::{BudgetShare, ByteBudget, shared};
+use super::super::budget::{BudgetShare, shared};
 use super::super::unread::{AnswerReservation, UnreadAnswers};
 use super::super::workers::make;
 use super::context::known;
-use super::messages::MessageCounter;
-use crate::metrics::ShardedCounter;
+use super::request_buffer::CALL_BYTES;
 use bytes::Bytes;
 use etcd::error::KnownError;
 use http_body_util::BodyExt;
-use hyper::Response;
-use hyper::body::{Body as HttpBody, Frame, SizeHint};
+use hyper::body::{Body as HttpBody, Frame};
+use hyper::{HeaderMap, Response};
 use keyspace::{Op, RangeRequest, TxnRequest};
 use prost::Message;
 use std::pin::Pin;
@@ -25,15 +22,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 use tonic::body::Body;
 
-/// The most bytes of requests that have begun to arrive.
-const UNREAD_BYTES_MAX: usize = 128 << 20;
-/// The most streams of requests that are open. A member that all agents of a large fleet come to at once has a hundred thousand of them,
-/// and they leave the other requests their room.
-const STREAMS_MAX: usize = 1 << 18;
-/// About what an open request takes beside its message.
-const REQUEST_BYTES: usize = 4 << 10;
 /// What is smaller is not counted once it is on its way to the connection.
-const ANSWER_BYTES: usize = 16 << 10;
+pub(super) const ANSWER_BYTES: usize = 16 << 10;
 /// What is larger is encoded on another thread.
 pub(super) const MUCH_BYTES: usize = 1 << 20;
 /// About so many mebibytes of large answers are made at a time: each is in memory twice while it is encoded. How large one is, is known
@@ -49,8 +39,6 @@ const DEFERRABLE_MAX: usize = 256;
 /// The client port's budgets.
 #[derive(Debug)]
 pub(super) struct ClientBudgets {
-    unread: ByteBudget,
-    streams: ByteBudget,
     pub(super) unsent: UnreadAnswers,
     large: Arc<Semaphore>,
     /// Places to wait for one of these.
@@ -79,8 +67,6 @@ impl AnswerPermit {
 impl ClientBudgets {
     pub(super) fn new(unsent: UnreadAnswers) -> ClientBudgets {
         ClientBudgets {
-            unread: ByteBudget::new(UNREAD_BYTES_MAX),
-            streams: ByteBudget::new(STREAMS_MAX * REQUEST_BYTES),
             unsent,
             large: Arc::new(Semaphore::new(LARGE_MIB as usize)),
             places: Semaphore::new(TURNS_MAX),
@@ -89,20 +75,9 @@ impl ClientBudgets {
         }
     }
 
-    /// A request's body that counts from now on; its bytes and messages are counted.
-    pub(super) fn request(
-        &self,
-        body: Body,
-        stream: bool,
-        bytes: ShardedCounter,
-        messages: MessageCounter,
-    ) -> Result<MeteredRequestBody, Status> {
-        Ok(MeteredRequestBody { body, share: self.place(stream)?, stream, bytes, messages })
-    }
-
     /// A small answer that its client has no room for. It counts with the call that holds it.
     pub(super) fn held_up(&self, bytes: usize) -> BudgetShare {
-        self.unsent.hold(bytes + REQUEST_BYTES)
+        self.unsent.hold(bytes + CALL_BYTES)
     }
 
     /// A text, which counts until its client has taken it.
@@ -112,10 +87,17 @@ impl ClientBudgets {
         if bytes < ANSWER_BYTES { text } else { shared(text, Arc::new(self.unsent.hold(bytes))) }
     }
 
-    /// Of a stream of requests only the place counts: each of them is small, and read when it comes.
-    pub(super) fn place(&self, stream: bool) -> Result<BudgetShare, Status> {
-        let budget = if stream { &self.streams } else { &self.unread };
-        budget.take(REQUEST_BYTES).ok_or_else(too_many)
+    /// Counts the large messages of a streamed response until the client has taken them. At the limit such a message ends the stream
+    /// with Unavailable, after which etcd's clients resume a watch.
+    pub(super) fn stream(self: Arc<Self>, body: Body) -> Body {
+        Body::new(body.map_frame(move |frame| {
+            if frame.data_ref().is_some_and(|data| data.len() >= ANSWER_BYTES) && self.unsent.is_full() {
+                let mut trailers = HeaderMap::new();
+                Status::unavailable(KnownError::TooManyRequests.text()).add_header(&mut trailers).expect("a valid message");
+                return Frame::trailers(trailers);
+            }
+            frame.map_data(|data| self.text(data))
+        }))
     }
 
     /// Gets a permit to build a response. A large response waits for its turn, and is refused while clients leave too much unread.
@@ -168,36 +150,6 @@ pub(super) fn is_large_txn(request: &TxnRequest) -> bool {
 
 pub(super) fn too_many() -> Status {
     known(KnownError::TooManyRequests)
-}
-
-/// A request's body.
-pub(super) struct MeteredRequestBody {
-    body: Body,
-    share: BudgetShare,
-    stream: bool,
-    bytes: ShardedCounter,
-    messages: MessageCounter,
-}
-
-impl HttpBody for MeteredRequestBody {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Some(frame) = ready!(Pin::new(&mut self.body).poll_frame(cx)?) else { return Poll::Ready(None) };
-        let bytes = frame.data_ref().map_or(0, Bytes::len);
-        self.bytes.inc_by(bytes as u64);
-        self.messages.pass(frame.data_ref().map_or(&[], |data| data));
-        Poll::Ready(Some(if self.stream || self.share.grow(bytes) { Ok(frame) } else { Err(too_many()) }))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
 }
 
 /// Lets the bytes of an answer carry its weight. One that counts is encoded here, while it is its turn, and not when its client has room
@@ -283,12 +235,18 @@ mod tests {
         assert!(last.await.is_ok());
     }
 
-    #[test]
-    fn open_streams_leave_the_other_requests_their_room() {
-        let meter = ClientBudgets::new(UnreadAnswers::new(1 << 30));
-        let streams: Vec<BudgetShare> = std::iter::from_fn(|| meter.place(true).ok()).collect();
-        assert_eq!(streams.len(), STREAMS_MAX);
-        assert!(meter.place(false).is_ok());
+    #[tokio::test]
+    async fn unread_stream_messages_count_and_only_large_ones_end_a_stream_at_the_limit() {
+        let meter = Arc::new(ClientBudgets::new(UnreadAnswers::new(ANSWER_BYTES)));
+        let send = async |bytes| {
+            let body = Body::new(http_body_util::Full::new(Bytes::from(vec![0; bytes])));
+            meter.clone().stream(body).frame().await.unwrap().unwrap()
+        };
+        let unread = send(2 * ANSWER_BYTES).await;
+        assert_eq!(send(ANSWER_BYTES).await.into_trailers().unwrap()["grpc-status"], "14");
+        assert!(send(ANSWER_BYTES - 1).await.is_data());
+        drop(unread);
+        assert!(send(ANSWER_BYTES).await.is_data());
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@
 use super::super::metrics::{Metrics, RpcCounters, RpcMethodLabels, ShardedCounter};
 use super::messages::MessageCounter;
 use bytes::Bytes;
+use etcd::transcode::{MessageType, MethodDescriptor};
 use hyper::Response;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use std::ops::Deref;
@@ -100,6 +101,7 @@ pub(super) struct RpcTable {
 pub(super) struct MethodMetrics {
     metrics: Arc<Metrics>,
     pub(super) name: RpcMethodLabels,
+    pub(super) input: Option<&'static MessageType>,
     started: ShardedCounter,
     /// How often it ended well.
     done: ShardedCounter,
@@ -109,9 +111,10 @@ pub(super) struct MethodMetrics {
 
 impl RpcTable {
     pub(super) fn new(metrics: &Arc<Metrics>) -> RpcTable {
-        let counted = |(_, name)| {
+        let counted = |(path, name): (&str, _)| {
+            let input = MethodDescriptor::named(&path[1..]).map(|method| method.input);
             let RpcCounters { started, done, received, sent } = metrics.rpc(name);
-            Arc::new(MethodMetrics { metrics: metrics.clone(), name, started, done, received, sent })
+            Arc::new(MethodMetrics { metrics: metrics.clone(), name, input, started, done, received, sent })
         };
         RpcTable { counted: RPCS.map(counted) }
     }
@@ -127,6 +130,15 @@ impl MethodMetrics {
     /// Whether it has one request and one answer.
     pub(super) fn is_unary(&self) -> bool {
         self.name.grpc_type == UNARY
+    }
+
+    pub(super) fn is_unary_kv(&self) -> bool {
+        self.is_unary() && self.name.grpc_service == "etcdserverpb.KV"
+    }
+
+    /// Whether a call may stay open indefinitely.
+    pub(super) fn is_long_lived(&self) -> bool {
+        !self.is_unary() || matches!(self.name.grpc_method, "Lock" | "Campaign")
     }
 
     /// Whether requests come as a stream.

@@ -6,10 +6,11 @@ use super::caller::TOKEN_KEYS;
 use super::context::{API_VERSION, HAS_LEADER};
 use super::encoded_keys::{encode_deletion, encode_txn, framed, framed_range};
 use super::grpc::{LEASE, Services};
+use super::grpc_framing::{ENCODING, decompress, is_gzip, parse_prefix, truncated};
 use super::kv::{self, KvReply};
 use super::long_grpc::{LongGrpcResponse, too_long};
 use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
-use super::router::{PerConnectionRouter, is_grpc};
+use super::router::PerConnectionRouter;
 use super::rpcs::{CallMetricsGuard, MethodMetrics};
 use crate::budget::BudgetShare;
 use crate::workers::make;
@@ -17,14 +18,12 @@ use bytes::{Bytes, BytesMut};
 use etcd::grpc::server::{CallHandler, UnaryHandler, typed};
 use etcd::grpc::{Message, OutgoingMessage, PREFIX_BYTES, outgoing};
 use etcd::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, TxnResponse};
-use flate2::bufread::MultiGzDecoder;
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use http2::{EncodedResponseHeaders, Head, RequestBody, Responder};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::future::poll_fn;
-use std::io::Read;
 use std::sync::{Arc, LazyLock};
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
@@ -77,30 +76,21 @@ impl WholeResponse {
 
 /// Whether a call takes the short way. Nothing of it is read here.
 pub(super) async fn recognize<'a>(router: &'a PerConnectionRouter, head: &Head, body: &RequestBody) -> Option<FastPathCall<'a>> {
-    let services = router.grpc()?;
+    let services = router.grpc().filter(|_| head.is_grpc())?;
     let rpc = services.rpcs.find(head.path()).filter(|rpc| rpc.is_unary())?;
-    let field = |wanted: &str| head.fields().iter().find(|(name, _)| name.as_str() == wanted).map(|(_, value)| value);
-    let encoding = field("grpc-encoding").map_or(&b"identity"[..], HeaderValue::as_bytes);
-    if !is_grpc(field(CONTENT_TYPE.as_str())?) || !matches!(encoding, b"identity" | b"gzip") {
-        return None;
-    }
+    let is_gzip = is_gzip(head.field(ENCODING)).ok()?;
     let mut prefix = poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx));
-    let [flag, length @ ..] = match (&mut prefix).now_or_never() {
+    let prefix = match (&mut prefix).now_or_never() {
         Some(prefix) => prefix?,
         None => {
             // A call that never sends its message holds a place, too.
-            let _place = services.port.meter.place(false).ok()?;
+            let _place = services.request_budget.call(false).ok()?;
             prefix.await?
         }
     };
-    let is_compressed = match (flag, encoding) {
-        (0, _) => false,
-        (1, b"gzip") => true,
-        _ => return None,
-    };
-    let length = u32::from_be_bytes(length) as usize;
-    let fits = length <= services.request_bytes_max(rpc.name.grpc_service == LEASE);
-    fits.then_some(FastPathCall { router, services, rpc, bytes: PREFIX_BYTES + length, is_compressed })
+    let (is_compressed, length) =
+        parse_prefix(prefix, is_gzip, services.request_bytes_max(rpc.name.grpc_service == LEASE)).ok()?;
+    Some(FastPathCall { router, services, rpc, bytes: PREFIX_BYTES + length, is_compressed })
 }
 
 impl FastPathCall<'_> {
@@ -136,7 +126,10 @@ impl FastPathCall<'_> {
     }
 
     async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<WholeOrLongReply, Status> {
+        let budget = &self.services.request_budget;
+        let _permit = self.rpc.is_long_lived().then(|| budget.call(true)).transpose()?;
         let message = self.read(body).await?;
+        let _share = budget.decoded(Some(self.rpc), &message, self.is_compressed)?;
         let request = self.request(head, message);
         let port = self.router.own_port(self.services);
         let reply = match (self.rpc.name.grpc_service, self.rpc.name.grpc_method) {
@@ -176,11 +169,11 @@ impl FastPathCall<'_> {
                 port.metrics.grpc_received_bytes().inc_by(piece.len() as u64);
                 Ok(piece)
             }
-            None => Err(Status::internal("Unexpected EOF decoding stream.")),
+            None => Err(truncated()),
         };
         let mut message = next().await?;
         if message.len() < self.bytes {
-            let (mut share, mut whole, mut piece) = (port.meter.place(false)?, BytesMut::new(), message);
+            let (mut share, mut whole, mut piece) = (self.services.request_budget.call(false)?, BytesMut::new(), message);
             loop {
                 if !share.grow(piece.len()) {
                     return Err(too_many());
@@ -194,20 +187,12 @@ impl FastPathCall<'_> {
             message = whole.freeze();
         }
         self.rpc.received.inc();
-        let message = message.slice(PREFIX_BYTES..self.bytes);
-        if self.is_compressed { self.decompress(&message) } else { Ok(message) }
-    }
-
-    /// The size limit applies to the decompressed message, too. The errors are those of Go's gRPC.
-    fn decompress(&self, message: &[u8]) -> Result<Bytes, Status> {
-        let (most, mut plain) = (self.services.request_bytes_max(self.rpc.name.grpc_service == LEASE), Vec::new());
-        match MultiGzDecoder::new(message).take((most as u64).saturating_add(1)).read_to_end(&mut plain) {
-            Ok(bytes) if bytes <= most => Ok(plain.into()),
-            Ok(bytes) => Err(Status::resource_exhausted(format!(
-                "grpc: received message after decompression larger than max ({bytes} vs. {most})"
-            ))),
-            Err(error) => Err(Status::internal(format!("grpc: failed to decompress the received message: {error}"))),
+        let content = &message[PREFIX_BYTES..self.bytes];
+        if self.is_compressed {
+            return decompress(content, self.services.request_bytes_max(self.rpc.name.grpc_service == LEASE));
         }
+        // A slice would keep trailing bytes alive, and those are not counted.
+        Ok(if message.len() > self.bytes { Bytes::copy_from_slice(content) } else { message.slice(PREFIX_BYTES..) })
     }
 
     fn method(&self) -> Result<UnaryHandler, Status> {

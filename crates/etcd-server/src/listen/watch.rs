@@ -8,7 +8,6 @@ use super::super::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use super::caller::ContextWithCredentials;
 use super::campaign::watch_for;
 use super::context::{ClientServiceContext, known};
-use super::grpc::mend_status;
 use super::leaderless::led;
 use etcd::error::KnownError;
 use etcd::grpc::Streaming;
@@ -185,6 +184,6 @@ impl Drop for WatchStream {
 fn broken(status: Status) -> Status {
     match status.code() {
         Code::Cancelled => known(KnownError::WatchCanceled),
-        _ => mend_status(&status).unwrap_or(status),
+        _ => status,
     }
 }

@@ -3,6 +3,7 @@
 #[path = "../../../../tests/support/ports.rs"]
 #[allow(unreachable_pub, reason = "it is theirs as well")]
 mod ports;
+pub(crate) mod transports;
 
 use etcd::bootstrap::MemberSpec;
 use etcd::pb::etcdserverpb::kv_client::KvClient;

@@ -1,17 +1,12 @@
 //! The server's side of a call.
 
-use super::{Message, OutgoingMessage, ProtobufCodec, Streaming, outgoing, read};
+use super::{Message, OutgoingMessage, Streaming, outgoing, read};
 use crate::pb::NOT_BUILT;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use std::future::{Future, ready};
-use std::pin::Pin;
-use std::task::{Context, Poll};
-use tonic::body::Body;
-use tonic::codec::CompressionEncoding;
-use tonic::codegen::tokio_stream::{Stream, StreamExt};
-use tonic::codegen::{BoxFuture, BoxStream, http};
-use tonic::server::{Grpc, StreamingService};
+use tonic::codegen::tokio_stream::{StreamExt, once};
+use tonic::codegen::{BoxFuture, BoxStream};
 use tonic::{Request, Response, Status};
 
 /// A service's result for a call.
@@ -19,7 +14,7 @@ pub type HandlerResult<T> = Result<Response<T>, Status>;
 
 /// A method of a service, for one call.
 pub enum CallHandler {
-    /// One request, one answer. It can be called without tonic.
+    /// One request, one answer.
     Unary(UnaryHandler),
     /// Any other.
     Streams(StreamingHandler),
@@ -32,7 +27,7 @@ pub type UnaryHandler = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<Out
 pub struct StreamingHandler(BoxedStreamingHandler);
 
 type BoxedStreamingHandler =
-    Box<dyn FnOnce(Request<tonic::Streaming<Bytes>>) -> BoxFuture<Response<ErasedResponses>, Status> + Send>;
+    Box<dyn FnOnce(Request<BoxStream<Bytes>>) -> BoxFuture<Response<BoxStream<OutgoingMessage>>, Status> + Send>;
 
 impl CallHandler {
     /// One request, one answer.
@@ -51,9 +46,7 @@ impl CallHandler {
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
-        CallHandler::of(Box::new(|requests| {
-            Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(ErasedResponses::many)) })
-        }))
+        CallHandler::of(Box::new(|requests| Box::pin(async { Ok(method(typed(first(requests).await?)?).await?.map(erased)) })))
     }
 
     /// Requests and answers come as streams.
@@ -61,33 +54,21 @@ impl CallHandler {
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
-        CallHandler::of(Box::new(|requests| {
-            Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(ErasedResponses::many)) })
-        }))
+        CallHandler::of(Box::new(|requests| Box::pin(async { Ok(method(requests.map(Streaming::new)).await?.map(erased)) })))
     }
 
     fn of(call: BoxedStreamingHandler) -> CallHandler {
         CallHandler::Streams(StreamingHandler(call))
     }
 
-    /// Answers a call. A request longer than `bytes_max` is refused; one that is compressed with gzip is read, too.
-    pub fn answer(self, request: http::Request<Body>, bytes_max: usize) -> ResponseFuture {
-        let call: BoxedStreamingHandler = match self {
-            CallHandler::Streams(StreamingHandler(call)) => call,
-            CallHandler::Unary(call) => Box::new(|requests| {
-                Box::pin(async { Ok(call(first(requests).await?).await?.map(|message| ErasedResponses::One(Some(message)))) })
-            }),
-        };
-        Box::pin(async move {
-            let grpc = Grpc::new(ProtobufCodec).accept_compressed(CompressionEncoding::Gzip);
-            let mut grpc = grpc.max_decoding_message_size(bytes_max).max_encoding_message_size(usize::MAX);
-            grpc.streaming(SingleCallService(Some(call)), request).await
-        })
+    /// Runs a call with the messages of its request.
+    pub async fn call(self, requests: Request<BoxStream<Bytes>>) -> HandlerResult<BoxStream<OutgoingMessage>> {
+        match self {
+            CallHandler::Streams(StreamingHandler(call)) => call(requests).await,
+            CallHandler::Unary(call) => Ok(call(first(requests).await?).await?.map(|message| Box::pin(once(Ok(message))) as _)),
+        }
     }
 }
-
-/// The future of a call's response.
-pub type ResponseFuture = Pin<Box<dyn Future<Output = http::Response<Body>> + Send>>;
 
 /// What a method that is not built answers.
 pub fn not_built<T: Send>() -> impl Future<Output = HandlerResult<T>> + Send {
@@ -95,9 +76,9 @@ pub fn not_built<T: Send>() -> impl Future<Output = HandlerResult<T>> + Send {
 }
 
 /// The only request, as soon as it is there: a client need not have closed its side, as in Go.
-async fn first(requests: Request<tonic::Streaming<Bytes>>) -> Result<Request<Bytes>, Status> {
+async fn first(requests: Request<BoxStream<Bytes>>) -> Result<Request<Bytes>, Status> {
     let (metadata, extensions, mut messages) = requests.into_parts();
-    let message = messages.message().await?.ok_or_else(|| Status::internal("Missing request message."))?;
+    let message = messages.next().await.transpose()?.ok_or_else(|| Status::internal("Missing request message."))?;
     Ok(Request::from_parts(metadata, extensions, message))
 }
 
@@ -107,38 +88,6 @@ pub fn typed<T: Message>(request: Request<Bytes>) -> Result<Request<T>, Status> 
     Ok(Request::from_parts(metadata, extensions, read(bytes)?))
 }
 
-/// Responses of any type.
-enum ErasedResponses {
-    One(Option<OutgoingMessage>),
-    Many(BoxStream<OutgoingMessage>),
-}
-
-impl ErasedResponses {
-    fn many<T: Message>(answers: BoxStream<T>) -> ErasedResponses {
-        ErasedResponses::Many(Box::pin(answers.map(|answer| answer.map(outgoing))))
-    }
-}
-
-impl Stream for ErasedResponses {
-    type Item = Result<OutgoingMessage, Status>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        match &mut *self {
-            ErasedResponses::One(answer) => Poll::Ready(answer.take().map(Ok)),
-            ErasedResponses::Many(answers) => answers.as_mut().poll_next(cx),
-        }
-    }
-}
-
-/// tonic's services may be called many times; ours are made for one call, and gone after it.
-struct SingleCallService(Option<BoxedStreamingHandler>);
-
-impl StreamingService<Bytes> for SingleCallService {
-    type Response = OutgoingMessage;
-    type ResponseStream = ErasedResponses;
-    type Future = BoxFuture<Response<ErasedResponses>, Status>;
-
-    fn call(&mut self, requests: Request<tonic::Streaming<Bytes>>) -> Self::Future {
-        self.0.take().expect("tonic calls a service once for a request")(requests)
-    }
+fn erased<T: Message>(responses: BoxStream<T>) -> BoxStream<OutgoingMessage> {
+    Box::pin(responses.map(|response| response.map(outgoing)))
 }

@@ -1,6 +1,10 @@
 //! From JSON to protobuf, by protobuf's rules for JSON: a field goes by its name or by that in camel case, numbers may be strings, and null is
-//! nothing. Unknown fields and unknown names of an enum are passed over, as in etcd: a client may be newer than this member.
+//! nothing. Unknown fields are skipped, as in etcd: a client may be newer than this member.
+//!
+//! etcd is built with grpc-gateway v1 or v2, and the spellings of both are accepted. An unknown enum name is an error, as in v1: with the
+//! default value, a misspelled comparison would become its opposite.
 
+use super::DEPTH_MAX;
 use super::schema::{Field, FieldType, MessageType, variants};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
@@ -15,22 +19,39 @@ const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIEN
 
 /// The message that the first value of `text` stands for. An error says where and what was expected.
 pub fn from_json(kind: &'static MessageType, text: &[u8]) -> Result<Vec<u8>, String> {
-    serde_json::Deserializer::from_slice(text).deserialize_any(ObjectVisitor(kind)).map_err(|error| error.to_string())
+    let mut json = serde_json::Deserializer::from_slice(text);
+    json.disable_recursion_limit();
+    json.deserialize_any(ObjectVisitor { kind, depth: 0 }).map_err(|error| error.to_string())
 }
 
 /// Reads an object, and gives its fields encoded.
-struct ObjectVisitor(&'static MessageType);
+struct ObjectVisitor {
+    kind: &'static MessageType,
+    depth: usize,
+}
 
 impl<'de> Visitor<'de> for ObjectVisitor {
     type Value = Vec<u8>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "an object with the fields of {}", self.0.name())
+        write!(f, "an object with the fields of {}", self.kind.name())
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Vec<u8>, E> {
+        Ok(Vec::new())
+    }
+
+    /// The default error would repeat the string, which may be very long.
+    fn visit_str<E: Error>(self, _: &str) -> Result<Vec<u8>, E> {
+        Err(E::invalid_type(Unexpected::Other("string"), &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Vec<u8>, A::Error> {
-        let fields = &self.0.fields;
-        // Of a field that is given twice the last counts.
+        if self.depth > DEPTH_MAX {
+            return Err(A::Error::custom("recursion limit exceeded"));
+        }
+        let fields = &self.kind.fields;
+        // Of a field that is given twice the last counts. Of several members of a oneof, the highest field number wins, as in v1.
         let mut encoded = vec![Vec::new(); fields.len()];
         while let Some(key) = map.next_key::<String>()? {
             let Some(place) = fields.iter().position(|field| field.name == key || field.json_name == key) else {
@@ -38,12 +59,7 @@ impl<'de> Visitor<'de> for ObjectVisitor {
                 continue;
             };
             let field = &fields[place];
-            let Some(bytes) = map.next_value_seed(FieldVisitor { field, is_item: false })? else { continue };
-            if let Some(group) = field.oneof
-                && fields.iter().zip(&encoded).any(|(other, set)| other.oneof == field.oneof && !set.is_empty())
-            {
-                return Err(A::Error::custom(format_args!("multiple fields provided for oneof '{group}'")));
-            }
+            let Some(bytes) = map.next_value_seed(FieldVisitor { field, is_item: false, depth: self.depth })? else { continue };
             encoded[place] = bytes;
         }
         Ok(encoded.concat())
@@ -55,6 +71,7 @@ impl<'de> Visitor<'de> for ObjectVisitor {
 struct FieldVisitor {
     field: &'static Field,
     is_item: bool,
+    depth: usize,
 }
 
 impl FieldVisitor {
@@ -139,8 +156,7 @@ impl<'de> Visitor<'de> for FieldVisitor {
             (Some(FieldType::Uint64), number) if number == 1 << 64 => number - 1,
             (_, number) => number,
         };
-        let is_integer = value.fract() == 0.0 && !matches!(self.kind(), Some(FieldType::Enum(_)));
-        if is_integer {
+        if value.fract() == 0.0 {
             self.integer(number, Unexpected::Float(value))
         } else {
             Err(E::invalid_type(Unexpected::Float(value), &self))
@@ -152,19 +168,28 @@ impl<'de> Visitor<'de> for FieldVisitor {
         let given = Unexpected::Other("string");
         match self.kind() {
             Some(FieldType::Text) => Ok(self.bytes(text.as_bytes())),
-            Some(FieldType::Bytes) => match if text.contains(['-', '_']) { URL_SAFE } else { STANDARD }.decode(text) {
+            Some(FieldType::Bytes) => match decode_base64(text) {
                 Ok(bytes) => Ok(self.bytes(&bytes)),
                 Err(error) => Err(E::custom(format_args!("invalid base64 in {}: {error}", self.field.name))),
             },
             Some(FieldType::Enum(place)) => match variants(place).iter().find(|(name, _)| *name == text) {
                 Some(&(_, number)) => self.integer(number.into(), given),
-                None => Ok(None),
+                None => {
+                    let names: Vec<_> = variants(place).iter().map(|(name, _)| *name).collect();
+                    let (field, names) = (self.field.name, names.join(", "));
+                    Err(E::custom(format_args!("unknown value \"{text:.64}\" for enum {field}, expected one of {names}")))
+                }
             },
-            _ => self.integer(text.parse().map_err(|_| E::invalid_value(given, &self))?, given),
+            _ => self.integer(parse_integer(text).ok_or_else(|| E::invalid_value(given, &self))?, given),
         }
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+        if let Some(FieldType::Bytes) = self.kind() {
+            // v1 uses Go's encoding/json, which also reads bytes from an array of numbers.
+            let bytes: Result<Vec<u8>, _> = std::iter::from_fn(|| list.next_element().transpose()).collect();
+            return Ok(self.bytes(&bytes.map_err(|_| A::Error::invalid_value(Unexpected::Seq, &self))?));
+        }
         if self.kind().is_some() {
             return Err(A::Error::invalid_type(Unexpected::Seq, &self));
         }
@@ -177,8 +202,28 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
         match self.kind() {
-            Some(FieldType::Message(place)) => Ok(self.bytes(&ObjectVisitor(MessageType::at(place)).visit_map(map)?)),
+            Some(FieldType::Message(place)) => {
+                Ok(self.bytes(&ObjectVisitor { kind: MessageType::at(place), depth: self.depth + 1 }.visit_map(map)?))
+            }
             _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
         }
     }
+}
+
+/// Go's decoder skips line breaks, which `base64` and MIME encoders insert.
+fn decode_base64(text: &str) -> Result<Vec<u8>, base64::DecodeError> {
+    let engine = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
+    engine.decode(text).or_else(|_| engine.decode(text.replace(['\r', '\n'], "")))
+}
+
+/// Parses a quoted integer without rounding. v1 allows surrounding whitespace; v2 allows a fraction and an exponent, as in `1.5e3`.
+fn parse_integer(text: &str) -> Option<i128> {
+    let text = text.trim_ascii();
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    whole.parse::<i128>().ok()?;
+    let digits: i128 = [whole, fraction].concat().parse().ok()?;
+    let exponent = exponent.parse::<i32>().ok()?.checked_sub(fraction.len().try_into().ok()?)?;
+    let scale = 10_i128.checked_pow(exponent.unsigned_abs())?;
+    if exponent >= 0 { digits.checked_mul(scale) } else { (digits % scale == 0).then(|| digits / scale) }
 }

@@ -1,6 +1,7 @@
 //! Writes the gateway's responses and errors.
 
 use super::super::context::ClientServiceContext;
+use super::super::deadline::Deadline;
 use super::{JSON, to_json};
 use bytes::{Buf, Bytes, BytesMut};
 use etcd::json;
@@ -44,7 +45,12 @@ impl GrpcResponseReader {
                 let length = u32::from_be_bytes(length) as usize;
                 if self.unread.len() >= HEAD + length {
                     self.unread.advance(HEAD);
-                    return Ok(Some(self.unread.split_to(length).freeze()));
+                    let message = self.unread.split_to(length).freeze();
+                    if self.unread.is_empty() {
+                        // An idle stream must not keep the buffer of its largest message.
+                        self.unread = BytesMut::new();
+                    }
+                    return Ok(Some(message));
                 }
             }
             let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
@@ -64,6 +70,7 @@ pub(super) fn lines(
     first: Option<Bytes>,
     answers: GrpcResponseReader,
     kind: &'static MessageType,
+    deadline: Deadline,
     port: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
     StreamBody::new(stream::unfold(Some((first, answers)), move |state| {
@@ -72,7 +79,7 @@ pub(super) fn lines(
             let (first, mut answers) = state?;
             let next = match first {
                 Some(first) => Ok(Some(first)),
-                None => answers.next().await,
+                None => deadline.limit(answers.next()).await,
             };
             let told = match next {
                 Ok(Some(message)) => to_json(kind, message).await.map(Some),

@@ -2,7 +2,9 @@
 //!
 //! The call itself is an ordinary one, over a connection within this process.
 
+use super::super::deadline::Deadline;
 use super::super::grpc::Services;
+use super::super::metered_reader::BufferedBytes;
 use super::super::router::boxed;
 use super::{JSON, answer, methods, words};
 use bytes::{Buf, Bytes};
@@ -40,6 +42,10 @@ const BEARER: &str = "Bearer";
 const READ_BYTES: usize = 4 << 10;
 /// Bytes on their way within this process.
 const PIPE_BYTES: usize = 64 << 10;
+/// Maximum size of unwritten frames. Without it, pongs pile up for a client that does not read.
+const UNWRITTEN_BYTES_MAX: usize = 2 * PIPE_BYTES;
+/// Size of the header of a client's ping or pong (RFC 6455 §5.2).
+const CONTROL_HEADER_BYTES: usize = 6;
 
 /// A call over a connection that is about to become a WebSocket.
 #[derive(Debug)]
@@ -61,7 +67,7 @@ pub(in super::super) fn foreign_page() -> Response<Body> {
 }
 
 /// Agrees to it, or says what is wrong.
-pub(in super::super) fn accept(mut request: Request<Body>) -> (Response<Body>, Option<WebSocketCall>) {
+pub(in super::super) fn accept(mut request: Request<()>) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
     if !names(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
         let mut refusal =
@@ -98,17 +104,18 @@ impl WebSocketCall {
     }
 
     /// Makes the call, until either side ends it.
-    pub(in super::super) async fn run(self, services: &Services, named: bool) {
+    pub(in super::super) async fn run(self, services: &Services, buffered: &BufferedBytes) {
         let Ok(upgraded) = self.upgrade.await else { return };
         // JSON is a third longer than what it says in base64.
         let limit = services.request_bytes_max(false).saturating_mul(3) / 2;
         let limits =
             WebSocketConfig::default().read_buffer_size(READ_BYTES).max_message_size(Some(limit)).max_frame_size(Some(limit));
+        let limits = limits.write_buffer_size(0).max_write_buffer_size(UNWRITTEN_BYTES_MAX);
         let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(limits)).await;
         let (mut told, mut heard) = socket.split();
 
         let (near, far) = duplex(PIPE_BYTES);
-        let service = service_fn(|request| async { Ok::<_, Infallible>(answer(boxed(request), services, named).await) });
+        let service = service_fn(|request| async { Ok::<_, Infallible>(answer(boxed(request), services, Deadline::NONE).await) });
         let server = server::Builder::new().serve_connection(TokioIo::new(far), service);
         let Ok((mut sender, connection)) = client::handshake(TokioIo::new(near)).await else { return };
         let (requests, body) = mpsc::channel::<Bytes>(1);
@@ -123,8 +130,17 @@ impl WebSocketCall {
         let asking = async {
             let mut requests = Some(requests);
             while let Some(Ok(message)) = heard.next().await {
-                if let (true, Some(requests)) = (message.is_text() || message.is_binary(), &requests) {
-                    let _ = requests.send([&message.into_data()[..], b"\n"].concat().into()).await;
+                if !message.is_text() && !message.is_binary() {
+                    buffered.subtract(CONTROL_HEADER_BYTES + message.len());
+                    continue;
+                }
+                buffered.clear();
+                if let Some(requests) = &requests {
+                    // Small copies: the pipe must not keep one message alive while the next is read.
+                    let data = message.into_data();
+                    for chunk in data.chunks(READ_BYTES).chain(takes_many.then_some(&b"\n"[..])) {
+                        let _ = requests.send(Bytes::copy_from_slice(chunk)).await;
+                    }
                 }
                 // The rest, if there is any, is not for this call; only its end counts.
                 requests = requests.filter(|_| takes_many);

@@ -1,0 +1,118 @@
+//! Decides, before routing, whether a request is admitted and to which API.
+//!
+//! | guard, in order | gRPC | gateway, WebSocket | other HTTP | metrics port |
+//! |---|---|---|---|---|
+//! | the port offers the API | yes | yes | yes | yes |
+//! | `--host-whitelist`, without TLS | | yes | yes | |
+//! | `--cors` | | WebSocket | | |
+//! | connection limit | except health checks | yes | | |
+//! | the member serves | yes | yes | | |
+//! | no certificate user while authentication is on | | yes | | |
+//!
+//! The exemptions are etcd's. gRPC requires HTTP/2, which browsers do not use without TLS.
+
+use super::deadline::Deadline;
+use super::gateway::{self, websocket};
+use super::grpc::Services;
+use super::{ClientPortApis, access, http, startup};
+use hyper::header::{CONTENT_TYPE, ORIGIN};
+use hyper::{Method, Request, Response, Version};
+use tonic::Status;
+use tonic::body::Body;
+
+/// The error for a client over the connection limit. Health checks are still answered.
+const NO_ROOM: &str = "quorate: this member has as many clients as it can serve; ask another, or let it open more files";
+const PROBE: &str = "/grpc.health.v1.Health/Check";
+/// As in etcd, where it is a sentence of its own.
+const CERTIFICATE_NAMES_USER: &str =
+    "the common name of a client's certificate is no user name for the JSON gateway; use a certificate without one, and log in";
+
+/// The properties of a connection on which admission depends.
+pub(super) struct Guards {
+    pub(super) offer: ClientPortApis,
+    pub(super) is_secure: bool,
+    pub(super) has_certificate_user: bool,
+    /// The connection exceeds the connection limit.
+    pub(super) is_over_limit: bool,
+}
+
+/// The API that serves a request.
+pub(super) enum Route {
+    Grpc,
+    Gateway(Deadline),
+    WebSocket,
+    Preflight,
+    Http,
+    Metrics,
+    /// Rejected with an error that an allowed web page may read.
+    GatewayError(Status),
+    Rejected(Response<Body>),
+}
+
+impl Guards {
+    /// Whether every gRPC call of this connection is admitted without waiting. The fast path requires it.
+    pub(super) fn admit_all_grpc(&self, services: &Services) -> bool {
+        self.offers_grpc() && !self.is_over_limit && services.port.board.is_serving()
+    }
+
+    pub(super) async fn admit(&self, request: &Request<()>, services: &Services) -> Route {
+        let (config, path) = (&services.port.config, request.uri().path());
+        if self.offers_grpc() && is_grpc(request) {
+            return self
+                .admit_rpc(path, services)
+                .await
+                .map_or_else(|status| Route::Rejected(status.into_http()), |()| Route::Grpc);
+        }
+        match self.offer {
+            ClientPortApis::GrpcOnly => return Route::Rejected(http::not_found()),
+            ClientPortApis::MetricsOnly => return Route::Metrics,
+            ClientPortApis::Everything | ClientPortApis::HttpOnly => {}
+        }
+        if !self.is_secure
+            && let Some(rejection) = access::refuse(request, config)
+        {
+            return Route::Rejected(rejection);
+        }
+        if access::is_preflight(request) {
+            return Route::Preflight;
+        }
+        // An OPTIONS request gets the same response on every path.
+        if !config.json_gateway || !gateway::is_gateways(path) || request.method() == Method::OPTIONS {
+            return Route::Http;
+        }
+        self.admit_gateway(request, services).await.unwrap_or_else(Route::GatewayError)
+    }
+
+    async fn admit_gateway(&self, request: &Request<()>, services: &Services) -> Result<Route, Status> {
+        let is_websocket = websocket::is_wanted(request);
+        // Browsers send no preflight request for a WebSocket, so the server has to enforce the origin.
+        if is_websocket
+            && request.headers().contains_key(ORIGIN)
+            && access::allowed_origin(request, &services.port.config).is_none()
+        {
+            return Ok(Route::Rejected(websocket::foreign_page()));
+        }
+        let deadline = Deadline::of_gateway(request.headers())?;
+        deadline.limit(self.admit_rpc(request.uri().path(), services)).await?;
+        // Only a member that serves knows whether authentication is on.
+        if self.has_certificate_user && services.port.logins.are_needed() {
+            return Err(Status::invalid_argument(CERTIFICATE_NAMES_USER));
+        }
+        Ok(if is_websocket { Route::WebSocket } else { Route::Gateway(deadline) })
+    }
+
+    async fn admit_rpc(&self, path: &str, services: &Services) -> Result<(), Status> {
+        if self.is_over_limit && path != PROBE {
+            return Err(Status::unavailable(NO_ROOM));
+        }
+        startup::admit(services, path).await
+    }
+
+    pub(super) fn offers_grpc(&self) -> bool {
+        matches!(self.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly)
+    }
+}
+
+pub(super) fn is_grpc(request: &Request<()>) -> bool {
+    request.version() == Version::HTTP_2 && request.headers().get(CONTENT_TYPE).is_some_and(http2::is_grpc)
+}

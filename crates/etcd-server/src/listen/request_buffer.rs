@@ -1,0 +1,145 @@
+//! Limits the memory that clients' requests hold, on all transports and from the first byte to the end of the call.
+
+use super::metered::too_many;
+use super::rpcs::MethodMetrics;
+use crate::budget::{BudgetShare, ByteBudget};
+use bytes::Bytes;
+use etcd::transcode::count_list_items;
+use http_body_util::BodyExt;
+use http2::MemoryReservation;
+use tonic::Status;
+use tonic::body::Body;
+
+/// Maximum total size of headers, incomplete requests and the messages of running calls.
+const REQUEST_BYTES_MAX: usize = 128 << 20;
+/// Connections and small buffers may exceed that by this much. So large requests fail first, and with etcd's error instead of a reset.
+const HEADROOM_BYTES: usize = 16 << 20;
+/// Maximum size of a buffer that may use the headroom.
+const SMALL_BUFFER_BYTES: usize = 64 << 10;
+/// Maximum total size of complete, uncompressed KV requests: the capacity of the replica's queue, in which they wait.
+const KV_BYTES_MAX: usize = 512 << 20;
+/// Maximum number of long-lived calls. They have their own budget, because a large fleet opens a hundred thousand watch streams.
+const LONG_CALLS_MAX: usize = 1 << 18;
+/// Approximate memory of an open call.
+pub(super) const CALL_BYTES: usize = 4 << 10;
+/// Maximum size of a message that is not counted. Small calls share no counter between threads, and work when the budget is exhausted.
+const UNCOUNTED_BYTES: usize = 1 << 10;
+/// Approximate memory of a decoded list item, such as an operation of a transaction.
+const ITEM_BYTES: usize = 256;
+/// Maximum number of list items of a request in the KV budget.
+const KV_ITEMS_MAX: usize = 16 << 10;
+
+/// The member's budgets for requests. Clones share them.
+#[derive(Clone)]
+pub(super) struct RequestBudget {
+    requests: ByteBudget,
+    kv: ByteBudget,
+    long_calls: ByteBudget,
+}
+
+impl RequestBudget {
+    pub(super) fn new() -> RequestBudget {
+        RequestBudget {
+            requests: ByteBudget::new(REQUEST_BYTES_MAX),
+            kv: ByteBudget::new(KV_BYTES_MAX),
+            long_calls: ByteBudget::new(LONG_CALLS_MAX),
+        }
+    }
+
+    /// The permit for one open call.
+    pub(super) fn call(&self, is_long_lived: bool) -> Result<BudgetShare, Status> {
+        if is_long_lived { self.long_calls.take(1) } else { self.requests.take(CALL_BYTES) }.ok_or_else(too_many)
+    }
+
+    /// The reservation for a message and its decoded form, to be taken before decoding. A request that is much larger in memory than on
+    /// the wire cannot use the KV budget.
+    pub(super) fn decoded(
+        &self,
+        rpc: Option<&MethodMetrics>,
+        message: &[u8],
+        was_compressed: bool,
+    ) -> Result<Option<BudgetShare>, Status> {
+        if message.len() <= UNCOUNTED_BYTES {
+            return Ok(None);
+        }
+        let items = rpc.and_then(|rpc| rpc.input).map_or(0, |input| count_list_items(input, message));
+        let is_kv = rpc.is_some_and(MethodMetrics::is_unary_kv) && !was_compressed && items <= KV_ITEMS_MAX;
+        self.message(items.saturating_mul(ITEM_BYTES).saturating_add(message.len()), is_kv)
+    }
+
+    /// The reservation for a complete message, if it needs one.
+    pub(super) fn message(&self, bytes: usize, is_kv: bool) -> Result<Option<BudgetShare>, Status> {
+        let budget = if is_kv { &self.kv } else { &self.requests };
+        (bytes > UNCOUNTED_BYTES).then(|| budget.take(bytes).ok_or_else(too_many)).transpose()
+    }
+
+    /// The reservation for the buffers of one connection.
+    pub(super) fn connection(&self) -> MemoryReservation {
+        let mut share = self.requests.overdraw(0);
+        Box::new(move |bytes| share.resize(bytes, HEADROOM_BYTES))
+    }
+
+    pub(super) fn buffer(&self, body: Body) -> RequestBuffer {
+        RequestBuffer { body, bytes: Vec::new(), start: 0, share: self.requests.overdraw(0) }
+    }
+}
+
+/// Collects a request body until a message is complete. It frees its memory as messages are consumed.
+pub(super) struct RequestBuffer {
+    body: Body,
+    bytes: Vec<u8>,
+    /// Offset of the first unread byte.
+    start: usize,
+    share: BudgetShare,
+}
+
+impl RequestBuffer {
+    pub(super) fn unread(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+
+    /// Appends the next chunk. Returns false at the end of the body.
+    pub(super) async fn fill(&mut self) -> Result<bool, Status> {
+        let Some(frame) = self.body.frame().await.transpose()? else {
+            self.body = Body::empty();
+            return Ok(false);
+        };
+        let chunk: Bytes = frame.into_data().unwrap_or_default();
+        if !self.reserve(self.bytes.len() + chunk.len()) {
+            return Err(too_many());
+        }
+        self.bytes.extend_from_slice(&chunk);
+        Ok(true)
+    }
+
+    pub(super) fn consume(&mut self, count: usize) {
+        self.start += count;
+        if self.start >= self.unread().len() {
+            (self.bytes, self.start) = (self.unread().to_vec(), 0);
+            self.reserve(self.bytes.len());
+        }
+    }
+
+    fn reserve(&mut self, bytes: usize) -> bool {
+        self.share.resize(bytes.saturating_sub(UNCOUNTED_BYTES), if bytes <= SMALL_BUFFER_BYTES { HEADROOM_BYTES } else { 0 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_budget_ends_at_its_limit_and_leaves_the_others_untouched() {
+        let budget = RequestBudget::new();
+        let streams: Vec<BudgetShare> = std::iter::from_fn(|| budget.call(true).ok()).collect();
+        assert_eq!(streams.len(), 262_144);
+        let _full = [(512 << 20, true), (128 << 20, false)].map(|(limit, is_kv)| {
+            assert!(budget.message(limit + 1, is_kv).is_err());
+            budget.message(limit, is_kv).unwrap()
+        });
+        assert!(budget.call(false).is_err() && budget.message(UNCOUNTED_BYTES, false).is_ok());
+        let mut connection = budget.connection();
+        assert!(connection(16 << 20) && !connection((16 << 20) + 1) && connection(0));
+    }
+}

@@ -1,0 +1,90 @@
+//! The guards of the client port, and deadlines, on each transport.
+
+use crate::support::transports::{LOCK, Outcome, PUT, TRANSPORTS, Transport, WATCH};
+use crate::support::{Cluster, free_port, local};
+use http_body_util::BodyExt;
+use tonic::Code;
+
+/// A valid request for both `PUT` and `WATCH`.
+const REQUEST: &str = r#"{"key":"YQ==","create_request":{"key":"YQ=="}}"#;
+
+/// Checks a unary and a streaming call on every transport.
+async fn expect(address: &str, headers: &[(&str, &str)], outcome: impl Fn(Transport) -> Outcome) {
+    for transport in TRANSPORTS {
+        for rpc in [PUT, WATCH] {
+            assert_eq!(
+                transport.call(address, rpc, REQUEST, headers).await,
+                outcome(transport),
+                "{transport:?} {rpc:?} {headers:?}"
+            );
+        }
+    }
+}
+
+fn only_grpc(otherwise: u16) -> impl Fn(Transport) -> Outcome {
+    move |transport| if transport.is_grpc() { Outcome::Served } else { Outcome::Http(otherwise) }
+}
+
+#[tokio::test]
+async fn foreign_hosts_and_origins_are_rejected_on_every_transport_that_a_browser_can_use() {
+    let cluster = Cluster::start(1, |config| {
+        config.host_whitelist = vec!["localhost".into()];
+        config.cors = vec!["http://ours".into()];
+    })
+    .await;
+    let (address, foreign) = (cluster.address(0), [("host", "other.example")]);
+    assert_eq!(Transport::GrpcHttp1.call(address, PUT, REQUEST, &foreign).await, Outcome::Http(421));
+    assert_eq!(Transport::GrpcHttp1.call(address, PUT, REQUEST, &[]).await, Outcome::Http(404));
+    let [mut absolute, mut repeated] = [(); 2].map(|()| Transport::JsonHttp1.request(PUT, REQUEST, &[]));
+    *absolute.uri_mut() = "http://other.example/v3/kv/put".parse().unwrap();
+    repeated.headers_mut().append("host", "other.example".parse().unwrap());
+    for request in [absolute, repeated] {
+        assert_eq!(Transport::JsonHttp1.send(address, request).await.unwrap().status(), 421);
+    }
+    assert_eq!(cluster.client(0).get("a").await.unwrap().count, 0);
+
+    expect(address, &foreign, only_grpc(421)).await;
+    expect(address, &[("origin", "http://ours")], |_| Outcome::Served).await;
+    let no_websocket = |transport| if transport == Transport::WebSocket { Outcome::Http(403) } else { Outcome::Served };
+    expect(address, &[("origin", "http://theirs")], no_websocket).await;
+}
+
+#[tokio::test]
+async fn a_port_serves_only_its_own_apis() {
+    let [http, metrics] = [free_port(), free_port()];
+    let cluster = Cluster::start(1, |config| {
+        config.listen_client_http_urls = vec![local(http)];
+        config.listen_metrics_urls = vec![local(metrics)];
+    })
+    .await;
+    expect(cluster.address(0), &[], only_grpc(404)).await;
+    let no_grpc = |transport: Transport| if transport.is_grpc() { Outcome::Http(404) } else { Outcome::Served };
+    expect(&format!("127.0.0.1:{http}"), &[], no_grpc).await;
+    expect(&format!("127.0.0.1:{metrics}"), &[], |_| Outcome::Http(404)).await;
+
+    let without_gateway = Cluster::start(1, |config| config.json_gateway = false).await;
+    expect(without_gateway.address(0), &[], only_grpc(404)).await;
+}
+
+#[tokio::test]
+async fn a_call_ends_when_its_timeout_expires() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let (address, lock, short) = (cluster.address(0), r#"{"name":"bA=="}"#, [("grpc-timeout", "50m")]);
+    assert_eq!(Transport::Grpc.call(address, LOCK, lock, &[]).await, Outcome::Served);
+    for transport in TRANSPORTS.into_iter().filter(|&transport| transport != Transport::WebSocket) {
+        assert_eq!(transport.call(address, LOCK, lock, &short).await, Outcome::Failed(Code::DeadlineExceeded), "{transport:?}");
+        let (head, body) = transport.send(address, transport.request(WATCH, REQUEST, &short)).await.unwrap().into_parts();
+        let body = body.collect().await.unwrap();
+        if transport.is_grpc() {
+            assert_eq!(body.trailers().unwrap_or(&head.headers)["grpc-status"], "4");
+        } else {
+            assert!(String::from_utf8_lossy(&body.to_bytes()).contains("context deadline exceeded"));
+        }
+    }
+    expect(address, &[("grpc-timeout", "99999999H")], |_| Outcome::Served).await;
+    let invalid =
+        |transport: Transport| Outcome::Failed(if transport.is_grpc() { Code::Internal } else { Code::InvalidArgument });
+    for timeout in ["1", "S", "1s", "-1S"] {
+        expect(address, &[("grpc-timeout", timeout)], invalid).await;
+    }
+}

@@ -1,0 +1,138 @@
+//! The documented limits on requests, at their boundaries and on each transport.
+
+use crate::support::Cluster;
+use crate::support::transports::{Outcome, PUT, TRANSPORTS, TXN, Transport, WATCH};
+use bytes::Bytes;
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tonic::Code;
+
+const KEY: &str = r#"{"key":"YQ=="}"#;
+/// Ends a test that would otherwise hang.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// `count` zero bytes in base64.
+fn zeros(count: usize) -> String {
+    "A".repeat((count * 4).div_ceil(3))
+}
+
+#[tokio::test]
+async fn messages_have_the_same_limits_on_every_transport() {
+    let cluster = Cluster::start(1, |config| config.max_request_bytes = 4096).await;
+    let limit = 4096 + (512 << 10);
+    let put = |bytes: usize| format!(r#"{{"key":"{}"}}"#, zeros(bytes - 4));
+    let watch = |bytes: usize| format!(r#"{{"create_request":{}}}"#, put(bytes - 4));
+    let range = format!(r#"{{"request_range":{KEY}}}"#);
+    let wide = |ops| format!(r#"{{"success":[{}]}}"#, vec![&range[..]; ops].join(","));
+    let deep = |levels| [r#"{"success":[{"request_txn":"#.repeat(levels), wide(1), "}]}".repeat(levels)].concat();
+    let (invalid, exhausted) = (Outcome::Failed(Code::InvalidArgument), Outcome::Failed(Code::ResourceExhausted));
+    for transport in TRANSPORTS {
+        let cases = [
+            (PUT, put(limit), invalid),
+            (PUT, put(limit + 1), exhausted),
+            (WATCH, watch(limit), Outcome::Served),
+            (WATCH, watch(limit + 1), exhausted),
+            (TXN, wide(128), Outcome::Served),
+            (TXN, wide(129), invalid),
+            (TXN, deep(49), Outcome::Served),
+        ];
+        // The test's gRPC encoder has the gateway's depth limit.
+        for (rpc, json, outcome) in cases.into_iter().chain((!transport.is_grpc()).then(|| (TXN, deep(50), invalid))) {
+            assert_eq!(transport.call(cluster.address(0), rpc, &json, &[]).await, outcome, "{transport:?} {json:.60}");
+        }
+    }
+    // JSON text may be half as long again, whatever it encodes.
+    for (rpc, json) in [(PUT, KEY.to_owned()), (WATCH, watch(9))] {
+        for (bytes, outcome) in [(limit * 3 / 2, Outcome::Served), (limit * 3 / 2 + 1, exhausted)] {
+            let padded = ["{", &" ".repeat(bytes - json.len()), &json[1..]].concat();
+            assert_eq!(Transport::JsonHttp1.call(cluster.address(0), rpc, &padded, &[]).await, outcome, "{rpc:?} {bytes}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_request_that_would_exceed_the_memory_limit_once_decoded_is_rejected() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let txn = format!(r#"{{"success":[{}{{}}]}}"#, "{},".repeat(1 << 19));
+    for transport in TRANSPORTS {
+        assert_eq!(
+            transport.call(cluster.address(0), TXN, &txn, &[]).await,
+            Outcome::Failed(Code::ResourceExhausted),
+            "{transport:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn headers_are_limited_in_number_and_size() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let names: Vec<String> = (0..257).map(|number| format!("x-{number}")).collect();
+    for transport in TRANSPORTS {
+        let is_served = async |headers: &[_]| transport.call(cluster.address(0), PUT, KEY, headers).await == Outcome::Served;
+        let own = transport.request(PUT, KEY, &[]).headers().len();
+        let headers: Vec<_> = names[own..].iter().map(|name| (&name[..], "v")).collect();
+        assert!(is_served(&headers[1..]).await && !is_served(&headers).await, "{transport:?}");
+        // The `http2` crate tests the boundary of its larger limit.
+        for (bytes, fits) in [(1 << 20, true), ((1 << 20) + (20 << 10), transport.is_http2())] {
+            let outcome = transport.call(cluster.address(0), PUT, KEY, &[("x", &"a".repeat(bytes))]).await;
+            assert_eq!(outcome == Outcome::Served, fits, "{transport:?} {bytes}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn incomplete_stream_messages_count_against_the_memory_limit() {
+    let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros(2_000_000));
+    for transport in [Transport::Grpc, Transport::JsonHttp2] {
+        let cluster = Cluster::start(1, |_| {}).await;
+        let socket = TokioIo::new(TcpStream::connect(cluster.address(0)).await.unwrap());
+        let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), socket).await.unwrap();
+        tokio::spawn(connection);
+        let (head, body) = transport.request(WATCH, &watch, &[]).into_parts();
+        let part: Bytes = body.collect().await.unwrap().to_bytes().slice(..2_000_000);
+        // One more than fit into 128 MiB.
+        let mut calls = FuturesUnordered::from_iter((0..68).map(|_| {
+            let body = stream::iter([Ok::<_, Infallible>(Frame::data(part.clone()))]).chain(stream::pending());
+            let response = sender.send_request(hyper::Request::from_parts(head.clone(), StreamBody::new(body)));
+            async { response.await.unwrap().collect().await.unwrap() }
+        }));
+        let rejected = timeout(TIMEOUT, calls.next()).await.expect("a rejected call").unwrap();
+        assert!(format!("{rejected:?}").replace("%20", " ").contains("too many requests"), "{rejected:?}");
+        cluster.client(0).put("small", "calls still work").await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn incomplete_websocket_messages_count_against_the_memory_limit() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let part = [&[0x81, 0xff][..], &(3_u64 << 20).to_be_bytes(), &vec![0; 3 << 20]].concat();
+    // One more than fit into 128 MiB and the 16 MiB of headroom.
+    let mut connections = FuturesUnordered::from_iter((0..49).map(|_| async {
+        let response = Transport::WebSocket.send(cluster.address(0), Transport::WebSocket.request(WATCH, "", &[])).await.unwrap();
+        let mut socket = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
+        let _ = socket.write_all(&part).await;
+        let _ = socket.read_u8().await;
+    }));
+    timeout(TIMEOUT, connections.next()).await.expect("a closed connection");
+    assert_eq!(cluster.http(0, "/version").await.0, 200);
+}
+
+#[tokio::test]
+async fn a_stream_releases_each_message_after_handling_it() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let rejected = format!(r#"{{"create_request":{{"key":"{}","start_revision":-1}}}}"#, zeros(2_000_000));
+    let request = Transport::GrpcGzip.request(WATCH, &rejected, &[]);
+    let mut open = Vec::new();
+    for _ in 0..70 {
+        let mut response = Transport::GrpcGzip.send(cluster.address(0), request.clone()).await.unwrap();
+        assert!(response.frame().await.unwrap().unwrap().is_data());
+        open.push(response);
+    }
+}
