@@ -292,7 +292,7 @@ mod tests {
     fn a_path_is_read_alike_whatever_came_before_it() {
         let (mut table, long) = (DynamicTable::default(), "/".repeat(100));
         for path in ["/a", "/a", "/ab", "/ac", "/a", &long, &long, "/a"] {
-            let block = [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83]].concat();
+            let block = [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83, 0x86]].concat();
             let mut head = crate::head::HeadBuilder::new(TABLE_BYTES);
             table.read(&block, |header| head.add(header)).unwrap();
             assert_eq!(head.finish().unwrap().path(), path.as_bytes());
@@ -331,7 +331,7 @@ mod tests {
             table.read(&header(value), |_| {}).unwrap();
         }
         assert_eq!(table.headers.len(), 4);
-        assert_eq!(request(&mut table, &[0x82, 0x84, 0x80 | 62]).headers()["a"].as_bytes()[0], b'5');
+        assert_eq!(request(&mut table, &[0x82, 0x86, 0x84, 0x80 | 62]).headers()["a"].as_bytes()[0], b'5');
         assert!(table.read(&[0x80 | 66], |_| {}).is_none(), "the first is gone");
         // The client lets go of all, and begins anew.
         table.read(&[0x20, 0x3f, 0xe1, 0x1f], |_| panic!("there is no header")).unwrap();
@@ -342,7 +342,7 @@ mod tests {
     #[test]
     fn what_it_writes_it_reads() {
         for length in [0, 1, 126, 127, 128, 254, 255, 300, 20_000] {
-            let mut block = EncodedResponseHeaders(vec![0x82, 0x84]);
+            let mut block = EncodedResponseHeaders(vec![0x82, 0x86, 0x84]);
             block.add(b"name", &vec![b'v'; length]);
             let mut table = DynamicTable::default();
             assert_eq!(request(&mut table, &block.0).headers()["name"].as_bytes(), vec![b'v'; length]);
