@@ -11,11 +11,14 @@ use ring::signature::{
     self as sign, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair, UnparsedPublicKey,
     VerificationAlgorithm,
 };
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use token::{Header, ParsedClaims};
+
+mod token;
 
 /// So many tokens that were found to be good are remembered: a client brings the same one with each request.
 const REMEMBERED: usize = 4096;
@@ -80,30 +83,6 @@ struct ClaimsToSign<'a> {
     exp: u64,
     revision: u64,
     username: &'a str,
-}
-
-/// The claims read from a token.
-#[derive(Clone, Deserialize)]
-struct ParsedClaims {
-    exp: Option<f64>,
-    iat: Option<f64>,
-    nbf: Option<f64>,
-    /// Go reads any number, and cuts off what is behind the point.
-    revision: f64,
-    username: String,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Header {
-    alg: String,
-    #[serde(default)]
-    typ: String,
-}
-
-impl ParsedClaims {
-    fn hold_at(&self, now: f64) -> bool {
-        self.exp.is_none_or(|end| now <= end) && [self.iat, self.nbf].into_iter().flatten().all(|begin| begin <= now)
-    }
 }
 
 impl JwtKeys {
@@ -173,18 +152,10 @@ impl JwtKeys {
     }
 
     fn verify(&self, token: &str) -> Option<ParsedClaims> {
-        let (message, signature) = token.rsplit_once('.')?;
-        let (header, claims) = message.split_once('.')?;
-        let header: Header = decode(header)?;
-        if header.alg != self.method {
-            return None;
-        }
-        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        match &self.verifier {
-            Verifier::Hmac(key) => hmac::verify(key, message.as_bytes(), &signature).ok()?,
-            Verifier::Public(key) => key.verify(message.as_bytes(), &signature).ok()?,
-        }
-        decode(claims)
+        token::parse(token, &self.method, |message, signature| match &self.verifier {
+            Verifier::Hmac(key) => hmac::verify(key, message, signature).is_ok(),
+            Verifier::Public(key) => key.verify(message, signature).is_ok(),
+        })
     }
 }
 
@@ -268,10 +239,6 @@ fn unfit(option: &'static str, method: &str) -> TokenOptionError {
 
 fn encode(part: &impl Serialize) -> String {
     URL_SAFE_NO_PAD.encode(serde_json::to_vec(part).expect("numbers and text"))
-}
-
-fn decode<T: for<'a> Deserialize<'a>>(part: &str) -> Option<T> {
-    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
 fn now() -> f64 {

@@ -50,6 +50,23 @@ fn a_secret_is_taken_as_it_is() {
 }
 
 #[test]
+fn claims_of_the_wrong_type_are_rejected() {
+    let parses = |header: &str, claims: &str| {
+        let token = [header, claims, ""].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+        token::parse(&token, "HS256", |_, _| true).is_some()
+    };
+    let (header, user) = (r#"{"alg":"HS256"}"#, r#""revision":1,"username":"root""#);
+    assert!(parses(header, &format!("{{{user}}}")));
+    for name in ["exp", "iat", "nbf"] {
+        for value in ["1", "null", "\"1\"", "true", "[]", "{}"] {
+            assert_eq!(parses(header, &format!("{{{user},\"{name}\":{value}}}")), value == "1", "{name}: {value}");
+        }
+    }
+    assert!(!parses(header, r#"[1,1,1,1,"root"]"#));
+    assert!(!parses(r#"["HS256"]"#, &format!("{{{user}}}")));
+}
+
+#[test]
 fn a_token_ends() {
     let keys = JwtKeys::new("HS256", None, Some(b"secret"), Duration::ZERO).unwrap();
     let token = keys.token("bob", 1).unwrap();
