@@ -18,6 +18,7 @@ mod members;
 mod properties;
 mod sources;
 mod stored_membership;
+mod system_properties;
 mod value;
 
 use crate::{ending, logging, signals, zk};

@@ -20,6 +20,7 @@ const HELP: &str = "One ZooKeeper server, configured by ZooKeeper's own file.
              tick in milliseconds, and how many connections one address may have
 
 Like zkServer.sh it takes -Dzookeeper.KEY=VALUE from the variables JVMFLAGS and SERVER_JVMFLAGS and from java.env beside ZOO.CFG.
+It also reads the variables of the JDK and of other start scripts, such as JAVA_TOOL_OPTIONS, JAVA_OPTS and KAFKA_OPTS.
 
 Linked under the names zookeeper or zkServer, this program does the same; as zkServer it also takes
 start-foreground [ZOO.CFG], and status [ZOO.CFG], which ends with 0 if that server serves.

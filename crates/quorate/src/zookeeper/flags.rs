@@ -1,24 +1,53 @@
-//! The system properties on the Java server's command line: `-Dzookeeper.KEY=VALUE`, as `zkServer.sh` puts them together.
+//! The system properties on the Java server's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the start scripts assemble them.
 //!
 //! ```text
 //!   $ZOOCFGDIR, or the folder of zoo.cfg:  zookeeper-env.sh, then java.env     scripts, which set variables
 //!   java … $SERVER_JVMFLAGS $JVMFLAGS …                                        of two that say the same the latter counts
 //! ```
 
+mod options;
 mod script;
 
 use super::fault::{Fault, KeySource};
 use crate::text;
-use script::ShellVariables;
 pub(super) use script::UNKNOWN;
+use script::{ShellVariables, VariableValueWord};
 use std::path::{Path, PathBuf};
 
-/// The variables, in the order of Java's command line.
-const VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
+/// The variables that hold JVM flags, from the lowest precedence to the highest.
+const VARIABLES: [(&str, Syntax); 13] = [
+    ("JAVA_TOOL_OPTIONS", Syntax::Jdk),
+    ("JDK_JAVA_OPTIONS", Syntax::Jdk),
+    // Debian's service.
+    ("JAVA_OPTS", Syntax::Shell),
+    // Kafka's zookeeper-server-start.sh and kafka-run-class.sh.
+    ("KAFKA_HEAP_OPTS", Syntax::Shell),
+    ("KAFKA_JVM_PERFORMANCE_OPTS", Syntax::Shell),
+    ("KAFKA_GC_LOG_OPTS", Syntax::Shell),
+    ("KAFKA_JMX_OPTS", Syntax::Shell),
+    ("KAFKA_LOG4J_OPTS", Syntax::Shell),
+    ("KAFKA_OPTS", Syntax::Shell),
+    ("EXTRA_ARGS", Syntax::Shell),
+    // zkServer.sh.
+    ("SERVER_JVMFLAGS", Syntax::Shell),
+    ("JVMFLAGS", Syntax::Shell),
+    ("_JAVA_OPTIONS", Syntax::Jdk),
+];
+/// Maximum nesting of option files: an argument file may name a VM options file.
+const FILE_DEPTH_MAX: usize = 2;
 /// The scripts that zkEnv.sh reads, in its order.
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 /// zkServer.sh makes a flag of it.
 const NO_AUTOCREATE: &str = "ZOO_DATADIR_AUTOCREATE_DISABLE";
+
+/// How a variable is split into options.
+#[derive(Clone, Copy)]
+enum Syntax {
+    /// By a start script, at all whitespace.
+    Shell,
+    /// By the JDK, at whitespace outside quotes.
+    Jdk,
+}
 
 /// `-DNAME=VALUE`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +64,8 @@ pub(super) struct SystemPropertyFlag {
 pub(super) struct SystemPropertyFlags {
     pub(super) flags: Vec<SystemPropertyFlag>,
     pub(super) warnings: Vec<String>,
+    /// The value of `JAVA_HOME`.
+    pub(super) java_home: Option<String>,
 }
 
 /// Reads what zkServer.sh would hand on for a zoo.cfg in `folder`. `variable` gives variables of the environment.
@@ -50,16 +81,55 @@ pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<Stri
         let (name, value) = ("zookeeper.datadir.autocreate".to_owned(), "false".to_owned());
         flags.push(SystemPropertyFlag { name, value, place: word.place, conditional: word.conditional });
     }
-    for word in VARIABLES.iter().flat_map(|name| script.words(name)) {
-        // Quotes that got into the value, as they do in a list of variables for a container, are no part of it.
-        let text = word.text.trim_matches(['"', '\'']);
-        if let Some(text) = text.strip_prefix("-D") {
-            let (name, value) = text.split_once('=').unwrap_or((text, ""));
-            let value = value.trim_matches(['"', '\'']).to_owned();
-            flags.push(SystemPropertyFlag { name: name.to_owned(), value, place: word.place, conditional: word.conditional });
-        }
+    let java_home = script.words("JAVA_HOME").pop().map(|word| word.text).filter(|path| !path.contains(UNKNOWN));
+    let mut found = SystemPropertyFlags { flags, warnings: std::mem::take(&mut script.warnings), java_home };
+    for (name, syntax) in VARIABLES {
+        let words = match syntax {
+            Syntax::Shell => script.words(name).into_iter().map(without_stray_quotes).collect(),
+            Syntax::Jdk => script.jdk_options(name)?,
+        };
+        words.into_iter().try_for_each(|word| found.add(word, 0))?;
     }
-    Ok(SystemPropertyFlags { flags, warnings: script.warnings })
+    Ok(found)
+}
+
+/// Removes quotes that ended up in a value, as they do in a container's list of variables.
+fn without_stray_quotes(word: VariableValueWord) -> VariableValueWord {
+    const QUOTES: [char; 2] = ['"', '\''];
+    let parts: Vec<&str> = word.text.splitn(2, '=').map(|part| part.trim_matches(QUOTES)).collect();
+    VariableValueWord { text: parts.join("="), ..word }
+}
+
+impl SystemPropertyFlags {
+    /// Adds a `-D` option, or the options in the file that `option` names.
+    fn add(&mut self, option: VariableValueWord, depth: usize) -> Result<(), Fault> {
+        let VariableValueWord { text, place, conditional } = option;
+        let argument_file = text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
+        if let Some(property) = text.strip_prefix("-D") {
+            let (name, value) = property.split_once('=').unwrap_or((property, ""));
+            self.flags.push(SystemPropertyFlag { name: name.to_owned(), value: value.to_owned(), place, conditional });
+        } else if let Some(path) = argument_file.or_else(|| text.strip_prefix("-XX:VMOptionsFile=")) {
+            let error =
+                |why: &str| Fault::At { place: place.clone(), sentence: format!("cannot read the JVM options in {path}: {why}") };
+            if depth == FILE_DEPTH_MAX {
+                return Err(error("option files are nested too deeply"));
+            }
+            let bytes = text::read(Path::new(path)).map_err(|why| error(&why.to_string()))?;
+            let chars: Vec<char> = String::from_utf8_lossy(&bytes).chars().collect();
+            let source = |at: usize| KeySource::Line(path.into(), 1 + chars[..at].iter().filter(|&&c| c == '\n').count());
+            let options = match argument_file {
+                Some(_) => options::split_argument_file(&chars),
+                None => options::split(&chars, source)?,
+            };
+            for (at, text) in options {
+                self.add(VariableValueWord { text, place: source(at), conditional }, depth + 1)?;
+            }
+        } else if text.starts_with(UNKNOWN) {
+            self.warnings
+                .push(format!("{place}: JVM flags from a command's output are ignored, because this file is not executed"));
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -157,5 +227,34 @@ mod tests {
         fs::write(folder.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n").expect("a file");
         let fault = read(Some(folder.path()), &|_| None).unwrap_err().to_string();
         assert!(fault.ends_with("java.env, line 2: the quote \" should end somewhere"), "{fault}");
+    }
+
+    #[test]
+    fn jdk_and_start_script_variables_apply_in_the_jvms_order() {
+        let names =
+            ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS", "KAFKA_OPTS", "EXTRA_ARGS", "JVMFLAGS", "_JAVA_OPTIONS"];
+        assert_eq!(flags("", &names.map(|name| (name, "-Da=1"))), names.map(|name| format!("a=1@{name}")));
+    }
+
+    #[test]
+    fn quotes_in_jdk_variables_group_whitespace() {
+        let script = r#"export JAVA_TOOL_OPTIONS="-Da='x  y'z \"-Db='\"""#;
+        assert_eq!(flags(script, &[]), ["a=x  yz@java.env, line 1", "b='@java.env, line 1"]);
+        let error = read(None, &|name| (name == "_JAVA_OPTIONS").then(|| "-Da='x".to_owned())).unwrap_err();
+        assert_eq!(error.to_string(), "_JAVA_OPTIONS: unmatched quote ' in JVM options");
+    }
+
+    #[test]
+    fn option_files_are_expanded_or_stop_the_start() {
+        let directory = tempfile::tempdir().unwrap();
+        let [arguments, vm] = ["arguments", "vm"].map(|name| directory.path().join(name).display().to_string());
+        let read = || read(None, &|name| (name == "JDK_JAVA_OPTIONS").then(|| format!("@{arguments} -Dd=4")));
+        fs::write(&arguments, format!("# -Dx=0\r\n-Da=\"1\\t#\\\n   2\" # -Dx=0\n-Db='open\n-XX:VMOptionsFile={vm}")).unwrap();
+        assert!(read().unwrap_err().to_string().contains("line 5: cannot read the JVM options"));
+        fs::write(&vm, "-Dc='#\\t 3'\n").unwrap();
+        let values: Vec<String> = read().unwrap().flags.into_iter().map(|flag| flag.value).collect();
+        assert_eq!(values, ["1\t#2", "open", "#\\t 3", "4"]);
+        fs::write(&vm, format!("@{arguments}")).unwrap();
+        assert!(read().unwrap_err().to_string().contains("nested too deeply"));
     }
 }

@@ -7,9 +7,23 @@
 //! };
 //! ```
 
+mod locate;
+
 use super::fault::{Fault, KeySource};
+use super::sources::ConfiguredValues;
+use super::system_properties::SystemProperties;
 use crate::text;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+/// The system property that names the file.
+pub(super) const PROPERTY: &str = "java.security.auth.login.config";
+
+/// The merged content of all JAAS files.
+pub(super) struct JaasConfig {
+    /// The first file, for messages.
+    pub(super) path: PathBuf,
+    pub(super) sections: Vec<Section>,
+}
 
 /// A named section of the file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,14 +48,27 @@ impl LoginModule {
     }
 }
 
-/// The file's sections.
-pub(super) fn read(path: &Path) -> Result<Vec<Section>, Fault> {
-    let bytes = text::read(path).map_err(|error| Fault::File { path: path.to_owned(), why: error.to_string() })?;
-    parse(path, &String::from_utf8_lossy(&bytes))
+/// Reads the files that the JDK would read. `None`: there are none.
+pub(super) fn read(given: &ConfiguredValues) -> Result<Option<JaasConfig>, Fault> {
+    let files = locate::locate(given)?;
+    let properties = files.expands_properties.then_some(&given.system_properties);
+    let mut sections: Vec<Section> = Vec::new();
+    for path in &files.paths {
+        let error = |why| Fault::File { path: path.clone(), why };
+        let bytes = text::read(path).map_err(|why| error(why.to_string()))?;
+        for section in parse(path, &String::from_utf8_lossy(&bytes), properties)? {
+            if sections.iter().any(|earlier| earlier.name == section.name) {
+                return Err(error(format!("section {} is defined twice; remove one definition", section.name)));
+            }
+            sections.push(section);
+        }
+    }
+    Ok(files.paths.into_iter().next().map(|path| JaasConfig { path, sections }))
 }
 
-fn parse(path: &Path, text: &str) -> Result<Vec<Section>, Fault> {
-    let mut reader = Reader { path, rest: text, line: 1 };
+fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Result<Vec<Section>, Fault> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let mut reader = Reader { path, properties, rest: &text, line: 1 };
     let mut sections = Vec::new();
     while let Some(word) = reader.next()? {
         let Token::Word(name) = word else { return Err(reader.expected("the name of a section")) };
@@ -69,6 +96,8 @@ enum Token {
 
 struct Reader<'a> {
     path: &'a Path,
+    /// `None`: `${name}` is not expanded.
+    properties: Option<&'a SystemProperties>,
     rest: &'a str,
     line: usize,
 }
@@ -91,11 +120,19 @@ impl Reader<'_> {
                     let Some(Token::Word(value)) = self.next()? else {
                         return Err(self.expected(&format!("a value in quotes for {key}")));
                     };
+                    let value =
+                        self.expand(value).map_err(|why| Fault::At { place: self.place(), sentence: format!("{key}: {why}") })?;
                     options.push((key, value));
                 }
                 _ => return Err(self.expected("an option such as user_bob=\"password\", or ; behind the last one")),
             }
         }
+    }
+
+    fn expand(&self, value: String) -> Result<String, String> {
+        let Some(properties) = self.properties.filter(|_| !value.is_empty()) else { return Ok(value) };
+        let expanded = properties.expand(&value)?;
+        if expanded.is_empty() { Err(format!("{value} expands to an empty value")) } else { Ok(expanded) }
     }
 
     fn sign(&mut self, sign: char, right: &str) -> Result<(), Fault> {
@@ -131,11 +168,12 @@ impl Reader<'_> {
     /// Passes over blanks and comments.
     fn skip(&mut self) {
         loop {
-            let text = self.rest.trim_start();
-            let end = if text.starts_with("//") {
+            let text = self.rest.trim_start_matches(|c: char| c <= ' ' || c.is_whitespace());
+            let end = if let Some(comment) = text.strip_prefix("/*") {
+                comment.find("*/").map_or(text.len(), |end| end + 4)
+            } else if text.starts_with('/') {
+                // For Java's `StreamTokenizer`, a single slash also starts a comment.
                 text.find('\n').unwrap_or(text.len())
-            } else if text.starts_with("/*") {
-                text.find("*/").map_or(text.len(), |end| end + 2)
             } else {
                 0
             };
@@ -152,7 +190,7 @@ impl Reader<'_> {
     /// A text in quotes, with Java's escapes.
     fn quoted(&mut self, quote: char) -> Result<String, Fault> {
         let mut word = String::new();
-        let mut letters = self.rest[1..].char_indices();
+        let mut letters = self.rest[1..].char_indices().peekable();
         while let Some((at, letter)) = letters.next() {
             match letter {
                 '\n' => break,
@@ -160,7 +198,20 @@ impl Reader<'_> {
                     Some((_, 'n')) => word.push('\n'),
                     Some((_, 't')) => word.push('\t'),
                     Some((_, 'r')) => word.push('\r'),
-                    Some((_, '\n')) | None => break,
+                    Some((_, 'a')) => word.push('\x07'),
+                    Some((_, 'b')) => word.push('\x08'),
+                    Some((_, 'v')) => word.push('\x0b'),
+                    Some((_, 'f')) => word.push('\x0c'),
+                    Some((_, first @ '0'..='7')) => {
+                        let digits = std::iter::from_fn(|| letters.next_if(|(_, digit)| digit.is_digit(8)));
+                        let digits = digits.take(if first <= '3' { 2 } else { 1 });
+                        word.push(digits.fold(first as u8 - b'0', |code, (_, digit)| code * 8 + (digit as u8 - b'0')).into());
+                    }
+                    Some((_, '\n')) => {
+                        self.line += 1;
+                        word.push('\n');
+                    }
+                    None => break,
                     Some((_, letter)) => word.push(letter),
                 },
                 letter if letter == quote => {
@@ -175,7 +226,7 @@ impl Reader<'_> {
 }
 
 fn is_word(letter: char) -> bool {
-    letter.is_alphanumeric() || "_-$*.".contains(letter)
+    letter.is_alphanumeric() || (letter > '\u{a0}' && !letter.is_whitespace()) || "_-$*.".contains(letter)
 }
 
 #[cfg(test)]
@@ -183,7 +234,7 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<Vec<Section>, String> {
-        parse(Path::new("jaas.conf"), text).map_err(|fault| fault.to_string())
+        parse(Path::new("jaas.conf"), text, None).map_err(|fault| fault.to_string())
     }
 
     #[test]
@@ -224,5 +275,12 @@ mod tests {
         ] {
             assert_eq!(parsed(text), Err(fault.to_owned()), "{text}");
         }
+    }
+
+    #[test]
+    fn comments_and_escapes_are_those_of_javas_tokenizer() {
+        let sections = parsed("S { X required /*/ a=x /**/ / b=x\r c=\"\\101\\477\\0\\a\\b\\f\\v\\u0041\" d=a€; };\x1a").unwrap();
+        let expected = [("c", "A'7\0\x07\x08\x0c\x0bu0041"), ("d", "a€")];
+        assert_eq!(sections[0].modules[0].options, expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
 }

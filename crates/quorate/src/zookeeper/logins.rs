@@ -1,17 +1,17 @@
 //! SASL settings for clients and other servers: which logins are accepted, and whether a login is required.
 
 use super::fault::Fault;
-use super::jaas::{self, LoginModule};
+use super::jaas::{self, JaasConfig, LoginModule, PROPERTY as JAAS};
 use super::kerberos_login;
 use super::keys::SASL_PROVIDER;
 use super::sources::ConfiguredValues;
 use std::collections::BTreeMap;
-use std::path::Path;
 use zookeeper_server::{
     AcceptedPeerCredentials, ClientKerberosSettings, LoginSettings, OwnLoginCredentials, PeerAcceptor, PeerLogins,
 };
 
-const JAAS: &str = "java.security.auth.login.config";
+/// Kafka's distribution often uses this module in place of [`DIGEST_MODULE`]. Both only hold their options.
+const KAFKA_PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 
 /// The SASL mechanism that a section of jaas.conf configures.
@@ -53,12 +53,18 @@ pub(super) fn logins(
 
 /// Java: `ServerCnxnFactory.configureSaslLogin`.
 fn way_of_clients(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<SaslMechanism>, Fault> {
-    if !given.is_given(JAAS) {
-        return Ok(None);
-    }
+    let jaas = match jaas::read(given) {
+        // Java also starts if a file that it found by default is invalid.
+        Err(error) if !given.is_given(JAAS) && !given.is_given("sasl.serverconfig") => {
+            warnings.push(format!("SASL is disabled for clients: {error}"));
+            None
+        }
+        result => result?,
+    };
+    let Some(jaas) = jaas else { return Ok(None) };
     let name = given.text("sasl.serverconfig");
-    let Some(way) = way(given, name)? else {
-        warnings.push(format!("{} has no section {name}: no client can log in by SASL", given.text(JAAS)));
+    let Some(way) = way(given, &jaas, name)? else {
+        warnings.push(format!("{} has no section {name}: no client can log in by SASL", jaas.path.display()));
         return Ok(None);
     };
     Ok(Some(way))
@@ -77,13 +83,14 @@ pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) 
     if !given.is(ENABLED) {
         return Ok(None);
     }
+    let Some(jaas) = jaas::read(given)? else {
+        let flag = format!("should come with -D{JAAS}=FILE in JVMFLAGS or java.env: the file says who may log in");
+        return Err(given.wrong(ENABLED, &flag));
+    };
     let section = |key: &'static str| {
-        if !given.is_given(JAAS) {
-            let flag = format!("should come with -D{JAAS}=FILE in JVMFLAGS or java.env: the file says who may log in");
-            return Err(given.wrong(ENABLED, &flag));
-        }
-        let (name, file) = (given.text(key), given.text(JAAS));
-        way(given, name)?.ok_or_else(|| Fault::File { path: file.into(), why: format!("it should have a section {name}") })
+        let name = given.text(key);
+        way(given, &jaas, name)?
+            .ok_or_else(|| Fault::File { path: jaas.path.clone(), why: format!("it should have a section {name}") })
     };
     let others = match section("quorum.auth.server.saslLoginContext")? {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
@@ -93,28 +100,30 @@ pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) 
     };
     let own = match section("quorum.auth.learner.saslLoginContext")? {
         _ if !given.is(LOGS_IN) => None,
-        SaslMechanism::Passwords(options) => Some(own_password(given, &options)?),
+        SaslMechanism::Passwords(options) => Some(own_password(given, &jaas, &options)?),
         SaslMechanism::Kerberos(module) => Some(OwnLoginCredentials::Kerberos(kerberos_login::own(given, &module, warnings)?)),
     };
     Ok(Some(PeerLogins { own, others, required: given.is(REQUIRED) }))
 }
 
-fn own_password(given: &ConfiguredValues, options: &[(String, String)]) -> Result<OwnLoginCredentials, Fault> {
-    let option = |name: &str| options.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone());
+fn own_password(given: &ConfiguredValues, jaas: &JaasConfig, options: &[(String, String)]) -> Result<OwnLoginCredentials, Fault> {
+    let option = |name: &str| options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.clone());
     let (Some(user), Some(password)) = (option("username"), option("password")) else {
         let name = given.text("quorum.auth.learner.saslLoginContext");
         let why = format!("its section {name} should have username=\"…\" and password=\"…\"");
-        return Err(Fault::File { path: given.text(JAAS).into(), why });
+        return Err(Fault::File { path: jaas.path.clone(), why });
     };
     Ok(OwnLoginCredentials::Password { user, password })
 }
 
 /// What a section of jaas.conf asks for. `None`: there is no such section.
-fn way(given: &ConfiguredValues, name: &str) -> Result<Option<SaslMechanism>, Fault> {
-    let section = jaas::read(Path::new(given.text(JAAS)))?.into_iter().find(|section| section.name == name);
+fn way(given: &ConfiguredValues, jaas: &JaasConfig, name: &str) -> Result<Option<SaslMechanism>, Fault> {
+    let section = jaas.sections.iter().find(|section| section.name == name && !section.modules.is_empty());
     let Some(section) = section else { return Ok(None) };
-    if let Some(module) =
-        section.modules.iter().find(|module| ![DIGEST_MODULE, kerberos_login::MODULE].contains(&module.class.as_str()))
+    if let Some(module) = section
+        .modules
+        .iter()
+        .find(|module| ![DIGEST_MODULE, KAFKA_PLAIN_MODULE, kerberos_login::MODULE].contains(&module.class.as_str()))
     {
         let sentence = format!("{} should be {DIGEST_MODULE} or {}", module.class, kerberos_login::MODULE);
         return Err(Fault::At { place: module.place.clone(), sentence });
@@ -122,7 +131,7 @@ fn way(given: &ConfiguredValues, name: &str) -> Result<Option<SaslMechanism>, Fa
     // Who has a principal uses no passwords (Java: `SecurityUtils.createSaslServer`).
     Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_login::MODULE) {
         Some(module) => kerberos_login::check_krb5_conf(given).map(|()| SaslMechanism::Kerberos(module.clone()))?,
-        None => SaslMechanism::Passwords(section.modules.into_iter().flat_map(|module| module.options).collect()),
+        None => SaslMechanism::Passwords(section.modules.iter().flat_map(|module| module.options.clone()).collect()),
     }))
 }
 

@@ -5,6 +5,7 @@ use super::fault::{Fault, KeySource};
 use super::flags::{SystemPropertyFlag, SystemPropertyFlags};
 use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey};
 use super::properties::{self, Property};
+use super::system_properties::SystemProperties;
 use super::value::{truth, whole};
 use crate::member::nearest;
 use crate::text;
@@ -27,6 +28,8 @@ pub(super) struct ConfiguredValues {
     providers: BTreeSet<String>,
     /// `superUser.N`: the names, by their keys.
     super_users: BTreeMap<String, String>,
+    /// The system properties that Java's server would have.
+    pub(super) system_properties: SystemProperties,
     /// What was taken from where, beside the file: sentences for the log.
     pub(super) notes: Vec<String>,
     /// What the operator should know: sentences for the log.
@@ -75,6 +78,9 @@ impl ConfiguredValues {
                 continue;
             }
             self.judge(key, &stated)?;
+            if key.place != JavaKeyLookup::File {
+                self.system_properties.define(format!("zookeeper.{}", property.key), Ok(property.value));
+            }
             self.in_file.insert(property.key);
             if let Some(earlier) = self.values.insert(key.name, stated)
                 && !key.name.ends_with('*')

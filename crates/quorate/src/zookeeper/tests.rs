@@ -1,5 +1,7 @@
 //! Tests that read whole configuration files.
 
+mod jaas_files;
+
 use super::config::config;
 use super::fault::Fault;
 use super::flags::{self, SystemPropertyFlags};

@@ -47,6 +47,17 @@ impl<'a> ShellVariables<'a> {
         words.map(word).collect()
     }
 
+    /// The options in a variable that the JDK splits itself.
+    pub(super) fn jdk_options(&mut self, name: &str) -> Result<Vec<VariableValueWord>, Fault> {
+        let (chars, origins): (Vec<char>, Vec<usize>) = self.value(name).unwrap_or_default().into_iter().unzip();
+        let origin = |at: usize| self.places[origins[at]].clone();
+        let word = |(at, text)| {
+            let (place, conditional) = origin(at);
+            VariableValueWord { text, place, conditional }
+        };
+        Ok(super::options::split(&chars, |at| origin(at).0)?.into_iter().map(word).collect())
+    }
+
     fn value(&mut self, name: &str) -> Option<Vec<CharWithOrigin>> {
         if let Some(value) = self.variables.get(name) {
             return value.clone();
@@ -166,7 +177,8 @@ impl ShellVariableParser<'_, '_> {
         if self.depth > 0 || self.doubtful {
             // It may be so or not. Unless it speaks of settings, nothing is taken away for it.
             let new = value.iter().filter(|(_, place)| self.script.places[*place].1).map(|(letter, _)| letter);
-            if !new.collect::<String>().contains("-D") {
+            let new: String = new.collect();
+            if !["-D", "@", "-XX:VMOptionsFile="].iter().any(|option| new.contains(option)) {
                 return;
             }
         }

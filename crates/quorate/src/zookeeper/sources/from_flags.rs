@@ -12,7 +12,19 @@ impl ConfiguredValues {
         self.warnings.extend(flags.warnings);
         // Of two that say the same the latter counts.
         let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
-        latest.extend(flags.flags.into_iter().map(|flag| (flag.name.clone(), flag)));
+        for flag in flags.flags {
+            if let Some(earlier) =
+                latest.get(&flag.name).filter(|earlier| earlier.value != flag.value && meant(&flag.name).is_some())
+            {
+                self.notes.push(format!("{}: -D{} overrides the value from {}", flag.place, flag.name, earlier.place));
+            }
+            latest.insert(flag.name.clone(), flag);
+        }
+        for flag in latest.values() {
+            let value = unreadable(flag).map_or_else(|| Ok(flag.value.clone()), |why| Err(format!("{}: {why}", flag.place)));
+            self.system_properties.define_default(&flag.name, value);
+        }
+        self.system_properties.define_jvm_defaults(flags.java_home);
         let mut taken: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
         for flag in latest.into_values() {
             let Some((key, name)) = meant(&flag.name) else { continue };
