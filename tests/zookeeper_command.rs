@@ -234,3 +234,20 @@ fn the_log_has_zookeepers_form_unless_another_is_wanted() {
     let output = server.wait_with_output().expect("an exit status");
     assert_eq!((output.status.code(), said(&output)), (Some(0), String::new()));
 }
+
+#[test]
+fn node_data_is_escaped_on_a_terminal_and_exact_in_a_pipe() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let port = free_ports(1)[0];
+    let config = format!("clientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\npreAllocSize=64");
+    let (mut server, _) = serve(&write(directory.path(), &config), "");
+    let zk = |arguments: &str| format!("'{QUORATE}' zk {arguments} --servers 127.0.0.1:{port}");
+    let created = Command::new("sh").args(["-c", &zk("create /a '\x1b[2J'")]).output();
+    let piped = Command::new("sh").args(["-c", &zk("get /a")]).output();
+    let on_terminal = Command::new("script").args(["-qc", &zk("get /a"), "/dev/null"]).env("SHELL", "/bin/sh").output();
+    server.kill().and_then(|()| server.wait()).expect("the server exits");
+
+    assert_eq!(piped.expect("sh runs").stdout, b"\x1b[2J\n", "{created:?}");
+    let shown = String::from_utf8(on_terminal.expect("script from util-linux is installed").stdout).expect("UTF-8");
+    assert!(shown.contains("\\u001b[2J") && !shown.contains('\x1b'), "{shown:?}");
+}

@@ -4,7 +4,6 @@ pub(crate) mod folders;
 pub(crate) mod ports;
 
 use crate::{cli, member, text, zookeeper};
-use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -40,7 +39,7 @@ pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
             let facts = facts.iter().map(|(name, fact)| format!("{name:width$}  {fact}\n"));
             let told: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
             // Ignore write errors: the reader may close the pipe early.
-            let _ = std::io::stdout().write_all(told.as_bytes());
+            let _ = crate::text::write_stdout(told.as_bytes());
             ExitCode::SUCCESS
         }
         Err(StartupRefusal { why, code }) => {

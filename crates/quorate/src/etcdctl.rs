@@ -26,7 +26,6 @@ use arguments::{ParsedCommand, ParsedCommandLine};
 use commands::CommandKind;
 use fault::Fault;
 use print::Printer;
-use std::io::Write as _;
 use std::process::ExitCode;
 
 /// Does what the words after the program's name ask for.
@@ -51,7 +50,7 @@ fn run_as(arguments: &[String], is_known: fn(CommandKind) -> bool) -> ExitCode {
     };
     done.unwrap_or_else(|fault| {
         // Nobody is left to hear of it if this fails.
-        let _ = writeln!(std::io::stderr(), "Error: {fault}");
+        eprintln!("Error: {fault}");
         fault.exit_code()
     })
 }

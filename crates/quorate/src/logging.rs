@@ -13,10 +13,11 @@
 
 use jiff::Zoned;
 use serde_json::{Map, Value};
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::Mutex;
+use storage::{escape_controls, needs_escape};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::filter::LevelFilter;
@@ -131,47 +132,57 @@ where
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, _: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        let mut line = String::new();
+        self.write_line(&mut line, event)?;
+        // Any part may contain client text. The remaining tabs separate the console format's columns.
+        writeln!(writer, "{}", escape_controls(&line, &['\t']))
+    }
+}
+
+impl LineFormatter {
+    fn write_line(&self, writer: &mut String, event: &Event<'_>) -> fmt::Result {
         let metadata = event.metadata();
         let mut fields = Fields::default();
         event.record(&mut fields);
         if let LogFormat::Zookeeper { myid } = &self.0 {
-            return javas(&mut writer, myid, metadata, &fields);
+            return javas(writer, myid, metadata, &fields);
         }
         let mut time = String::new();
         SystemTime.format_time(&mut Writer::new(&mut time))?;
         let (level, caller) = (level(metadata), caller(metadata));
         if self.0 == LogFormat::Console {
-            write!(writer, "{time}\t{level}\t{caller}\t{}", fields.message)?;
+            write!(writer, "{time}\t{level}\t{caller}\t{}", escape_controls(&fields.message, &[]))?;
             if !fields.others.is_empty() {
                 write!(writer, "\t{}", Value::Object(fields.others))?;
             }
-            return writeln!(writer);
+            return Ok(());
         }
         let text = |text: String| Value::String(text);
         write!(writer, r#"{{"level":"{level}","ts":{},"caller":{},"msg":{}"#, text(time), text(caller), text(fields.message))?;
         for (name, value) in fields.others {
             write!(writer, ",{}:{value}", text(name))?;
         }
-        writeln!(writer, "}}")
+        write!(writer, "}}")
     }
 }
 
 /// The pattern of ZooKeeper's logback.xml: `%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n`.
-fn javas(writer: &mut Writer<'_>, myid: &str, metadata: &Metadata<'_>, fields: &Fields) -> fmt::Result {
+fn javas(writer: &mut String, myid: &str, metadata: &Metadata<'_>, fields: &Fields) -> fmt::Result {
     let time = Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     let thread = std::thread::current();
     let file = metadata.file().and_then(|file| file.rsplit('/').next()).unwrap_or_default().trim_end_matches(".rs");
     let (level, line) = (metadata.level(), metadata.line().unwrap_or(0));
     write!(writer, "{time} [myid:{myid}] - {level:<5} [{}:{file}@{line}] - ", thread.name().unwrap_or("main"))?;
-    // Escape newlines, so that an entry stays on one line even if a name in it contains one.
-    write!(writer, "{}", fields.message.replace('\n', "\\n"))?;
+    write!(writer, "{}", escape_controls(&fields.message, &[]))?;
     for (name, value) in &fields.others {
         match value {
-            Value::String(text) if !text.contains([' ', '\n', '"']) => write!(writer, " {name}={text}")?,
+            Value::String(text) if !text.contains(|c: char| c == '"' || c.is_whitespace() || needs_escape(c)) => {
+                write!(writer, " {name}={text}")?
+            }
             value => write!(writer, " {name}={value}")?,
         }
     }
-    writeln!(writer)
+    Ok(())
 }
 
 fn level(metadata: &Metadata<'_>) -> &'static str {
@@ -241,14 +252,16 @@ mod tests {
 
     /// What a line looks like that goes to a file.
     fn line(form: LogFormat) -> String {
+        capture(form, || tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests"))
+    }
+
+    fn capture(form: LogFormat, log: impl FnOnce()) -> String {
         let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let path = folder.path().join("log");
         let output = Output::open(path.to_str().expect("plain letters")).expect("the temporary folder can be written");
         let subscriber =
             tracing_subscriber::fmt().with_writer(Outputs(Mutex::new(vec![output]))).event_format(LineFormatter(form)).finish();
-        tracing::subscriber::with_default(subscriber, || {
-            tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests");
-        });
+        tracing::subscriber::with_default(subscriber, log);
         std::fs::read_to_string(&path).expect("the line was written")
     }
 
@@ -286,5 +299,18 @@ mod tests {
         let (place, message) = message.split_once("] - ").expect("where");
         assert!(place.starts_with("INFO  [") && place.contains(":logging@"), "{line}");
         assert_eq!(message, "ready to serve \"client\" requests member-id=8e9e05c52164694d term=2\n");
+    }
+
+    #[test]
+    fn client_text_cannot_add_lines_columns_or_terminal_commands() {
+        let text = "é\r\n\t\0\x1b[2J\x7f\u{85}\u{9b}\u{2028}\u{202e}";
+        let escaped = r"é\r\n\t\u0000\u001b[2J\u007f\u0085\u009b\u2028\u202e";
+        for form in [LogFormat::Json, LogFormat::Console, LogFormat::Zookeeper { myid: String::new() }] {
+            let line = capture(form.clone(), || tracing::info!(user = text, path = %text, "{text}"));
+            assert_eq!(line.matches(escaped).count(), 3, "{line:?}");
+            if form == LogFormat::Json {
+                assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["user"], text);
+            }
+        }
     }
 }

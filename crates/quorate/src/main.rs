@@ -29,6 +29,12 @@ macro_rules! println {
     ($($text:tt)*) => { $crate::text::print(format_args!("{}\n", format_args!($($text)*))) };
 }
 
+/// Like Rust's own, but escapes control characters: errors quote text from servers and other clients.
+macro_rules! eprintln {
+    () => { eprintln!("") };
+    ($($text:tt)*) => { $crate::text::print_error(format_args!($($text)*)) };
+}
+
 mod bench;
 mod certificates;
 mod check;

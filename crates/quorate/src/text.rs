@@ -1,6 +1,6 @@
-//! Reads text files as editors save them, and prints text to stdout.
+//! Reads text files as editors save them, and prints text without passing control sequences to a terminal.
 
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::Path;
 use std::{fmt, fs, io};
 
@@ -11,10 +11,36 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Prints text to stdout. A closed pipe is not an error.
 pub(crate) fn print(text: fmt::Arguments<'_>) {
-    match io::stdout().lock().write_fmt(text) {
+    match write_stdout(text.to_string().as_bytes()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => eprintln!("cannot print: {error}"),
         _ => {}
     }
+}
+
+/// Writes and flushes. A terminal gets control characters escaped; pipes and files get the exact bytes.
+pub(crate) fn write_stdout(bytes: &[u8]) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    if stdout.is_terminal() {
+        stdout.write_all(printable(bytes).as_bytes())?;
+    } else {
+        stdout.write_all(bytes)?;
+    }
+    stdout.flush()
+}
+
+/// Prints a line to stderr, with control characters escaped. A closed pipe is not an error.
+pub(crate) fn print_error(text: fmt::Arguments<'_>) {
+    let _ = io::stderr().write_all(printable(format!("{text}\n").as_bytes()).as_bytes());
+}
+
+/// Escapes invalid UTF-8, and control characters other than newline and tab.
+pub(crate) fn printable(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        text += &storage::escape_controls(chunk.valid(), &['\n', '\t']);
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
 }
 
 fn utf8(bytes: &[u8]) -> Vec<u8> {
@@ -55,5 +81,10 @@ mod tests {
             assert_eq!(utf8(&bytes), text.as_bytes(), "{bytes:?}");
         }
         assert_eq!((utf8(b""), utf8(b"1")), (vec![], b"1".to_vec()));
+    }
+
+    #[test]
+    fn terminal_output_keeps_its_layout_and_loses_its_control_sequences() {
+        assert_eq!(printable(b"\xc3\xa9\t\n\x1b]0;x\x07\r\xc2\x9b\x9b"), "é\t\n\\u001b]0;x\\u0007\\r\\u009b\\x9b");
     }
 }

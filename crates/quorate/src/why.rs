@@ -12,7 +12,6 @@ use cause::LeadershipLossCause;
 use jiff::{SignedDuration, Timestamp};
 use journals::{Entry, Journals};
 use leader_period::{LeaderPeriod, LeadershipWitnessRole};
-use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -28,7 +27,7 @@ pub(crate) fn run(options: &cli::WhyArgs) -> ExitCode {
     match tell(options) {
         Ok(story) => {
             // Ignore write errors: the reader may close the pipe early.
-            let _ = std::io::stdout().write_all(story.as_bytes());
+            let _ = crate::text::write_stdout(story.as_bytes());
             ExitCode::SUCCESS
         }
         Err(why) => {

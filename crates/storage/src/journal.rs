@@ -151,7 +151,7 @@ fn line(time: &str, text: &str) -> String {
 }
 
 fn one_line(text: &str) -> String {
-    text.replace(['\n', '\r'], " ")
+    crate::escape_controls(&text.replace(['\n', '\r'], " "), &[])
 }
 
 /// What the journal before this one is called.

@@ -32,6 +32,7 @@ mod births;
 mod copy;
 mod data;
 mod disk;
+mod escape;
 mod fault;
 mod identity;
 mod journal;
@@ -52,6 +53,7 @@ pub use data::{
     SnapshotStream, is_data_file, open_keyspace,
 };
 pub use disk::{Disk, DiskFile, File, FileLock, FileSystem, Lock, LoosePermissions, keep_private};
+pub use escape::{escape_controls, needs_escape};
 pub use fault::{DiskOperation, Fault};
 pub use identity::Identity;
 pub use journal::{Journal, JournalLine};

@@ -21,15 +21,12 @@ use super::reach::ClientError;
 use crate::cli;
 use etcd::pb::etcdserverpb::{DeleteRangeResponse, Member, MemberListResponse, PutResponse, RangeResponse, StatusResponse};
 use etcd::pb::mvccpb::KeyValue;
-use std::io::{self, Write};
 
 type EndpointStatuses = [(String, Result<StatusResponse, String>)];
 
 /// Prints at once.
 pub(super) fn print(text: &str) -> Result<(), ClientError> {
-    let mut output = io::stdout().lock();
-    let printed = output.write_all(text.as_bytes()).and_then(|()| output.flush());
-    printed.map_err(|error| ClientError::Ended(format!("cannot print: {error}")))
+    crate::text::write_stdout(text.as_bytes()).map_err(|error| ClientError::Ended(format!("cannot print: {error}")))
 }
 
 /// Keys and values, a line each.
@@ -166,7 +163,7 @@ fn keys(kvs: &[KeyValue]) -> String {
 /// Text as it is; line ends and bytes that are no text escaped.
 fn readable(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
+        Ok(text) if !text.chars().any(storage::needs_escape) => text.to_owned(),
         _ => bytes.escape_ascii().to_string(),
     }
 }

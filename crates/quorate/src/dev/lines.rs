@@ -6,7 +6,6 @@ use super::{lines_of, suggestions};
 use crate::certificates::CertificateFolder;
 use crate::client::DevTlsFiles;
 use serde::Serialize;
-use std::io::Write;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
@@ -57,8 +56,7 @@ pub(super) async fn show(
 
 /// False if nobody reads any more.
 fn print(lines: Vec<String>) -> bool {
-    let mut output = std::io::stdout().lock();
-    lines.iter().try_for_each(|line| writeln!(output, "{line}")).and_then(|()| output.flush()).is_ok()
+    lines.iter().try_for_each(|line| crate::text::write_stdout(format!("{line}\n").as_bytes())).is_ok()
 }
 
 /// Plain text, for people.

@@ -9,7 +9,6 @@ use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd::pb::etcdserverpb::kv_client::KvClient;
 use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd::pb::etcdserverpb::{AlarmMember, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, StatusResponse};
-use std::io::Write as _;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -220,5 +219,5 @@ pub(super) async fn hash(given: &ParsedCommand, printer: &Printer) -> Result<Exi
 /// Prints an error about one endpoint to stderr, while the others are still reported.
 pub(super) fn complain(line: &str) {
     // Nobody is left to hear of it if this fails.
-    let _ = writeln!(std::io::stderr(), "{line}");
+    eprintln!("{line}");
 }

@@ -11,7 +11,6 @@ use super::arguments::ParsedCommand;
 use super::fault::Fault;
 use etcd::pb::mvccpb::KeyValue;
 use prost::Message;
-use std::io::{self, Write};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum OutputFormat {
@@ -74,6 +73,5 @@ impl Printer {
 
 /// Prints at once.
 pub(super) fn out(text: &[u8]) -> Result<(), Fault> {
-    let mut output = io::stdout().lock();
-    output.write_all(text).and_then(|()| output.flush()).map_err(|error| Fault::new(format!("cannot print: {error}")))
+    crate::text::write_stdout(text).map_err(|error| Fault::new(format!("cannot print: {error}")))
 }

@@ -7,7 +7,7 @@ use super::options::{
 use super::reconfig::{ReconfigRequest, for_clients};
 use super::{access, quota, show};
 use bytes::Bytes;
-use std::io::{Read, Write};
+use std::io::Read;
 use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, WriteOp};
 use zookeeper::client::ReplyBody;
 use zookeeper::opcode;
@@ -278,7 +278,5 @@ fn given(data: Option<&str>) -> Result<Bytes, Failure> {
 
 /// An error, in effect, if nobody reads any more.
 pub(super) fn print(text: &str) -> SuccessOrFailure {
-    let mut output = std::io::stdout().lock();
-    let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
-    written.map_err(|error| Failure::Told(format!("cannot print: {error}")))
+    crate::text::write_stdout(text.as_bytes()).map_err(|error| Failure::Told(format!("cannot print: {error}")))
 }

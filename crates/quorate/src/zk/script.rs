@@ -20,7 +20,6 @@ pub(super) use command::words;
 use super::connect_string::ConnectString;
 use client::Client;
 use command::Command;
-use std::io::Write;
 use std::process::ExitCode;
 
 /// A failed command: its error message and exit code.
@@ -100,12 +99,10 @@ async fn attend(place: ConnectString, words: &[String]) -> Result<ExitCode, Fail
 
 /// Prints at once.
 fn say(text: &str) -> Result<(), Failure> {
-    let mut output = std::io::stdout().lock();
-    let said = output.write_all(text.as_bytes()).and_then(|()| output.flush());
-    said.map_err(|error| Failure::new(format!("cannot print: {error}")))
+    crate::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot print: {error}")))
 }
 
 fn complain(sentence: &str) {
     // Nobody is left to hear of it if this fails.
-    let _ = writeln!(std::io::stderr(), "{}", sentence.trim_end());
+    eprintln!("{}", sentence.trim_end());
 }

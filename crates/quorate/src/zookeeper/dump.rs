@@ -41,7 +41,7 @@ fn begin(ask: mpsc::UnboundedSender<ActivityReportRequest>) -> io::Result<()> {
 async fn dump_each(mut quit: Signal, ask: mpsc::UnboundedSender<ActivityReportRequest>) {
     while quit.recv().await.is_some() {
         // Without a reader nobody misses it.
-        let _ = io::stdout().write_all(dump(&ask).await.as_bytes());
+        let _ = io::stdout().write_all(crate::text::printable(dump(&ask).await.as_bytes()).as_bytes());
     }
 }
 

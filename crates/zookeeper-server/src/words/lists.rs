@@ -152,7 +152,8 @@ impl TextListWriter {
     fn write(&mut self, name: SessionOrPath<'_>) {
         match name {
             SessionOrPath::Session(id) => self.text += &format!("0x{id:x}"),
-            SessionOrPath::Path(path) => self.text += path,
+            // A client can watch a path that no node may have.
+            SessionOrPath::Path(path) => self.text += &storage::escape_controls(path, &[]),
         }
     }
 }
@@ -172,5 +173,17 @@ impl ListSink for TextListWriter {
 
     fn len(&self) -> usize {
         self.text.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watched_path_stays_on_one_line() {
+        let mut writer = TextListWriter { text: String::new(), colon: "" };
+        writer.line(SessionOrPath::Path("/a\n\x1b[2J"));
+        assert_eq!(writer.text, "\t/a\\n\\u001b[2J\n");
     }
 }

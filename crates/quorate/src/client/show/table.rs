@@ -12,7 +12,7 @@ impl Table {
 
     /// Adds a row; cells that are missing stay empty.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        self.rows.push(cells.into_iter().collect());
+        self.rows.push(cells.into_iter().map(|cell| storage::escape_controls(&cell, &[])).collect());
     }
 
     pub(crate) fn text(&self) -> String {
