@@ -4,6 +4,8 @@
 //! libFuzzer (`cargo xtask fuzz`) looks for bytes that reach code which none has reached before.
 
 #![forbid(unsafe_code)]
+// The unit tests of files included by path belong to their own crates.
+#![cfg(not(test))]
 
 mod examples;
 mod noise;
@@ -13,13 +15,19 @@ mod bolt_file;
 mod certificate;
 mod clients;
 mod data_file;
+mod digest_md5;
 mod entries;
 mod frames;
+mod gateway;
 mod go_member;
 mod headers;
+mod jwt;
+mod kerberos_names;
+mod membership_text;
 mod message;
 mod notifications;
 mod packets;
+mod peer_stream;
 mod questions;
 mod recovery;
 mod rows;
@@ -52,19 +60,25 @@ pub struct Target {
 }
 
 /// All of them.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 26] = [
     Target { name: "appends", run: appends::run, examples: examples::appends },
     Target { name: "bolt_file", run: bolt_file::run, examples: examples::bolt_file },
     Target { name: "certificate", run: certificate::run, examples: examples::certificate },
     Target { name: "clients", run: clients::run, examples: examples::clients },
     Target { name: "data_file", run: data_file::run, examples: Vec::new },
+    Target { name: "digest_md5", run: digest_md5::run, examples: digest_md5::examples },
     Target { name: "entries", run: entries::run, examples: examples::entries },
     Target { name: "frames", run: frames::run, examples: examples::frames },
+    Target { name: "gateway", run: gateway::run, examples: gateway::examples },
     Target { name: "go_member", run: go_member::run, examples: examples::go_member },
     Target { name: "headers", run: headers::run, examples: examples::headers },
+    Target { name: "jwt", run: jwt::run, examples: jwt::examples },
+    Target { name: "kerberos_names", run: kerberos_names::run, examples: kerberos_names::examples },
+    Target { name: "membership_text", run: membership_text::run, examples: membership_text::examples },
     Target { name: "message", run: message::run, examples: examples::message },
     Target { name: "notifications", run: notifications::run, examples: examples::notifications },
     Target { name: "packets", run: packets::run, examples: examples::packets },
+    Target { name: "peer_stream", run: peer_stream::run, examples: peer_stream::examples },
     Target { name: "questions", run: questions::run, examples: examples::questions },
     Target { name: "recovery", run: recovery::run, examples: Vec::new },
     Target { name: "rows", run: rows::run, examples: examples::rows },

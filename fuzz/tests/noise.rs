@@ -62,6 +62,7 @@ macro_rules! targets {
 }
 
 targets! {
-    appends bolt_file certificate clients data_file entries frames go_member headers message notifications packets questions recovery rows snapshot
-    transactions watches zookeeper_log zookeeper_snapshot
+    appends bolt_file certificate clients data_file digest_md5 entries frames gateway go_member headers jwt kerberos_names
+    membership_text message notifications packets peer_stream questions recovery rows snapshot transactions watches
+    zookeeper_log zookeeper_snapshot
 }

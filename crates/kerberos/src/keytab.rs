@@ -5,10 +5,12 @@
 //!   a text:               length: u16   bytes
 //! ```
 
+mod entries;
+
 use crate::Fault;
 use crate::library::Library;
 use crate::names::whole;
-use std::collections::BTreeSet;
+use entries::principals;
 use std::path::{Path, PathBuf};
 
 /// A keytab, and a principal that it had keys of at the start. It is read for each login, so keys can be replaced in it.
@@ -40,54 +42,5 @@ impl KeytabPathAndPrincipal {
     /// The file, as the library names it.
     pub(crate) fn keytab(&self) -> String {
         format!("FILE:{}", self.path.display())
-    }
-}
-
-/// Whose keys a keytab has. `None`: it is none. Like the library, this stops at an entry that is cut off.
-fn principals(bytes: &[u8]) -> Option<BTreeSet<String>> {
-    let mut rest = bytes.strip_prefix(&[5, 2])?;
-    let mut principals = BTreeSet::new();
-    while let Some((length, entries)) = rest.split_first_chunk() {
-        let length = i32::from_be_bytes(*length);
-        let Some((entry, others)) = entries.split_at_checked(length.unsigned_abs() as usize).filter(|_| length != 0) else {
-            break;
-        };
-        if length > 0 {
-            principals.extend(principal(entry));
-        }
-        rest = others;
-    }
-    Some(principals)
-}
-
-fn principal(entry: &[u8]) -> Option<String> {
-    let (count, mut rest) = entry.split_first_chunk()?;
-    let mut text = || {
-        let (length, texts) = rest.split_first_chunk()?;
-        let (text, others) = texts.split_at_checked(u16::from_be_bytes(*length).into())?;
-        rest = others;
-        Some(String::from_utf8_lossy(text))
-    };
-    let realm = text()?;
-    let parts: Option<Vec<_>> = (0..u16::from_be_bytes(*count)).map(|_| text()).collect();
-    Some(format!("{}@{realm}", parts?.join("/")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_keytab_tells_whose_keys_it_has_wherever_it_is_cut_off() {
-        let service = b"\0\0\0\x0f\0\x02\0\x01R\0\x02zk\0\x01hkey";
-        let removed = b"\xff\xff\xff\xf8\0\x01\0\x01R\0\x01x";
-        let user = b"\0\0\0\x0a\0\x01\0\x01R\0\x03bob";
-        let file = [&[5, 2][..], service, removed, service, user].concat();
-        let read = |bytes: &[u8]| principals(bytes).map(|names| Vec::from_iter(names).join(" "));
-        assert_eq!(read(&file).as_deref(), Some("bob@R zk/h@R"));
-        for end in 2..file.len() {
-            assert_eq!(read(&file[..end]).as_deref(), Some(if end < 2 + service.len() { "" } else { "zk/h@R" }));
-        }
-        assert_eq!(read(b"a text"), None);
     }
 }

@@ -69,7 +69,23 @@ const ARROWS: [(&str, &[&str]); 24] = [
     ),
     ("load", &["etcd", "zookeeper", "znodes", "tls"]),
     ("xtask", &[]),
-    ("fuzz", &["consensus", "raft", "zab", "keyspace", "znodes", "replica", "etcd", "zookeeper", "storage", "bolt", "http2"]),
+    (
+        "fuzz",
+        &[
+            "consensus",
+            "raft",
+            "zab",
+            "keyspace",
+            "znodes",
+            "replica",
+            "etcd",
+            "zookeeper",
+            "storage",
+            "bolt",
+            "http2",
+            "kerberos",
+        ],
+    ),
 ];
 
 /// Who may be used by tests, besides.
