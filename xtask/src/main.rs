@@ -6,6 +6,7 @@
 mod apart;
 mod bench;
 mod compiler;
+mod deny;
 mod dist;
 mod fuzz;
 mod image;
@@ -45,6 +46,7 @@ usage: cargo xtask <command>
            or the file after `--binary`
   fix      format, apply what clippy can fix by itself, and write docs/reference/ and the Rust of etcd's messages
   tidy     check the arrows between crates, the state of the files, and links
+  deny     check the dependencies' licenses, sources, duplicates and advisories with cargo-deny
   dist     make what people install, in target/dist; `dist --check` then installs it in fresh Debians in the place of
            the originals; `dist --quick` does that with the tests' binary, on a copy of this machine;
            `dist --profdata FILE` builds a release again, from its commit and its profile
@@ -70,6 +72,7 @@ fn main() -> ExitCode {
         Some("fuzz") => fuzz::fuzz(),
         Some("fix") => lint::fix(),
         Some("tidy") => tidy::tidy(),
+        Some("deny") => deny::check(),
         Some("dist") => dist::dist(&arguments[1..]),
         Some("image") => image::image(&arguments[1..]),
         Some("peers") => peers::fetch(),

@@ -11,11 +11,12 @@ use std::process::Command;
 const LINKS: [&str; 6] = ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh"];
 
 /// What people read, with all that it leads to, and settings to begin with.
-const PAGES: [&str; 9] = [
+const PAGES: [&str; 10] = [
     "LICENSE",
     "README.md",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
+    "SECURITY.md",
     "COMPATIBILITY.md",
     "CONTRIBUTING.md",
     "STYLE.md",

@@ -1,0 +1,54 @@
+//! Checks the dependencies against `deny.toml` with cargo-deny.
+
+use crate::shell::{cargo, exists, is_ci, quietly, root, run};
+use std::path::PathBuf;
+use std::process::Command;
+
+const PROGRAM: &str = "cargo-deny";
+/// The prebuilt package. Compiling it would take minutes.
+const CONDA_PACKAGE: &str = "cargo-deny>=0.19";
+/// Timeout for downloading the advisory database, as an argument of `timeout`.
+const FETCH_TIMEOUT: &str = "60s";
+
+/// Checks licenses, sources and duplicates, and advisories if their database is reachable.
+pub(crate) fn check() -> Result<(), String> {
+    let program = match find_or_install() {
+        Err(why) if !is_ci() => {
+            eprintln!("xtask: skipped the dependency check: {why}");
+            return Ok(());
+        }
+        result => result?,
+    };
+    // cargo downloads the crates through whichever mirror it is configured with, and cargo-deny stays offline.
+    run(cargo("fetch").args(["--locked", "--quiet"]))?;
+    let check = |checks: &[&str]| run(Command::new(&program).current_dir(root()).args(["--frozen", "check"]).args(checks));
+    check(&["licenses", "sources", "bans"])?;
+    match quietly(Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).current_dir(root())) {
+        Ok(()) => check(&["advisories"]),
+        Err(why) => {
+            eprintln!("xtask: skipped advisories, because their database is unreachable: {why}");
+            Ok(())
+        }
+    }
+}
+
+fn find_or_install() -> Result<PathBuf, String> {
+    if exists(PROGRAM) {
+        return Ok(PROGRAM.into());
+    }
+    let prefix = root().join("target/tools").join(PROGRAM);
+    let program = prefix.join("bin").join(PROGRAM);
+    if quietly(Command::new(&program).arg("--version")).is_ok() {
+        return Ok(program);
+    }
+    if !exists("micromamba") {
+        return Err(format!("{PROGRAM} is missing: run `cargo install --locked {PROGRAM}`, or install micromamba"));
+    }
+    let install = || {
+        // micromamba rejects the directory of an interrupted installation.
+        let _ = std::fs::remove_dir_all(&prefix);
+        let options = ["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"];
+        run(Command::new("micromamba").args(options).arg(&prefix).arg(CONDA_PACKAGE))
+    };
+    install().or_else(|_| install()).map(|()| program)
+}
