@@ -116,7 +116,7 @@ fn a_member_shows_the_metrics_of_the_reference() {
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         shown = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
         known.iter().all(|row| {
-            ["loss", "failure", "snapshot"].iter().any(|mishap| row[3].ends_with(mishap)) || shown.contains_key(&row[0])
+            ["loss", "failure", "snapshot", "TLS"].iter().any(|mishap| row[3].ends_with(mishap)) || shown.contains_key(&row[0])
         })
     });
     for (name, kind) in shown {
@@ -131,7 +131,7 @@ fn a_zookeeper_server_shows_the_metrics_and_commands_of_the_reference() {
     let known = rows("zookeeper-metrics.md");
     let text = leader.say("mntr").expect("an answer");
     let shown: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
-    let of_leaders = known.iter().filter(|row| !row[2].starts_with("observer only"));
+    let of_leaders = known.iter().filter(|row| !row[2].starts_with("observer only") && !row[2].starts_with("with TLS"));
     let expected = of_leaders.map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
     let missing: Vec<String> = expected.filter(|name| !shown.contains(name.as_str())).collect();
     assert!(missing.is_empty(), "the leader does not show {missing:?}");

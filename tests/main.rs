@@ -6,6 +6,7 @@
 
 mod access;
 mod browser;
+mod certificate_expiry;
 mod check;
 mod command_line;
 mod compatibility;

@@ -1,5 +1,6 @@
 //! Beside the originals: their clients against our members, our members beside theirs, and what each says compared.
 
+mod certificate_chains;
 mod client;
 mod etcd_clients;
 mod etcdctl;

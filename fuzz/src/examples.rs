@@ -63,13 +63,6 @@ pub(crate) fn appends() -> Vec<Vec<u8>> {
     behind(&[SIZE], &[APPENDS])
 }
 
-pub(crate) fn certificate() -> Vec<Vec<u8>> {
-    vec![
-        include_bytes!("../../crates/tls/tests/captured/member.der").to_vec(),
-        include_bytes!("../../crates/tls/tests/captured/revoked.der").to_vec(),
-    ]
-}
-
 /// A small bucket within a row, and one of a few pages.
 pub(crate) fn bolt_file() -> Vec<Vec<u8>> {
     let mut writer = bolt::Writer::new(Cursor::new(Vec::new())).expect("memory has room");

@@ -12,7 +12,6 @@ mod noise;
 
 mod appends;
 mod bolt_file;
-mod certificate;
 mod clients;
 mod data_file;
 mod digest_md5;
@@ -21,6 +20,7 @@ mod frames;
 mod gateway;
 mod go_member;
 mod headers;
+mod jks;
 mod jwt;
 mod kerberos_names;
 mod membership_text;
@@ -63,7 +63,6 @@ pub struct Target {
 pub const TARGETS: [Target; 26] = [
     Target { name: "appends", run: appends::run, examples: examples::appends },
     Target { name: "bolt_file", run: bolt_file::run, examples: examples::bolt_file },
-    Target { name: "certificate", run: certificate::run, examples: examples::certificate },
     Target { name: "clients", run: clients::run, examples: examples::clients },
     Target { name: "data_file", run: data_file::run, examples: Vec::new },
     Target { name: "digest_md5", run: digest_md5::run, examples: digest_md5::examples },
@@ -72,6 +71,7 @@ pub const TARGETS: [Target; 26] = [
     Target { name: "gateway", run: gateway::run, examples: gateway::examples },
     Target { name: "go_member", run: go_member::run, examples: examples::go_member },
     Target { name: "headers", run: headers::run, examples: examples::headers },
+    Target { name: "jks", run: jks::run, examples: jks::examples },
     Target { name: "jwt", run: jwt::run, examples: jwt::examples },
     Target { name: "kerberos_names", run: kerberos_names::run, examples: kerberos_names::examples },
     Target { name: "membership_text", run: membership_text::run, examples: membership_text::examples },

@@ -62,7 +62,7 @@ macro_rules! targets {
 }
 
 targets! {
-    appends bolt_file certificate clients data_file digest_md5 entries frames gateway go_member headers jwt kerberos_names
+    appends bolt_file clients data_file digest_md5 entries frames gateway go_member headers jks jwt kerberos_names
     membership_text message notifications packets peer_stream questions recovery rows snapshot transactions watches
     zookeeper_log zookeeper_snapshot
 }

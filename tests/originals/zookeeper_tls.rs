@@ -80,8 +80,7 @@ async fn revoked_certificates_are_refused_on_both_sides() {
     let call = async |are_servers_revoked| {
         let own = CertificateAndKeyPaths { certificate: pki.path("mallory.crt"), key: pki.path("mallory.key") };
         let (authorities, revoked) = (Some(pki.path("ca.crt")), Some(list.clone()));
-        let settings =
-            Settings { own: Some(own), authorities, revoked, are_servers_revoked, is_any_host_good: true, ..Settings::default() };
+        let settings = Settings { own: Some(own), authorities, revoked, are_servers_revoked, ..Settings::default() };
         let socket = TcpStream::connect(&address).await.expect("the port is open");
         Connector::new(settings, None).expect("good files").connect(socket, "127.0.0.1").await.map(drop)
     };

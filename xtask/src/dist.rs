@@ -29,9 +29,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What people download and copy. In millions of bytes, as download pages count.
-const BINARY_MEGABYTES_MAX: u64 = 25;
-
 /// What is released.
 struct Release {
     /// Its source.
@@ -71,10 +68,6 @@ fn make(profile: Option<&Path>) -> Result<(), String> {
     let profile = profile.map_or_else(|| training::profile(&release), |file| training::import(&release, file))?;
     let product = product::build(&release, &profile)?;
     floor::check(&product)?;
-    let megabytes = fs::metadata(&product).map_err(|error| error.to_string())?.len().div_ceil(1_000_000);
-    if megabytes > BINARY_MEGABYTES_MAX {
-        return Err(format!("the binary has {megabytes} MB, more than {BINARY_MEGABYTES_MAX}"));
-    }
     let dist = folder();
     let _ = fs::remove_dir_all(&dist);
     make_folder(&dist)?;

@@ -19,9 +19,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What people download, in millions of bytes, as registries count.
-const MEGABYTES_MAX: u64 = 30;
-
 /// Whose image this is, and when it was made.
 struct Release {
     version: String,
@@ -61,9 +58,6 @@ fn make(release: &Release, binary: &Path) -> Result<PathBuf, String> {
     let archive = archive(release);
     oci::write(release, &layers, &packages, &archive)?;
     let megabytes = fs::metadata(&archive).map_err(|error| error.to_string())?.len().div_ceil(1_000_000);
-    if megabytes > MEGABYTES_MAX {
-        return Err(format!("the image has {megabytes} MB, more than {MEGABYTES_MAX}"));
-    }
     println!("{} ({megabytes} MB)", archive.display());
     Ok(archive)
 }

@@ -148,15 +148,17 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
     }
 }
 
-/// The allocator and a part of TLS are written in C. A machine for CI that has no compiler gets one; any other is told.
+/// The allocator and OpenSSL are written in C, and OpenSSL's build needs make and Perl. They are installed only in CI.
 fn install_compiler() -> Result<(), String> {
-    if exists("cc") || exists("gcc") || exists("clang") {
+    // Debian's perl-base lacks the modules.
+    let has_perl = Command::new("perl").args(["-MFindBin", "-MIPC::Cmd", "-e1"]).output().is_ok_and(|perl| perl.status.success());
+    if (exists("cc") || exists("gcc") || exists("clang")) && exists("make") && has_perl {
         return Ok(());
     }
     if !may_install() {
-        return Err("a C compiler is needed (package build-essential); nothing was installed".to_owned());
+        return Err("a C compiler, make and Perl are needed (package build-essential); nothing was installed".to_owned());
     }
-    install(&["gcc", "libc6-dev"])
+    install(&["gcc", "libc6-dev", "make", "perl"])
 }
 
 /// Tests with one network namespace per member need these tools. Outside CI, they are skipped without them.

@@ -6,7 +6,6 @@
 //! ```
 
 mod jwt;
-mod keys;
 mod options;
 mod passwords;
 mod tokens;

@@ -91,6 +91,8 @@ pub(crate) struct Listeners {
     clients: Mutex<Vec<ClientPortListener>>,
     threads: Arc<ClientThreads>,
     connector: Connector,
+    /// Of the client and the peer certificates.
+    expiry: [Option<tls::ExpiryMonitor>; 2],
     closing: signal::Sender<bool>,
     /// Each client's connection holds a copy; the last one gone ends the channel.
     reception: Mutex<Option<ConnectionServer>>,
@@ -143,6 +145,7 @@ impl Listeners {
         for (listener, speech) in peers {
             spawn(panic_watch.task(peer::serve(listener, speech, peer_entrance.clone(), gate.clone())));
         }
+        let expiry = [entrance.expiry(), peer_entrance.expiry()];
         let (closing, told) = signal::channel(false);
         let (connected, drained) = mpsc::channel(1);
         let reception = ConnectionServer {
@@ -164,6 +167,7 @@ impl Listeners {
             clients: Mutex::new(clients),
             threads,
             connector,
+            expiry,
             closing,
             reception: Mutex::new(Some(reception)),
             drained: tokio::sync::Mutex::new(drained),
@@ -183,6 +187,7 @@ impl Listeners {
     /// Serves.
     pub(crate) fn open(&self, peers: PeerPortState, clients: ClientServiceContext) {
         self.gate.open(peers);
+        clients.metrics.certificates.follow(self.expiry.clone());
         let listeners = std::mem::take(&mut *self.clients.lock().expect("nobody panics while holding it"));
         let Some(reception) = self.reception.lock().expect("nobody panics while holding it").clone() else { return };
         let _ = reception.services.set(Services::new(Arc::new(clients), reception.request_budget.clone()));

@@ -8,6 +8,7 @@
 //!
 //! Each file of `metrics/` holds the families of one subject, and how `Metrics` notes what happens there. Here is the member itself.
 
+mod certificates;
 mod classic;
 mod clients;
 mod disk;
@@ -25,6 +26,7 @@ pub(crate) use sharded::ShardedCounter;
 
 use super::status::Status;
 use super::watch::WatchMetrics;
+use certificates::CertificateExpiry;
 use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
 use disk::DiskMetrics;
@@ -76,6 +78,7 @@ pub(crate) struct Metrics {
     peers: PeerMetrics,
     rpcs: RpcMetrics,
     clients: ClientRequestCounters,
+    pub(crate) certificates: CertificateExpiry,
     pub(crate) leases: LeaseMetrics,
     pub(crate) watches: WatchMetrics,
 }
@@ -98,7 +101,10 @@ impl Metrics {
         let quota = QuotaBytes::default();
         r.register_collector(Box::new(quota.clone()));
         r.register_collector(Box::new(process::ProcessCollector));
+        let certificates = CertificateExpiry::default();
+        r.register_collector(Box::new(certificates.clone()));
         Metrics {
+            certificates,
             has_leader: metric(r, "etcd_server_has_leader", "Whether a leader exists"),
             is_leader: metric(r, "etcd_server_is_leader", "Whether this member is the leader"),
             is_learner: metric(r, "etcd_server_is_learner", "Whether this member is a learner"),

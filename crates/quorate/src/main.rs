@@ -70,6 +70,7 @@ use std::process::ExitCode;
 use version::{ZOOKEEPER, version};
 
 fn main() -> ExitCode {
+    tls::ignore_system_configuration();
     // What is no text is no flag either, and is refused as one.
     let arguments: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     let called = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());

@@ -1,24 +1,17 @@
-//! Versions and ciphers, by the names that Go gives them.
+//! Versions and ciphers, by their IANA names.
 
 use super::error::TlsSetupError;
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::version::{TLS12, TLS13};
-use rustls::{CipherSuite, SupportedProtocolVersion};
-use std::sync::Arc;
+use openssl::error::ErrorStack;
+use openssl::ssl::{SslContextBuilder, SslVersion, cipher_name};
 
-/// Go's names of what there is here. Those of TLS 1.3 are always in use, in Go, too.
-const CIPHERS: [(&str, CipherSuite); 11] = [
-    ("TLS_AES_128_GCM_SHA256", CipherSuite::TLS13_AES_128_GCM_SHA256),
-    ("TLS_AES_256_GCM_SHA384", CipherSuite::TLS13_AES_256_GCM_SHA384),
-    ("TLS_CHACHA20_POLY1305_SHA256", CipherSuite::TLS13_CHACHA20_POLY1305_SHA256),
-    ("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256),
-    ("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384),
-    ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256),
-    ("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256),
-    ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256),
-    ("TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", CipherSuite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384),
-    ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256),
-    ("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256),
+const TLS13_CIPHERS: [&str; 3] = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
+const TLS12_CIPHERS: [&str; 6] = [
+    "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+    "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
+    "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
+    "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+    "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
+    "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
 /// Go's names of what there is not: ciphers that are broken or about to be.
@@ -44,17 +37,16 @@ const GONE: [&str; 16] = [
 /// The enabled TLS versions and cipher suites.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProtocolSettings {
-    older: bool,
-    newer: bool,
-    /// For TLS 1.2; none: all.
-    ciphers: Vec<CipherSuite>,
+    /// A version without cipher suites is disabled.
+    tls12: Vec<&'static str>,
+    tls13: Vec<&'static str>,
     /// The names that were given, if there is none that we have.
     only_weak: String,
 }
 
 impl Default for ProtocolSettings {
     fn default() -> ProtocolSettings {
-        ProtocolSettings { older: true, newer: true, ciphers: Vec::new(), only_weak: String::new() }
+        ProtocolSettings { tls12: TLS12_CIPHERS.to_vec(), tls13: TLS13_CIPHERS.to_vec(), only_weak: String::new() }
     }
 }
 
@@ -75,23 +67,33 @@ impl ProtocolSettings {
         if !older && !names.is_empty() {
             return wrong("cipher suites cannot be configured when only TLS1.3 is enabled".to_owned());
         }
-        let mut chosen = Vec::new();
-        let mut gone = Vec::new();
-        for name in &names {
-            match CIPHERS.iter().find(|(known, _)| known == name) {
-                Some((_, cipher)) => chosen.push(*cipher),
-                None if GONE.contains(name) => gone.push(*name),
-                None => {
-                    let known: Vec<&str> = CIPHERS.iter().map(|(name, _)| *name).collect();
-                    return wrong(format!("unexpected TLS cipher suite {name:?}; there are {}", known.join(", ")));
-                }
-            }
+        let gone = unsupported(&names);
+        if let Some(name) = gone.iter().find(|name| !GONE.contains(name)) {
+            let known = [&TLS13_CIPHERS[..], &TLS12_CIPHERS].concat();
+            return wrong(format!("unexpected TLS cipher suite {name:?}; there are {}", known.join(", ")));
         }
-        let only_weak = !gone.is_empty() && !chosen.iter().any(|cipher| is_older(*cipher));
+        let chosen = select(&TLS12_CIPHERS, older, &names);
+        let only_weak = !gone.is_empty() && chosen.is_empty();
         if !gone.is_empty() && !only_weak {
             warnings.push(format!("--cipher-suites: {} are weak, and not built; the others are used", gone.join(", ")));
         }
-        Ok(ProtocolSettings { older, newer, ciphers: chosen, only_weak: if only_weak { gone.join(", ") } else { String::new() } })
+        Ok(ProtocolSettings {
+            tls12: if chosen.is_empty() { select(&TLS12_CIPHERS, older, &[]) } else { chosen },
+            // Go does not let these be configured.
+            tls13: select(&TLS13_CIPHERS, newer, &[]),
+            only_weak: if only_weak { gone.join(", ") } else { String::new() },
+        })
+    }
+
+    /// Builds it as Java does, where the list restricts both versions. Also returns the unsupported names, which are left out.
+    pub fn for_java<'a>(tls12: bool, tls13: bool, names: &[&'a str]) -> Result<(ProtocolSettings, Vec<&'a str>), TlsSetupError> {
+        let enabled = |names: &[&str]| [select(&TLS12_CIPHERS, tls12, names), select(&TLS13_CIPHERS, tls13, names)];
+        let [tls12, tls13] = enabled(names);
+        if tls12.is_empty() && tls13.is_empty() {
+            let supported = enabled(&[]).concat().join(", ");
+            return Err(TlsSetupError::Settings(format!("it names no supported cipher suite; add one of {supported}")));
+        }
+        Ok((ProtocolSettings { tls12, tls13, only_weak: String::new() }, unsupported(names)))
     }
 
     /// Whether TLS can be spoken so.
@@ -106,24 +108,30 @@ impl ProtocolSettings {
         )))
     }
 
-    pub(crate) fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
-        let versions = [(self.newer, &TLS13), (self.older, &TLS12)];
-        versions.into_iter().filter(|(spoken, _)| *spoken).map(|(_, version)| version).collect()
-    }
-
-    pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
-        #[expect(deprecated, reason = "what withstands quantum computers needs a library that takes minutes to build")]
-        let mut provider = ring::default_provider();
-        if self.ciphers.iter().any(|cipher| is_older(*cipher)) {
-            provider.cipher_suites.retain(|known| !is_older(known.suite()) || self.ciphers.contains(&known.suite()));
+    pub(crate) fn apply(&self, builder: &mut SslContextBuilder) -> Result<(), ErrorStack> {
+        builder.set_min_proto_version(Some(if self.tls12.is_empty() { SslVersion::TLS1_3 } else { SslVersion::TLS1_2 }))?;
+        builder.set_max_proto_version(Some(if self.tls13.is_empty() { SslVersion::TLS1_2 } else { SslVersion::TLS1_3 }))?;
+        if !self.tls12.is_empty() {
+            builder.set_cipher_list(&self.tls12.iter().map(|name| cipher_name(name)).collect::<Vec<_>>().join(":"))?;
         }
-        Arc::new(provider)
+        builder.set_ciphersuites(&self.tls13.join(":"))
     }
 }
 
-/// Whether it is one of TLS 1.2.
-fn is_older(cipher: CipherSuite) -> bool {
-    !CIPHERS[..3].iter().any(|(_, newer)| *newer == cipher)
+/// The cipher suites of one version that are named; all of them if there are no names.
+fn select(ciphers: &[&'static str], is_enabled: bool, names: &[&str]) -> Vec<&'static str> {
+    let is_named = |cipher: &str| names.is_empty() || names.iter().any(|name| is_name_of(name, cipher));
+    ciphers.iter().copied().filter(|cipher| is_enabled && is_named(cipher)).collect()
+}
+
+fn unsupported<'a>(names: &[&'a str]) -> Vec<&'a str> {
+    let is_supported = |name: &str| TLS12_CIPHERS.iter().chain(&TLS13_CIPHERS).any(|cipher| is_name_of(name, cipher));
+    names.iter().copied().filter(|name| !is_supported(name)).collect()
+}
+
+/// Go has shorter aliases for the ChaCha20 suites.
+fn is_name_of(name: &str, cipher: &str) -> bool {
+    name == cipher || name.ends_with("WITH_CHACHA20_POLY1305") && cipher.starts_with(name)
 }
 
 #[cfg(test)]
@@ -139,11 +147,20 @@ mod tests {
     #[test]
     fn gos_ciphers_are_known_by_their_names() {
         let (chosen, warnings) = protocol("TLS1.2", "", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_RSA_WITH_AES_128_CBC_SHA");
-        let provider = chosen.unwrap().provider();
-        assert_eq!(provider.cipher_suites.len(), 4, "those of TLS 1.3, which stay, and one");
+        let chosen = chosen.unwrap();
+        assert_eq!((chosen.tls12, chosen.tls13.len()), (vec!["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"], 3));
         assert!(warnings[0].contains("TLS_RSA_WITH_AES_128_CBC_SHA"), "{warnings:?}");
         assert_eq!(protocol("", "", "").0.unwrap(), ProtocolSettings::default());
-        assert_eq!(protocol("", "", "TLS_AES_128_GCM_SHA256").0.unwrap().provider().cipher_suites.len(), 9);
+        assert_eq!(protocol("", "", "TLS_AES_128_GCM_SHA256").0.unwrap(), ProtocolSettings::default());
+    }
+
+    #[test]
+    fn javas_list_restricts_both_versions_and_may_have_unsupported_names() {
+        let names = ["TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_AES_256_GCM_SHA384"];
+        let (chosen, left_out) = ProtocolSettings::for_java(true, true, &names).unwrap();
+        assert_eq!((chosen.tls12, chosen.tls13, left_out), (vec![], vec![names[1]], vec![names[0]]));
+        let error = ProtocolSettings::for_java(true, false, &names).unwrap_err().to_string();
+        assert!(error.contains("add one of TLS_ECDHE"), "{error}");
     }
 
     #[test]

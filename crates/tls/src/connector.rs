@@ -1,35 +1,33 @@
 //! The client side of TLS.
 
+use super::certificate::Certificate;
+use super::context::TlsContext;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
-use super::explain::explain;
+use super::hosts::check_address;
 use super::material::LoadedTlsFiles;
+use super::policy::Policy;
 use super::reload::Reloading;
+use super::session::Session;
 use super::settings::Settings;
-use super::shown::VerifiedPeerCertificate;
-use super::stream::{HandshakeIdleTimeoutSocket, LastAlert, Stream, ThreadHandoverSocket};
+use super::stream::{LastAlert, Stream};
 use super::thread::HandshakeThread;
-use super::verifier::ServerVerifier;
-use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
-use rustls::sign::SingleCertAndKey;
 use std::fmt;
 use std::io::{Error, ErrorKind, Result};
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 /// How long a handshake may take, as in etcd.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Opens TLS connections. Reconnecting to a known server takes less work.
+/// Opens TLS connections.
 #[derive(Clone)]
 pub struct Connector {
     settings: Arc<Settings>,
-    config: Arc<OnceLock<Reloading<ClientConfig>>>,
+    config: Arc<OnceLock<Reloading<TlsContext>>>,
     thread: Option<HandshakeThread>,
     last_words: LastAlert,
 }
@@ -54,11 +52,11 @@ impl Connector {
     }
 
     /// What follows from the files as they are now. Reads them.
-    fn config(&self) -> std::result::Result<Arc<ClientConfig>, TlsSetupError> {
+    fn config(&self) -> std::result::Result<Arc<TlsContext>, TlsSetupError> {
         if let Some(known) = self.config.get() {
             return Ok(known.get());
         }
-        let first = Reloading::new(Settings::clone(&self.settings), LoadedTlsFiles::of_client, make)?;
+        let first = Reloading::new(Settings::clone(&self.settings), LoadedTlsFiles::of_client, TlsContext::for_client)?;
         Ok(self.config.get_or_init(|| first).get())
     }
 
@@ -69,22 +67,35 @@ impl Connector {
 
     /// Agrees with the server at the other end on how to encrypt; it must be `host`, a name or an address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
-        let stream = self.greet(ThreadHandoverSocket::Carrying(Box::new(socket)), host).await?;
-        Ok(Stream::secure(stream.into(), self.last_words.clone()))
+        let (session, socket, _) = self.handshake(socket, Some(host.trim_matches(['[', ']']))).await?;
+        Ok(Stream::secure(session, socket, self.last_words.clone()))
     }
 
-    /// Like `connect`, for callers that use non-blocking writes. Also returns the server's certificate.
-    pub async fn secure(&self, socket: TcpStream, host: &str) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
-        let (carrier, session) = self
-            .greet(ThreadHandoverSocket::Greeting(HandshakeIdleTimeoutSocket::new(socket, PATIENCE)), host)
-            .await?
-            .into_inner();
-        let ThreadHandoverSocket::Greeting(greeting) = carrier else { return Err(ErrorKind::NotConnected.into()) };
-        let shown = session.peer_certificates().and_then(|shown| shown.first()).map(|own| VerifiedPeerCertificate(own.to_vec()));
-        Ok((EncryptedSocket::new(greeting.into_socket(), session.into()), shown))
+    /// Like `connect`, for ZooKeeper's servers, which use non-blocking writes. With `hosts`, the certificate must be for one of
+    /// them or for the socket's address (`ZKTrustManager`).
+    pub async fn secure(&self, socket: TcpStream, hosts: Option<&[&str]>) -> Result<EncryptedSocket> {
+        let (session, socket, server) = self.handshake(socket, None).await?;
+        if let (Some(hosts), Some(server)) = (hosts, server) {
+            let policy = self.settings.policy;
+            let is_match = hosts.iter().any(|host| policy.is_for(&server, host))
+                || match socket.peer_addr().map(|address| address.ip().to_canonical()) {
+                    // Only a server that is configured by its address is looked up.
+                    Ok(address) if hosts.iter().any(|host| host.parse() == Ok(address)) => {
+                        check_address(&self.settings, &server, address).await?
+                    }
+                    Ok(address) => policy.is_for(&server, &address.to_string()),
+                    Err(_) => false,
+                };
+            if !is_match {
+                let reason =
+                    format!("its certificate is not for {}, but for {}", hosts.join(" or "), policy.describe_hosts(&server));
+                return Err(Error::new(ErrorKind::PermissionDenied, reason));
+            }
+        }
+        Ok(EncryptedSocket::new(socket, session))
     }
 
-    async fn greet(&self, carrier: ThreadHandoverSocket, host: &str) -> Result<TlsStream<ThreadHandoverSocket>> {
+    async fn handshake(&self, socket: TcpStream, host: Option<&str>) -> Result<(Session, TcpStream, Option<Certificate>)> {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
@@ -93,27 +104,16 @@ impl Connector {
             }
             None => self.config(),
         };
-        let config = config.map_err(Error::other)?;
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
-            .map_err(|_| Error::new(ErrorKind::InvalidInput, format!("{host:?} is no name of a server")))?;
-        let shaken = timeout(PATIENCE, TlsConnector::from(config).connect(name, carrier)).await;
-        shaken.map_err(|_| Error::new(ErrorKind::TimedOut, "no TLS handshake in time"))?.map_err(explain)
+        let (mut ssl, verdict) = config.map_err(Error::other)?.connection(host.map(str::to_owned))?;
+        ssl.set_connect_state();
+        // RFC 6066 §3: no addresses, and no trailing dot. A name that Java would reject is not sent.
+        let is_name = |name: &&str| {
+            !name.is_empty() && name.parse::<IpAddr>().is_err() && Policy::Java.accepts_server_name(name.as_bytes())
+        };
+        if let Some(name) = host.map(|host| host.trim_end_matches('.')).filter(is_name) {
+            ssl.set_hostname(name)?;
+        }
+        let result = timeout(PATIENCE, Session::handshake(ssl, verdict, socket)).await;
+        result.map_err(|_| Error::new(ErrorKind::TimedOut, "no TLS handshake in time"))?
     }
-}
-
-fn make(settings: &Settings, material: &LoadedTlsFiles) -> std::result::Result<ClientConfig, TlsSetupError> {
-    let provider = settings.protocol.provider();
-    let wrong = |error: rustls::Error| TlsSetupError::Settings(error.to_string());
-    let servers = Arc::new(ServerVerifier::new(settings, material, &provider)?);
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&settings.protocol.versions())
-        .map_err(wrong)?
-        .dangerous()
-        .with_custom_certificate_verifier(servers);
-    let mut config = match material.own()? {
-        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
-        None => builder.with_no_client_auth(),
-    };
-    config.alpn_protocols = settings.application_protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-    Ok(config)
 }

@@ -1,75 +1,56 @@
-//! Explains TLS connection errors in plain words.
+//! Turns OpenSSL's connection errors into sentences.
 
-use super::der::day;
-use rustls::pki_types::UnixTime;
-use rustls::{AlertDescription, CertificateError, Error};
-use std::io;
+use std::ffi::c_int;
+use std::io::{Error, ErrorKind};
 
-/// The same error with a sentence in it.
-pub(crate) fn explain(error: io::Error) -> io::Error {
-    let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) else { return error };
-    io::Error::new(error.kind(), sentence(cause))
+/// OpenSSL reports a received alert as this reason code plus the alert's number.
+const ALERT_OFFSET: c_int = 1000;
+
+/// An error of TLS itself, as opposed to one of the transport.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct ProtocolError(String);
+
+pub(crate) fn explain(error: openssl::ssl::Error) -> Error {
+    error.into_io_error().unwrap_or_else(|error| {
+        let first = error.ssl_error().and_then(|stack| stack.errors().first());
+        Error::new(ErrorKind::InvalidData, ProtocolError(first.map_or_else(|| error.to_string(), sentence)))
+    })
 }
 
-fn sentence(error: &Error) -> String {
-    match error {
-        Error::NoCertificatesPresented => "it shows no certificate, and needs one".to_owned(),
-        Error::InvalidMessage(_) => "it does not speak TLS".to_owned(),
-        Error::PeerIncompatible(why) => format!("the two have no version of TLS or no cipher in common ({why:?})"),
-        Error::InvalidCertificate(why) => certificate(why),
-        Error::AlertReceived(alert) => told(*alert),
-        Error::NoApplicationProtocol => "it speaks none of the protocols that are spoken here (ALPN)".to_owned(),
-        error => error.to_string(),
+fn sentence(error: &openssl::error::Error) -> String {
+    if let Ok(alert) = u8::try_from(error.reason_code() - ALERT_OFFSET) {
+        return received(alert);
+    }
+    match error.reason().unwrap_or("unknown error") {
+        "peer did not return a certificate" => "it shows no certificate, and needs one".to_owned(),
+        "http request" | "https proxy request" | "wrong version number" | "packet length too long" | "unexpected record" => {
+            "it does not speak TLS".to_owned()
+        }
+        reason @ ("no shared cipher"
+        | "unsupported protocol"
+        | "version too low"
+        | "no suitable key share"
+        | "no shared signature algorithms") => format!("the two have no version of TLS or no cipher in common ({reason})"),
+        "no application protocol" => "it speaks none of the protocols that are spoken here (ALPN)".to_owned(),
+        "callback failed" => "it sent an invalid server name (SNI)".to_owned(),
+        reason => format!("TLS error: {reason}"),
     }
 }
 
-fn moment(time: UnixTime) -> String {
-    day(i64::try_from(time.as_secs()).unwrap_or(i64::MAX))
-}
-
-fn certificate(error: &CertificateError) -> String {
-    match error {
-        CertificateError::UnknownIssuer => {
-            "its certificate is signed by none of the authorities that are trusted here".to_owned()
-        }
-        CertificateError::ExpiredContext { not_after, .. } => format!("its certificate has expired on {}", moment(*not_after)),
-        CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("its certificate is not good before {}", moment(*not_before))
-        }
-        CertificateError::Revoked => "its certificate was revoked".to_owned(),
-        CertificateError::BadSignature => "its certificate has a wrong signature".to_owned(),
-        CertificateError::InvalidPurpose => {
-            "its certificate is not made for this side of a connection (extended key usage)".to_owned()
-        }
-        CertificateError::Other(why) => why.0.to_string(),
-        error => format!("its certificate is not accepted: {error}"),
-    }
-}
-
-/// What the other end says before it hangs up: for a person, and in the words of Go's members, which people search for.
-fn told(alert: AlertDescription) -> String {
+/// Explains an alert (RFC 8446 §6), and adds Go's text, which people search for.
+fn received(alert: u8) -> String {
     let (why, gos) = match alert {
-        AlertDescription::CertificateRequired => ("it wants a certificate, and was shown none", "certificate required"),
-        AlertDescription::UnknownCA => {
-            ("it does not trust the authority of the certificate that it was shown", "unknown certificate authority")
-        }
-        AlertDescription::CertificateExpired => {
-            ("the certificate that it was shown has expired, or is not good yet", "expired certificate")
-        }
-        AlertDescription::CertificateRevoked => ("the certificate that it was shown was revoked", "revoked certificate"),
-        // Go's members make no difference between these.
-        AlertDescription::BadCertificate
-        | AlertDescription::CertificateUnknown
-        | AlertDescription::UnsupportedCertificate
-        | AlertDescription::AccessDenied => {
-            ("it does not accept the certificate that it was shown, or was shown none", "bad certificate")
-        }
-        AlertDescription::ProtocolVersion => ("it speaks other versions of TLS", "protocol version not supported"),
-        AlertDescription::NoApplicationProtocol => {
-            ("it speaks another protocol; is this the port of another service?", "no application protocol")
-        }
-        AlertDescription::HandshakeFailure => ("it speaks other ciphers", "handshake failure"),
-        _ => return format!("it hung up (remote error: tls: alert {alert:?})"),
+        40 => ("it supports other ciphers, or requires a certificate", "handshake failure"),
+        // Go makes no difference between these.
+        42 | 43 | 46 | 49 => ("it does not accept the certificate that it was shown, or was shown none", "bad certificate"),
+        44 => ("the certificate that it was shown was revoked", "revoked certificate"),
+        45 => ("the certificate that it was shown has expired, or is not valid yet", "expired certificate"),
+        48 => ("it does not trust the authority of the certificate that it was shown", "unknown certificate authority"),
+        70 => ("it speaks other versions of TLS", "protocol version not supported"),
+        116 => ("it wants a certificate, and was shown none", "certificate required"),
+        120 => ("it speaks another protocol; is this the port of another service?", "no application protocol"),
+        _ => return format!("it closed the connection (remote error: tls: alert {alert})"),
     };
     format!("{why} (remote error: tls: {gos})")
 }

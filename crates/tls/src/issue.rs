@@ -1,38 +1,25 @@
 //! Generates certificates for `--auto-tls` and `quorate dev --tls`. Keys are ECDSA with P-256.
 
-use super::certificate::Certificate;
-use super::der::{BIT_STRING, BOOLEAN, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, UTF8, element, group, time, unix_seconds};
 use super::error::TlsSetupError;
 use super::material::LoadedTlsFiles;
 use super::settings::{CertificateAndKeyPaths as Files, Settings};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use ring::rand::{SecureRandom, SystemRandom};
-use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
-use rustls::sign::CertifiedKey;
-use std::fmt::Write as _;
+use openssl::asn1::Asn1Time;
+use openssl::bn::{BigNum, MsbOption};
+use openssl::error::ErrorStack;
+use openssl::hash::MessageDigest;
+use openssl::pkey::{PKey, Private};
+use openssl::x509::extension::{
+    AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName, SubjectKeyIdentifier,
+};
+use openssl::x509::{X509, X509Builder, X509Name};
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write as _;
 use std::net::IpAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::Duration;
+use x509_parser::time::ASN1Time;
 
-/// 1.2.840.10045.4.3.2: ECDSA with SHA-256.
-const SIGNED_SO: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, 0x02];
-/// 1.2.840.10045.2.1 and 1.2.840.10045.3.1.7: a key on a curve, and which.
-const CURVE: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
-const P256: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
-/// 2.5.4.3 and 2.5.4.10
-const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
-const ORGANIZATION: &[u8] = &[0x55, 0x04, 0x0a];
-/// 2.5.29.15, .17, .19 and .37: key usage, other names, whether it may sign others, extended key usage.
-const KEY_USAGE: &[u8] = &[0x55, 0x1d, 0x0f];
-const NAMES: &[u8] = &[0x55, 0x1d, 0x11];
-const CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
-const USAGES: &[u8] = &[0x55, 0x1d, 0x25];
-/// For servers and for clients.
-const USAGE: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x2b, 6, 1, 5, 5, 7, 3, 2]];
 /// So many seconds before now a certificate is good already: clocks differ.
 const EARLIER: i64 = 60 * 60;
 /// The last second that a certificate can name.
@@ -60,20 +47,10 @@ pub struct CertificateParams<'a> {
 
 /// A newly generated certificate authority.
 pub struct Issuer {
-    name: Vec<u8>,
-    key: EcdsaKeyPair,
-    random: SystemRandom,
+    certificate: X509,
+    key: PKey<Private>,
     /// Its own certificate, and its key.
     pub issued: IssuedCertificate,
-}
-
-/// A certificate that nobody stands behind but itself.
-fn self_signed(wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsSetupError> {
-    let random = SystemRandom::new();
-    let (key, pem) = new_key(&random)?;
-    let name = name(wanted.common_name);
-    let certificate = sign(&random, &key, &name, &name, &key, &extensions(wanted.hosts, false), wanted.good_for)?;
-    Ok(IssuedCertificate { certificate, key: pem })
 }
 
 impl IssuedCertificate {
@@ -102,145 +79,81 @@ pub fn keep_self_signed(folder: &Path, wanted: CertificateParams<'_>) -> Result<
     let files = Files { certificate: folder.join("cert.pem"), key: folder.join("key.pem") };
     let settings = Settings { own: Some(files.clone()), ..Settings::default() };
     let known = LoadedTlsFiles::of_server(&settings).and_then(|known| known.own());
-    // Go's have keys that cannot be used here.
-    let is_good = |known: &CertifiedKey| Certificate::parse(&known.cert[0]).is_some_and(|own| own.validity.holds(unix_seconds()));
-    let good = known.is_ok_and(|known| known.is_some_and(|known| is_good(&known)));
-    if good { Ok(files) } else { self_signed(wanted)?.write_as(folder, "cert.pem", "key.pem") }
+    if known.is_ok_and(|known| known.is_some_and(|known| known.chain[0].fields().validity().is_valid())) {
+        return Ok(files);
+    }
+    issue(wanted, None)?.write_as(folder, "cert.pem", "key.pem")
 }
 
 impl Issuer {
-    /// Makes one.
+    /// Generates a CA.
     pub fn new(common_name: &str, good_for: Duration) -> Result<Issuer, TlsSetupError> {
-        let random = SystemRandom::new();
-        let (key, pem) = new_key(&random)?;
-        let name = name(common_name);
-        let certificate = sign(&random, &key, &name, &name, &key, &extensions(&[], true), good_for)?;
-        Ok(Issuer { name, key, random, issued: IssuedCertificate { certificate, key: pem } })
+        let (mut builder, key) = template(common_name, good_for)?;
+        builder.append_extension(BasicConstraints::new().critical().ca().build()?)?;
+        builder.append_extension(KeyUsage::new().critical().key_cert_sign().crl_sign().build()?)?;
+        builder.sign(&key, MessageDigest::sha256())?;
+        let certificate = builder.build();
+        Ok(Issuer { issued: encode(&certificate, &key)?, certificate, key })
     }
 
-    /// Makes a certificate for servers and clients.
+    /// Issues a certificate for servers and clients.
     pub fn issue(&self, wanted: CertificateParams<'_>) -> Result<IssuedCertificate, TlsSetupError> {
-        let (key, pem) = new_key(&self.random)?;
-        let (subject, more) = (name(wanted.common_name), extensions(wanted.hosts, false));
-        let certificate = sign(&self.random, &self.key, &self.name, &subject, &key, &more, wanted.good_for)?;
-        Ok(IssuedCertificate { certificate, key: pem })
+        Ok(issue(wanted, Some(self))?)
     }
 }
 
-fn new_key(random: &SystemRandom) -> Result<(EcdsaKeyPair, String), TlsSetupError> {
-    let written = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, random)?;
-    let key =
-        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, written.as_ref(), random).map_err(|_| TlsSetupError::Random)?;
-    Ok((key, pem("PRIVATE KEY", written.as_ref())))
-}
-
-/// Of a subject or an issuer.
-fn name(common: &str) -> Vec<u8> {
-    let part = |id: &[u8], text: &str| group(SET, &[group(SEQUENCE, &[element(OID, id), element(UTF8, text.as_bytes())])]);
-    let common = (!common.is_empty()).then(|| part(COMMON_NAME, common));
-    group(SEQUENCE, &[part(ORGANIZATION, "quorate"), common.unwrap_or_default()])
-}
-
-fn extensions(hosts: &[String], authority: bool) -> Vec<u8> {
-    let extension = |id: &[u8], critical: bool, value: Vec<u8>| {
-        let critical = if critical { element(BOOLEAN, &[0xff]) } else { Vec::new() };
-        group(SEQUENCE, &[element(OID, id), critical, element(OCTET_STRING, &value)])
-    };
-    // Bits from the left, and how many are not used: digitalSignature; keyCertSign and cRLSign.
-    let (uses, may_sign) = if authority { ([1, 0x06], element(BOOLEAN, &[0xff])) } else { ([7, 0x80], Vec::new()) };
-    let mut all =
-        vec![extension(KEY_USAGE, true, element(BIT_STRING, &uses)), extension(CONSTRAINTS, true, group(SEQUENCE, &[may_sign]))];
-    if !authority {
-        all.push(extension(USAGES, false, group(SEQUENCE, &USAGE.map(|usage| element(OID, usage)))));
-    }
-    let names: Vec<Vec<u8>> = hosts.iter().map(|host| general_name(host)).collect();
-    if !names.is_empty() {
-        all.push(extension(NAMES, false, group(SEQUENCE, &names)));
-    }
-    group(SEQUENCE, &all)
-}
-
-fn general_name(host: &str) -> Vec<u8> {
-    match host.parse() {
-        Ok(IpAddr::V4(address)) => element(0x87, &address.octets()),
-        Ok(IpAddr::V6(address)) => element(0x87, &address.octets()),
-        Err(_) => element(0x82, host.as_bytes()),
-    }
-}
-
-fn sign(
-    random: &SystemRandom,
-    by: &EcdsaKeyPair,
-    issuer: &[u8],
-    subject: &[u8],
-    key: &EcdsaKeyPair,
-    extensions: &[u8],
-    good_for: Duration,
-) -> Result<String, TlsSetupError> {
-    let mut serial = [0; 16];
-    random.fill(&mut serial)?;
-    // A number above zero that has sixteen bytes.
-    serial[0] = serial[0] & 0x7f | 0x40;
-    let until = unix_seconds().saturating_add(i64::try_from(good_for.as_secs()).unwrap_or(FOREVER)).min(FOREVER);
-    let validity = group(SEQUENCE, &[time(unix_seconds() - EARLIER), time(until)]);
-    let how = group(SEQUENCE, &[element(OID, SIGNED_SO)]);
-    let point = [&[0][..], key.public_key().as_ref()].concat();
-    let key = group(SEQUENCE, &[group(SEQUENCE, &[element(OID, CURVE), element(OID, P256)]), element(BIT_STRING, &point)]);
-    let signed = group(
-        SEQUENCE,
-        &[
-            element(0xa0, &element(INTEGER, &[2])), // version 3
-            element(INTEGER, &serial),
-            how.clone(),
-            issuer.to_vec(),
-            validity,
-            subject.to_vec(),
-            key,
-            element(0xa3, extensions),
-        ],
-    );
-    let signature = by.sign(random, &signed)?;
-    let signature = [&[0][..], signature.as_ref()].concat();
-    Ok(pem("CERTIFICATE", &group(SEQUENCE, &[signed, how, element(BIT_STRING, &signature)])))
-}
-
-fn pem(kind: &str, bytes: &[u8]) -> String {
-    let text = STANDARD.encode(bytes);
-    let mut pem = format!("-----BEGIN {kind}-----\n");
-    for line in text.as_bytes().chunks(64) {
-        let _ = writeln!(pem, "{}", String::from_utf8_lossy(line));
-    }
-    pem + &format!("-----END {kind}-----\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::authorities::Authorities;
-    use super::super::certificate::CertificateUsage;
-    use super::super::material::LoadedFile;
-    use super::*;
-    use rustls::pki_types::pem::PemObject;
-    use rustls::pki_types::{CertificateDer, UnixTime};
-
-    /// webpki takes any certificate that it is given for an authority's.
-    #[test]
-    fn who_is_trusted_without_being_an_authority_speaks_for_himself_alone() {
-        let random = SystemRandom::new();
-        let [(alice, _), (other, _)] = [new_key(&random).unwrap(), new_key(&random).unwrap()];
-        let issue = |subject: &str, key, is_authority| {
-            let more = extensions(&[], is_authority);
-            sign(&random, &alice, &name("alice"), &name(subject), key, &more, Duration::from_secs(60)).unwrap()
-        };
-        let forged = issue("root", &other, false);
-        for is_authority in [false, true] {
-            let own = issue("alice", &alice, is_authority);
-            let authorities = Authorities::of(Some(&LoadedFile::text("ca.pem", &own))).unwrap();
-            let vouches = |text: &str| {
-                let certificate = CertificateDer::from_pem_slice(text.as_bytes()).unwrap();
-                let algorithms = Settings::default().protocol.provider().signature_verification_algorithms;
-                authorities.vouch(&certificate, &[], CertificateUsage::Client, UnixTime::now(), &algorithms).is_ok()
+/// Without an issuer, the certificate is self-signed.
+fn issue(wanted: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<IssuedCertificate, ErrorStack> {
+    let (mut builder, key) = template(wanted.common_name, wanted.good_for)?;
+    builder.append_extension(BasicConstraints::new().critical().build()?)?;
+    builder.append_extension(KeyUsage::new().critical().digital_signature().build()?)?;
+    builder.append_extension(ExtendedKeyUsage::new().server_auth().client_auth().build()?)?;
+    if !wanted.hosts.is_empty() {
+        let mut names = SubjectAlternativeName::new();
+        for host in wanted.hosts {
+            if host.parse::<IpAddr>().is_ok() {
+                names.ip(host)
+            } else {
+                names.dns(host)
             };
-            assert_eq!((vouches(&own), vouches(&forged)), (true, is_authority));
         }
+        builder.append_extension(names.build(&builder.x509v3_context(None, None))?)?;
     }
+    if let Some(Issuer { certificate, .. }) = issuer {
+        builder.set_issuer_name(certificate.subject_name())?;
+        builder.append_extension(
+            AuthorityKeyIdentifier::new().keyid(true).build(&builder.x509v3_context(Some(certificate), None))?,
+        )?;
+    }
+    builder.sign(issuer.map_or(&key, |issuer| &issuer.key), MessageDigest::sha256())?;
+    encode(&builder.build(), &key)
+}
+
+/// A new key, and an unsigned self-issued certificate for it.
+fn template(common_name: &str, good_for: Duration) -> Result<(X509Builder, PKey<Private>), ErrorStack> {
+    let key = PKey::ec_gen("P-256")?;
+    let mut name = X509Name::builder()?;
+    name.append_entry_by_text("O", "quorate")?;
+    if !common_name.is_empty() {
+        name.append_entry_by_text("CN", common_name)?;
+    }
+    let name = name.build();
+    let mut serial = BigNum::new()?;
+    serial.rand(127, MsbOption::ONE, false)?;
+    let now = ASN1Time::now().timestamp();
+    let mut builder = X509::builder()?;
+    builder.set_version(2)?;
+    builder.set_serial_number(&*serial.to_asn1_integer()?)?;
+    builder.set_subject_name(&name)?;
+    builder.set_issuer_name(&name)?;
+    builder.set_not_before(&*Asn1Time::from_unix(now - EARLIER)?)?;
+    builder.set_not_after(&*Asn1Time::from_unix(now.saturating_add_unsigned(good_for.as_secs()).min(FOREVER))?)?;
+    builder.set_pubkey(&key)?;
+    builder.append_extension(SubjectKeyIdentifier::new().build(&builder.x509v3_context(None, None))?)?;
+    Ok((builder, key))
+}
+
+fn encode(certificate: &X509, key: &PKey<Private>) -> Result<IssuedCertificate, ErrorStack> {
+    let text = |pem: Vec<u8>| String::from_utf8_lossy(&pem).into_owned();
+    Ok(IssuedCertificate { certificate: text(certificate.to_pem()?), key: text(key.private_key_to_pem_pkcs8()?) })
 }

@@ -8,14 +8,10 @@
 //!
 //! All numbers are big-endian; passwords are taken in UTF-16.
 
-use super::der::{DerReader, OCTET_STRING, SEQUENCE};
 use super::store::KeyStoreContents;
-use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use openssl::sha::Sha1;
+use x509_parser::asn1_rs::{Any, FromDer, Sequence};
 
-const MAGIC: u32 = 0xfeed_feed;
-/// Java's format for more than that, JCEKS.
-const OTHER_MAGIC: u32 = 0xcece_cece;
 const KEY: u32 = 1;
 const TRUSTED: u32 = 2;
 const DIGEST_BYTES: usize = 20;
@@ -27,13 +23,7 @@ const WRONG_PASSWORD: &str = "it does not open with the password that was given,
 pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let mut rest = JksReader(bytes);
-    match rest.number() {
-        Some(MAGIC) => {}
-        Some(OTHER_MAGIC) => {
-            return Err("it is in Java's format JCEKS; turn it into PKCS12 with keytool -importkeystore".to_owned());
-        }
-        _ => return Err("it is no JKS store; if it is PKCS12, say so with the key that ends with Store.type".to_owned()),
-    }
+    rest.number(); // the magic number
     let (all, digest) = bytes.split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES)).ok_or(DAMAGED)?;
     if !password.is_empty() && sha1(&[&password, b"Mighty Aphrodite", all]) != digest {
         return Err(WRONG_PASSWORD.to_owned());
@@ -58,7 +48,7 @@ fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreC
                     continue;
                 }
                 let Some(key) = open(sealed, password) else { return Some(Err(WRONG_PASSWORD.to_owned())) };
-                contents.keys.push((PrivatePkcs8KeyDer::from(key).into(), certificates));
+                contents.keys.push((key, certificates));
             }
             TRUSTED => contents.trusted.push(rest.certificate(version)?),
             _ => return None,
@@ -69,9 +59,9 @@ fn entries(rest: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreC
 
 /// A key as Java's `KeyProtector` keeps it: salt, the key under a stream of digests, and a digest of the key.
 fn open(sealed: &[u8], password: &[u8]) -> Option<Vec<u8>> {
-    let mut parts = DerReader(sealed).within(SEQUENCE)?;
-    parts.take(SEQUENCE)?; // how it is sealed
-    let sealed = parts.take(OCTET_STRING)?.contents;
+    let (_, info) = Sequence::from_der(sealed).ok()?;
+    let (data, _algorithm) = Any::from_der(&info.content).ok()?;
+    let (_, sealed) = <&[u8]>::from_der(data).ok()?;
     let (salt, rest) = sealed.split_at_checked(DIGEST_BYTES)?;
     let (hidden, digest) = rest.split_at_checked(rest.len().checked_sub(DIGEST_BYTES)?)?;
     let (mut stream, mut key) = (salt.to_vec(), Vec::with_capacity(hidden.len()));
@@ -83,9 +73,9 @@ fn open(sealed: &[u8], password: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn sha1(parts: &[&[u8]]) -> Vec<u8> {
-    let mut context = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+    let mut context = Sha1::new();
     parts.iter().for_each(|part| context.update(part));
-    context.finish().as_ref().to_vec()
+    context.finish().to_vec()
 }
 
 /// A reader over the remaining JKS bytes.
@@ -114,10 +104,10 @@ impl<'a> JksReader<'a> {
         self.take(usize::from(length[0]) << 8 | usize::from(length[1]))
     }
 
-    fn certificate(&mut self, version: u32) -> Option<CertificateDer<'static>> {
+    fn certificate(&mut self, version: u32) -> Option<Vec<u8>> {
         if version > 1 {
             self.text()?; // its kind, which is always X.509
         }
-        self.sized().map(|bytes| bytes.to_vec().into())
+        self.sized().map(<[u8]>::to_vec)
     }
 }

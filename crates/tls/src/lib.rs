@@ -7,36 +7,38 @@
 //!   secure(socket) ──▶ EncryptedSocket    on either side, for callers that use non-blocking writes
 //!
 //!   files ──▶ material ──▶ reload: read at each handshake, used once they are valid
-//! ```
 //!
-//! rustls speaks TLS, and its webpki judges certificates. Go takes some that webpki does not: `authorities` judges those.
-
-#![forbid(unsafe_code)]
+//!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
+//! ```
 
 mod acceptor;
-mod address;
-mod allowed;
-mod authorities;
+mod algorithms;
 mod certificate;
 mod ciphers;
 mod connector;
-mod decrypt;
-mod der;
+mod context;
 mod encrypted_socket;
 mod error;
+mod expiry;
 mod explain;
+mod ffi;
+mod hosts;
 mod http;
 mod issue;
 mod jks;
 mod material;
+mod pem;
 mod pkcs12;
+mod policy;
 mod reload;
 mod revoked;
+mod session;
 mod settings;
-mod shown;
 mod store;
 mod stream;
+mod subject;
 mod thread;
+mod trust;
 mod unix;
 mod verifier;
 
@@ -45,11 +47,15 @@ pub use ciphers::ProtocolSettings;
 pub use connector::Connector;
 pub use encrypted_socket::EncryptedSocket;
 pub use error::TlsSetupError;
+pub use expiry::{ExpiryMonitor, expiry_warnings};
+pub use ffi::ignore_system_configuration;
 pub use http::HttpConnector;
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, keep_self_signed};
+pub use pem::{private_key_as_pkcs8, public_key_bits};
+pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};
-pub use shown::VerifiedPeerCertificate;
-pub use store::{PasswordSource, StoreFormatAndPassword, StoreKind};
+pub use store::{KeyStoreContents, PasswordSource, StoreFormatAndPassword, StoreKind};
 pub use stream::{Socket, Stream};
+pub use subject::VerifiedPeerCertificate;
 pub use thread::HandshakeThread;
 pub use unix::{connect_unix, from_unix};

@@ -1,36 +1,31 @@
 //! A certificate revocation list, checked as etcd does: by serial number only. The list's signer and age are ignored.
 
-use super::certificate::{Certificate, revoked_serials};
-use super::der::SEQUENCE;
+use super::certificate::Certificate;
 use super::error::TlsSetupError;
 use super::material::LoadedFile;
-use rustls::pki_types::CertificateRevocationListDer;
-use rustls::pki_types::pem::PemObject;
+use super::pem;
+use openssl::bn::BigNum;
+use openssl::x509::X509Crl;
 use std::collections::BTreeSet;
 
-/// Serial numbers, without leading zeros.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RevocationList(BTreeSet<Vec<u8>>);
+/// The revoked serial numbers.
+#[derive(Default)]
+pub(crate) struct RevocationList(BTreeSet<BigNum>);
 
 impl RevocationList {
     pub(crate) fn of(file: &LoadedFile) -> Result<RevocationList, TlsSetupError> {
-        let lists: Vec<Vec<u8>> = if file.bytes.first() == Some(&SEQUENCE) {
-            vec![file.bytes.clone()]
-        } else {
-            let lists = CertificateRevocationListDer::pem_slice_iter(&file.bytes).map(|list| list.map(|list| list.to_vec()));
-            lists.collect::<Result<_, _>>().unwrap_or_default()
-        };
-        let numbers: Option<Vec<BTreeSet<Vec<u8>>>> = lists.iter().map(|list| revoked_serials(list)).collect();
-        match numbers.filter(|lists| !lists.is_empty()) {
-            Some(lists) => Ok(RevocationList(lists.into_iter().flatten().collect())),
-            None => Err(TlsSetupError::file(
+        let lists = X509Crl::from_der(&file.bytes).map(|list| vec![list]).or_else(|_| pem::revocation_lists(&file.bytes));
+        let Some(lists) = lists.ok().filter(|lists| !lists.is_empty()) else {
+            return Err(TlsSetupError::file(
                 &file.path,
                 "it holds no list of revoked certificates; expected DER, or PEM with a line -----BEGIN X509 CRL-----",
-            )),
-        }
+            ));
+        };
+        let entries = lists.iter().filter_map(|list| list.get_revoked()).flatten();
+        Ok(RevocationList(entries.map(|entry| entry.serial_number().to_bn()).collect::<Result<_, _>>()?))
     }
 
-    pub(crate) fn names(&self, certificate: &Certificate<'_>) -> bool {
-        self.0.contains(certificate.serial)
+    pub(crate) fn contains(&self, certificate: &Certificate) -> bool {
+        certificate.x509.serial_number().to_bn().map_or(true, |serial| self.0.contains(&serial))
     }
 }

@@ -1,6 +1,7 @@
 //! TLS settings: the paths of certificates, and the peers that are accepted.
 
 use super::ciphers::ProtocolSettings;
+use super::policy::Policy;
 use super::store::StoreFormatAndPassword;
 use std::path::PathBuf;
 
@@ -27,10 +28,12 @@ pub struct Settings {
     pub are_servers_revoked: bool,
     /// Which of the certificates that are good are let in.
     pub allowed: AllowedNames,
-    /// A client's certificate that names hosts must name the one that it calls from.
+    /// Whose rules apply to certificates and host names.
+    pub policy: Policy,
+    /// A client's certificate must match the host that it connects from.
     pub check_client_addresses: bool,
-    /// A server's certificate is good wherever it is shown. Otherwise it has to be for the host that was called.
-    pub is_any_host_good: bool,
+    /// That check uses only the address, without DNS.
+    pub skip_dns_lookups: bool,
     /// Any server is spoken to, whatever it shows.
     pub trust_any_server: bool,
     /// Versions and ciphers.

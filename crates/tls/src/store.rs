@@ -1,15 +1,10 @@
 //! Java key stores: many certificates and keys in one file, protected by a password.
 
-use super::decrypt::{self, DecryptError};
-use super::der::{DerReader, OCTET_STRING, SEQUENCE};
 use super::error::TlsSetupError;
 use super::{jks, pkcs12};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use std::fmt;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The format and password of a key store.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -26,10 +21,8 @@ pub enum StoreKind {
     /// Text.
     #[default]
     Pem,
-    /// Java's own, until Java 8.
-    Jks,
-    /// Everybody's (RFC 7292), and Java's since Java 9.
-    Pkcs12,
+    /// JKS or PKCS12. As in the JDK (`keystore.type.compat`), the content decides which.
+    Binary,
 }
 
 /// A password.
@@ -57,16 +50,16 @@ impl fmt::Debug for PasswordSource {
 
 /// What a store holds.
 #[derive(Default)]
-pub(crate) struct KeyStoreContents {
-    /// Each with its certificate, and those that lead to its authority.
-    pub(crate) keys: Vec<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>)>,
-    /// Certificates that are trusted.
-    pub(crate) trusted: Vec<CertificateDer<'static>>,
+pub struct KeyStoreContents {
+    /// Private keys in PKCS #8, each with its certificate chain in DER.
+    pub(crate) keys: Vec<(Vec<u8>, Vec<Vec<u8>>)>,
+    /// The trusted certificates in DER.
+    pub(crate) trusted: Vec<Vec<u8>>,
 }
 
 impl PasswordSource {
     /// The password; nothing if there is none.
-    fn read(&self) -> Result<String, TlsSetupError> {
+    pub(crate) fn read(&self) -> Result<String, TlsSetupError> {
         match self {
             PasswordSource::None => Ok(String::new()),
             PasswordSource::Text(text) => Ok(text.clone()),
@@ -78,38 +71,16 @@ impl PasswordSource {
     }
 }
 
-impl StoreFormatAndPassword {
-    /// Opens one that is not text. `bytes` are those of the file at `path`.
-    pub(crate) fn open(&self, path: &Path, bytes: &[u8]) -> Result<KeyStoreContents, TlsSetupError> {
-        let password = self.password.read()?;
-        match self.kind {
-            StoreKind::Pem => Ok(KeyStoreContents::default()),
-            StoreKind::Jks => jks::read(bytes, &password).map_err(|why| TlsSetupError::file(path, why)),
-            StoreKind::Pkcs12 => pkcs12::read(bytes, &password).map_err(|why| TlsSetupError::file(path, why)),
-        }
-    }
-
-    /// The key in a text where it is encrypted (PKCS #8). `None`: it is not.
-    pub(crate) fn encrypted_key(&self, path: &Path, text: &str) -> Result<Option<PrivateKeyDer<'static>>, TlsSetupError> {
-        let Some((_, rest)) = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----") else { return Ok(None) };
-        if self.password == PasswordSource::None {
-            return Ok(None);
-        }
-        let letters: String = rest.split("-----").next().unwrap_or_default().split_whitespace().collect();
-        let damaged = || TlsSetupError::file(path, "its encrypted key is damaged");
-        let bytes = STANDARD.decode(letters).map_err(|_| damaged())?;
-        let mut key = DerReader(&bytes).within(SEQUENCE).ok_or_else(damaged)?;
-        let (how, sealed) = key.within(SEQUENCE).zip(key.take(OCTET_STRING)).ok_or_else(damaged)?;
-        let opened = decrypt::open(how, sealed.contents, &self.password.read()?);
-        let key = opened.map_err(|why| match why {
-            DecryptError::Damaged => damaged(),
-            DecryptError::WrongPassword => TlsSetupError::file(path, "its key does not open with the password that was given"),
-            DecryptError::Unknown => {
-                let shown = path.display();
-                let anew = format!("openssl pkey -in {shown} -aes256 -out NEW");
-                TlsSetupError::file(path, format!("its key is encrypted in a way that is not built; write it anew: {anew}"))
+impl KeyStoreContents {
+    /// Reads a JKS or PKCS12 file.
+    pub fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
+        match bytes {
+            [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(bytes, password),
+            [0xce, 0xce, 0xce, 0xce, ..] => {
+                Err("it is in Java's format JCEKS; turn it into PKCS12 with keytool -importkeystore".to_owned())
             }
-        })?;
-        Ok(Some(PrivatePkcs8KeyDer::from(key).into()))
+            [0x30, ..] => pkcs12::read(bytes, password),
+            _ => Err("it is neither JKS nor PKCS12; if it is PEM, set the key that ends with Store.type to PEM".to_owned()),
+        }
     }
 }

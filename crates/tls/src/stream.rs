@@ -1,17 +1,14 @@
 //! Connections, encrypted or not: one type for both, so that what is above them is built once.
 
-use super::explain::explain;
+use super::explain::ProtocolError;
+use super::session::{Session, Transport};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use std::fmt::Debug;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
-use tokio::time::{Sleep, sleep};
-use tokio_rustls::TlsStream;
 
 /// The transport under a stream.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Debug {}
@@ -42,7 +39,7 @@ impl LastAlert {
 #[derive(Debug)]
 enum PlainOrTls {
     Plain(Box<dyn Socket>),
-    Secure(Box<TlsStream<ThreadHandoverSocket>>),
+    Secure(Box<Session>),
 }
 
 impl Stream {
@@ -51,8 +48,9 @@ impl Stream {
         Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_words: LastAlert::default() }
     }
 
-    pub(crate) fn secure(stream: TlsStream<ThreadHandoverSocket>, last_words: LastAlert) -> Stream {
-        Stream { kind: PlainOrTls::Secure(Box::new(stream)), last_words }
+    pub(crate) fn secure(mut session: Session, socket: impl Socket + 'static, last_words: LastAlert) -> Stream {
+        session.attach(Transport::Polled(Box::new(socket), Waker::noop().clone()));
+        Stream { kind: PlainOrTls::Secure(Box::new(session)), last_words }
     }
 
     /// Whether it is encrypted.
@@ -67,11 +65,9 @@ impl Stream {
         }
     }
 
-    /// The same error in words.
+    /// Records a TLS error for `LastAlert`.
     fn heard(&self, error: Error) -> Error {
-        let is_said = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
-        let error = explain(error);
-        if is_said {
+        if error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) {
             self.last_words.keep(error.to_string());
         }
         error
@@ -84,7 +80,7 @@ impl Stream {
             let mut buffer = ReadBuf::new(&mut bytes);
             match Pin::new(&mut **stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {}
-                Poll::Ready(Err(said)) if said.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()) => {
+                Poll::Ready(Err(said)) if said.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) => {
                     return Poll::Ready(self.heard(said));
                 }
                 Poll::Ready(_) => break,
@@ -147,92 +143,52 @@ impl Connection for Stream {
     }
 }
 
-/// The transport under a TLS session. The handshake runs on its own thread, then the socket moves to the thread that serves the connection.
-#[derive(Debug)]
-pub(crate) enum ThreadHandoverSocket {
-    /// During the handshake.
-    Greeting(HandshakeIdleTimeoutSocket),
-    /// Between threads.
-    Moving,
-    /// From then on.
-    Carrying(Box<dyn Socket>),
-}
-
-/// A socket that times out if the peer is silent for too long.
-#[derive(Debug)]
-pub(crate) struct HandshakeIdleTimeoutSocket {
-    socket: TcpStream,
-    patience: Duration,
-    deadline: Pin<Box<Sleep>>,
-}
-
-impl HandshakeIdleTimeoutSocket {
-    pub(crate) fn new(socket: TcpStream, patience: Duration) -> HandshakeIdleTimeoutSocket {
-        HandshakeIdleTimeoutSocket { socket, patience, deadline: Box::pin(sleep(patience)) }
-    }
-
-    pub(crate) fn into_socket(self) -> TcpStream {
-        self.socket
-    }
-}
-
-impl AsyncRead for HandshakeIdleTimeoutSocket {
+impl AsyncRead for Session {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        let read = Pin::new(&mut self.socket).poll_read(cx, buffer);
-        if read.is_ready() {
-            // Many may come at once and wait for their turn here: only the time counts for which the other end is waited for.
-            self.deadline = Box::pin(sleep(self.patience));
-            return read;
-        }
-        if self.deadline.as_mut().poll(cx).is_ready() {
-            return Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "it says nothing")));
-        }
-        Poll::Pending
+        self.set_waker(cx.waker());
+        or_pending(self.read(buffer).map(drop))
     }
 }
 
-impl ThreadHandoverSocket {
-    fn socket(&mut self) -> Option<Pin<&mut dyn Socket>> {
-        match self {
-            ThreadHandoverSocket::Carrying(socket) => Some(Pin::new(&mut **socket)),
-            ThreadHandoverSocket::Greeting(greeting) => Some(Pin::new(&mut greeting.socket)),
-            ThreadHandoverSocket::Moving => None,
-        }
-    }
-}
-
-fn nowhere<T>() -> Poll<Result<T>> {
-    Poll::Ready(Err(ErrorKind::NotConnected.into()))
-}
-
-impl AsyncRead for ThreadHandoverSocket {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        match &mut *self {
-            ThreadHandoverSocket::Greeting(greeting) => Pin::new(greeting).poll_read(cx, buffer),
-            ThreadHandoverSocket::Carrying(socket) => Pin::new(&mut **socket).poll_read(cx, buffer),
-            ThreadHandoverSocket::Moving => nowhere(),
-        }
-    }
-}
-
-impl AsyncWrite for ThreadHandoverSocket {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
-        self.socket().map_or_else(nowhere, |socket| socket.poll_write(cx, bytes))
+impl AsyncWrite for Session {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
 
-    fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<Result<usize>> {
-        self.socket().map_or_else(nowhere, |socket| socket.poll_write_vectored(cx, bytes))
+    fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<Result<usize>> {
+        self.set_waker(cx.waker());
+        or_pending(self.write(slices))
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        self.socket().map_or_else(nowhere, |socket| socket.poll_flush(cx))
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
+        ready!(drained(self.get_mut(), cx))?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        self.socket().map_or_else(nowhere, |socket| socket.poll_shutdown(cx))
+        self.close();
+        ready!(drained(self.get_mut(), cx))?.poll_shutdown(cx)
+    }
+}
+
+/// The session's socket, once it has taken all buffered records.
+fn drained<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin<&'a mut dyn Socket>>> {
+    session.set_waker(cx.waker());
+    if !session.send()? {
+        return Poll::Pending;
+    }
+    Poll::Ready(match session.transport() {
+        Transport::Polled(socket, _) => Ok(Pin::new(&mut **socket)),
+        Transport::Tcp(_) | Transport::Detached => Err(ErrorKind::NotConnected.into()),
+    })
+}
+
+fn or_pending<T>(result: Result<T>) -> Poll<Result<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
+        result => Poll::Ready(result),
     }
 }

@@ -40,6 +40,11 @@ impl HandshakeThread {
         Ok(HandshakeThread { runtime: handle, _alive: Arc::new(alive) })
     }
 
+    /// Runs a task until it or the thread ends.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
+    }
+
     /// Does something there, and waits for it here. It ends when nobody waits any more.
     pub(crate) async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Result<T> {
         let task = self.runtime.spawn(work);

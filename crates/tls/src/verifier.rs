@@ -1,256 +1,92 @@
-//! Verifies the peer's certificate. rustls calls these verifiers during a handshake.
+//! Decides during a handshake whether the peer's certificate is accepted.
 
-use super::allowed;
-use super::authorities::Authorities;
-use super::certificate::{Certificate, CertificateUsage};
-use super::error::TlsSetupError;
-use super::material::LoadedTlsFiles;
+use super::certificate::Certificate;
+use super::error::{Rejection, TlsSetupError};
+use super::ffi;
+use super::material::{LoadedFile, LoadedTlsFiles};
+use super::policy::{Policy, Usage};
 use super::revoked::RevocationList;
 use super::settings::{AllowedNames, Settings};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
-use std::fmt;
-use std::sync::Arc;
-use webpki::EndEntityCert;
+use super::trust::TrustStore;
+use openssl::error::ErrorStack;
+use openssl::ssl::{Ssl, SslVerifyMode};
+use openssl::x509::X509;
+use std::sync::{Arc, OnceLock};
 
-/// Verifies client certificates.
-#[derive(Debug)]
-pub(crate) struct ClientVerifier {
-    judge: ChainVerifier,
-    names: Vec<DistinguishedName>,
-    /// Who has none is let in.
-    is_optional: bool,
-}
+/// The result for one connection. It stays empty if the peer presents no certificate.
+pub(crate) type Verdict = Arc<OnceLock<Result<Certificate, Rejection>>>;
 
-/// Verifies server certificates.
-#[derive(Debug)]
-pub(crate) struct ServerVerifier {
-    judge: ChainVerifier,
-    /// Accept any server certificate.
-    any: bool,
-    /// Wherever it is.
-    any_host: bool,
-}
-
-#[derive(Debug)]
-struct ChainVerifier {
-    authorities: Authorities,
+pub(crate) struct Verifier {
+    pub(crate) trust: TrustStore,
     revoked: RevocationList,
     allowed: AllowedNames,
-    algorithms: WebPkiSupportedAlgorithms,
+    policy: Policy,
+    usage: Usage,
+    mode: SslVerifyMode,
 }
 
-/// The error for a certificate that is valid but not allowed.
-#[derive(Debug)]
-struct NotAllowed(String);
-
-impl fmt::Display for NotAllowed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for NotAllowed {}
-
-impl ChainVerifier {
-    fn new(settings: &Settings, material: &LoadedTlsFiles, provider: &CryptoProvider) -> Result<ChainVerifier, TlsSetupError> {
-        Ok(ChainVerifier {
-            authorities: Authorities::of(material.authorities.as_ref())?,
-            revoked: material.revoked.as_ref().map(RevocationList::of).transpose()?.unwrap_or_default(),
+impl Verifier {
+    pub(crate) fn new(settings: &Settings, files: &LoadedTlsFiles, usage: Usage) -> Result<Verifier, TlsSetupError> {
+        let trusted = files.authorities.as_ref().map(LoadedFile::trusted).transpose()?.unwrap_or_default();
+        let mut mode = SslVerifyMode::PEER;
+        mode.set(SslVerifyMode::FAIL_IF_NO_PEER_CERT, !settings.is_client_certificate_optional);
+        Ok(Verifier {
+            trust: TrustStore::new(trusted, settings.policy)?,
+            revoked: files.revoked.as_ref().map(RevocationList::of).transpose()?.unwrap_or_default(),
             allowed: settings.allowed.clone(),
-            algorithms: provider.signature_verification_algorithms,
+            policy: settings.policy,
+            usage,
+            mode,
         })
     }
 
-    fn judge(
-        &self,
-        shown: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        usage: CertificateUsage,
-        now: UnixTime,
-    ) -> Result<(), Error> {
-        self.authorities.vouch(shown, between, usage, now, &self.algorithms)?;
-        let certificate = Certificate::parse(shown).ok_or(CertificateError::BadEncoding)?;
-        if self.allowed.lets_in(shown, &certificate) {
-            let all = [shown].into_iter().chain(between);
-            let revoked = all.filter_map(|shown| Certificate::parse(shown)).any(|shown| self.revoked.names(&shown));
-            return if revoked { Err(CertificateError::Revoked.into()) } else { Ok(()) };
-        }
-        let (name, (hosts, addresses)) = (certificate.common_name().unwrap_or_default(), certificate.hosts());
-        Err(not_allowed(format!(
-            "client certificate authentication failed: its certificate is good, but its common name {name:?} and its hosts {hosts:?} \
-             {addresses:?} have none of {}",
-            allowed::in_words(&self.allowed)
-        )))
-    }
-
-    /// Verifies the handshake signature, which proves that the peer has the certificate's private key.
-    fn signature(
-        &self,
-        message: &[u8],
-        shown: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-        standard: fn(
-            &[u8],
-            &CertificateDer<'_>,
-            &DigitallySignedStruct,
-            &WebPkiSupportedAlgorithms,
-        ) -> Result<HandshakeSignatureValid, Error>,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        if EndEntityCert::try_from(shown).is_ok() {
-            return standard(message, shown, signed, &self.algorithms);
-        }
-        // One of version 1: the same without webpki's reader.
-        let key = Certificate::parse(shown).ok_or(CertificateError::BadEncoding)?.key;
-        let known = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-        let good = known.into_iter().flat_map(|(_, algorithms)| algorithms.iter()).any(|algorithm| {
-            *algorithm.public_key_alg_id() == *key.algorithm
-                && algorithm.verify_signature(key.bits, message, signed.signature()).is_ok()
+    /// Makes the handshake depend on this verifier. With a `host`, the certificate must be for it.
+    pub(crate) fn attach(self: Arc<Self>, ssl: &mut Ssl, host: Option<String>) -> Verdict {
+        let verdict = Verdict::default();
+        let shared = verdict.clone();
+        // The connection's own trust store is empty, so its result is ignored. Renegotiation is off: there is one chain.
+        ssl.set_verify_callback(self.mode, move |_, context| {
+            let result = shared.get_or_init(|| self.verify(ffi::presented_certificates(context), host.as_deref()));
+            // Errors of paths that were tried must not be taken for errors of the connection.
+            drop(ErrorStack::get());
+            ffi::set_error(context, result.as_ref().map_or_else(|rejection| rejection.code, |_| openssl_sys::X509_V_OK));
+            result.is_ok()
         });
-        if good { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
-    }
-}
-
-fn not_allowed(why: String) -> Error {
-    Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(NotAllowed(why)))))
-}
-
-impl ClientVerifier {
-    pub(crate) fn new(
-        settings: &Settings,
-        material: &LoadedTlsFiles,
-        provider: &CryptoProvider,
-    ) -> Result<ClientVerifier, TlsSetupError> {
-        let judge = ChainVerifier::new(settings, material, provider)?;
-        let is_optional = settings.is_client_certificate_optional;
-        Ok(ClientVerifier { names: judge.authorities.names(), judge, is_optional })
+        verdict
     }
 
-    /// Judges what a client has shown, now or when it was here before.
-    pub(crate) fn judge(&self, shown: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
-        let Some((own, between)) = shown.split_first() else { return Err(Error::NoCertificatesPresented) };
-        self.judge.judge(own, between, CertificateUsage::Client, now)
-    }
-}
-
-impl ClientCertVerifier for ClientVerifier {
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.names
-    }
-
-    fn client_auth_mandatory(&self) -> bool {
-        !self.is_optional
-    }
-
-    fn verify_client_cert(
-        &self,
-        own: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        let shown: Vec<CertificateDer<'_>> = [own].into_iter().chain(between).cloned().collect();
-        self.judge(&shown, now).map(|()| ClientCertVerified::assertion())
+    fn verify(&self, presented: Vec<X509>, host: Option<&str>) -> Result<Certificate, Rejection> {
+        let presented: Option<Vec<Certificate>> = presented.into_iter().map(Certificate::new).collect();
+        let mut presented = presented.ok_or_else(|| Rejection::new("its certificate is malformed".to_owned()))?;
+        self.trust.validate(&presented, self.usage)?;
+        if presented.iter().any(|certificate| self.revoked.contains(certificate)) {
+            return Err(Rejection {
+                code: openssl_sys::X509_V_ERR_CERT_REVOKED,
+                reason: "its certificate was revoked".to_owned(),
+            });
+        }
+        let leaf = presented.swap_remove(0);
+        self.check_allowed(&leaf)?;
+        if let Some(host) = host.filter(|host| !self.policy.is_for(&leaf, host)) {
+            let named = self.policy.describe_hosts(&leaf);
+            return Err(Rejection::new(format!("its certificate is for {named}, and not for {host}")));
+        }
+        Ok(leaf)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        shown: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.judge.signature(message, shown, signed, verify_tls12_signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        shown: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.judge.signature(message, shown, signed, verify_tls13_signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.judge.algorithms.supported_schemes()
-    }
-}
-
-impl ServerVerifier {
-    pub(crate) fn new(
-        settings: &Settings,
-        material: &LoadedTlsFiles,
-        provider: &CryptoProvider,
-    ) -> Result<ServerVerifier, TlsSetupError> {
-        Ok(ServerVerifier {
-            judge: ChainVerifier::new(settings, material, provider)?,
-            any: settings.trust_any_server,
-            any_host: settings.is_any_host_good,
-        })
-    }
-}
-
-impl ServerCertVerifier for ServerVerifier {
-    fn verify_server_cert(
-        &self,
-        own: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if !self.any {
-            self.judge.judge(own, between, CertificateUsage::Server, now)?;
-            // Go, too, looks for the name among the subject's other names alone.
-            let named =
-                self.any_host || EndEntityCert::try_from(own).is_ok_and(|own| own.verify_is_valid_for_subject_name(name).is_ok());
-            if !named {
-                let (hosts, addresses) = Certificate::parse(own).map(|own| own.hosts()).unwrap_or_default();
-                let all: Vec<String> = hosts.into_iter().chain(addresses.iter().map(ToString::to_string)).collect();
-                let all = if all.is_empty() {
-                    "no host at all (it has no subject alternative names)".to_owned()
-                } else {
-                    all.join(", ")
-                };
-                return Err(not_allowed(format!("its certificate is for {all}, and not for {}", name.to_str())));
+    fn check_allowed(&self, leaf: &Certificate) -> Result<(), Rejection> {
+        let (kind, allowed) = match &self.allowed {
+            AllowedNames::CommonNames(names) if !leaf.common_name().is_some_and(|name| names.contains(&name)) => {
+                ("common names", names)
             }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        shown: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        // If any certificate is accepted, checking that the server has its key proves nothing.
-        if self.any {
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        self.judge.signature(message, shown, signed, verify_tls12_signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        shown: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        if self.any {
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        self.judge.signature(message, shown, signed, verify_tls13_signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = self.judge.algorithms.supported_schemes();
-        if self.any {
-            // Of this kind are the keys that Go etcd makes for itself (--auto-tls).
-            schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
-        }
-        schemes
+            AllowedNames::Hosts(hosts) if !hosts.iter().any(|host| self.policy.is_for(leaf, host)) => ("hosts", hosts),
+            AllowedNames::Anyone | AllowedNames::CommonNames(_) | AllowedNames::Hosts(_) => return Ok(()),
+        };
+        let (name, (hosts, addresses)) = (leaf.common_name().unwrap_or_default(), leaf.hosts());
+        Err(Rejection::new(format!(
+            "client certificate authentication failed: its certificate is valid, but its common name {name:?} and its hosts \
+             {hosts:?} {addresses:?} match none of the {kind} {}",
+            allowed.join(", ")
+        )))
     }
 }

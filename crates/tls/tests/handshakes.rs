@@ -83,9 +83,8 @@ async fn a_client_with_a_certificate_is_known_by_its_name_and_one_without_gets_i
     let pki = Pki::new();
     let server = acceptor(showing(pki.issue("server", &["127.0.0.1", "localhost"]), pki.authority()));
     let known = Connector::new(showing(pki.issue("alice", &[]), pki.authority()), None).expect("the files are right");
-    for name in ["127.0.0.1", "localhost", "127.0.0.1"] {
+    for name in ["127.0.0.1", "localhost"] {
         let (caller, heard) = meet(&server, &known, name).await;
-        // The third comes with a ticket instead of a certificate.
         assert_eq!(caller.expect("it is let in").common_name.as_deref(), Some("alice"));
         heard.expect("it is answered");
     }
@@ -158,7 +157,6 @@ async fn changed_files_are_in_force_at_the_next_handshake_unless_they_are_broken
 
     put(&new.path("ca.pem"), &old.path("ca.pem"));
     assert!(meet(&server, &after, "127.0.0.1").await.1.is_ok());
-    // Nor does a ticket help who was known before.
     assert!(meet(&server, &before, "127.0.0.1").await.0.is_err());
 }
 

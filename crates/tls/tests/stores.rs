@@ -16,8 +16,7 @@ fn captured(name: &str) -> PathBuf {
 
 fn kind(name: &str) -> StoreKind {
     match name.rsplit('.').next() {
-        Some("jks") => StoreKind::Jks,
-        Some("p12") => StoreKind::Pkcs12,
+        Some("jks" | "p12") => StoreKind::Binary,
         _ => StoreKind::Pem,
     }
 }
@@ -32,7 +31,7 @@ fn settings(own: &Path, trusted: &Path, password: &str) -> Settings {
         own_store: store(own),
         authorities: Some(trusted.to_owned()),
         authorities_store: store(trusted),
-        is_any_host_good: true,
+        policy: tls::Policy::Java,
         ..Settings::default()
     }
 }
@@ -51,10 +50,9 @@ async fn connect(settings: &Settings) -> (EncryptedSocket, EncryptedSocket) {
         let (socket, from) = listener.accept().await.expect("a caller");
         acceptor.secure(socket, from.ip()).await.expect("it is let in")
     };
-    let calls =
-        async { connector.secure(TcpStream::connect(there).await.expect("a listener"), "127.0.0.1").await.expect("it is good") };
-    let ((here, client), (there, server)) = tokio::join!(called, calls);
-    assert_eq!([client, server].map(|shown| shown.expect("a certificate").subject()), ["CN=zk,O=Example", "CN=zk,O=Example"]);
+    let calls = async { connector.secure(TcpStream::connect(there).await.expect("a listener"), None).await.expect("it is good") };
+    let ((here, client), there) = tokio::join!(called, calls);
+    assert_eq!(client.expect("a certificate").subject(), "CN=zk,O=Example");
     (here, there)
 }
 
@@ -65,6 +63,23 @@ async fn every_kind_of_store_opens() {
         for trusted in ["trusted.jks", "trusted.p12"] {
             connect(&settings(&captured(own), &captured(trusted), "secret")).await;
         }
+    }
+}
+
+#[tokio::test]
+async fn a_store_is_recognized_by_its_content() {
+    let directory = tempfile::tempdir().unwrap();
+    let (own, trusted) = (directory.path().join("own.jks"), directory.path().join("trusted.p12"));
+    std::fs::copy(captured("server.p12"), &own).unwrap();
+    std::fs::copy(captured("trusted.jks"), &trusted).unwrap();
+    connect(&settings(&own, &trusted, "secret")).await;
+}
+
+#[test]
+fn the_chain_of_a_key_entry_is_not_trusted() {
+    for name in ["server.p12", "server.jks"] {
+        let error = acceptor(settings(&captured(name), &captured(name), "secret")).unwrap_err().to_string();
+        assert!(error.contains("no certificate that is trusted"), "{error}");
     }
 }
 

@@ -54,10 +54,13 @@ impl PeerTls {
     /// Reads the certificates.
     pub fn new(settings: Settings, how: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
         let thread = start("tls-servers")?;
-        // Which host a certificate is for is looked at afterwards: servers may be known by several.
-        let settings = Settings { is_any_host_good: true, ..settings };
         let connector = Connector::new(settings.clone(), Some(thread.clone()))?;
         Ok(PeerTls { acceptor: Acceptor::new(settings, thread)?, connector, how })
+    }
+
+    /// When the own certificate expires, in seconds since 1970.
+    pub(crate) fn expires_at(&self) -> i64 {
+        self.acceptor.expiry().expires_at()
     }
 
     /// Goes on with a connection to another server, which is found at `places`.
@@ -65,14 +68,8 @@ impl PeerTls {
         if !self.how.calls {
             return Ok(ClientOrPeerSocket::Plain(socket));
         }
-        // Where it is said that something else is behind a socket there is no address.
-        let address = socket.peer_addr().map(|address| address.ip().to_canonical().to_string()).unwrap_or_default();
-        let (secured, shown) = self.connector.secure(socket, "127.0.0.1").await?;
-        let is_for = |host: &str| shown.as_ref().is_some_and(|shown| shown.is_for(host));
-        if self.how.checks_hosts && !is_for(&address) && !places.iter().any(|place| is_for(&place.host)) {
-            let host = places.first().map_or(address, |place| place.host.clone());
-            return Err(Error::new(ErrorKind::PermissionDenied, format!("its certificate is not for {host}")));
-        }
+        let hosts: Vec<&str> = places.iter().map(|place| place.host.as_str()).collect();
+        let secured = self.connector.secure(socket, self.how.checks_hosts.then_some(&hosts)).await?;
         Ok(ClientOrPeerSocket::secure(secured))
     }
 
@@ -91,6 +88,11 @@ impl ClientTls {
     /// Reads the certificates.
     pub fn new(settings: Settings, is_everywhere: bool) -> std::result::Result<ClientTls, TlsSetupError> {
         Ok(ClientTls { acceptor: Acceptor::new(settings, start("tls-clients")?)?, is_everywhere })
+    }
+
+    /// When the own certificate expires, in seconds since 1970.
+    pub(crate) fn expires_at(&self) -> i64 {
+        self.acceptor.expiry().expires_at()
     }
 
     /// Goes on with a client's connection: with its certificate, if it has shown one.

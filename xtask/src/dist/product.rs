@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// What is rather small than fast: the command line, the simulator and the lab, with what they draw and print with; JSON, settings, logs and
-/// metrics; files of Go etcd; and what opens Java's key stores.
-const SMALL: [&str; 27] = [
+/// metrics; and files of Go etcd.
+const SMALL: [&str; 24] = [
     "quorate",
     "sim",
     "script",
@@ -33,13 +33,7 @@ const SMALL: [&str; 27] = [
     "tracing-subscriber",
     "tungstenite",
     "bolt",
-    "aes",
-    "des",
-    "rc2",
 ];
-
-/// What a build from source optimizes for size, and a release does not.
-const FAST: [&str; 3] = ["rustls", "rustls-webpki", "tls"];
 
 /// Rust's name of what it is built for.
 pub(super) fn target() -> String {
@@ -96,9 +90,6 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) 
     build.env_remove("RUSTC_WORKSPACE_WRAPPER");
     for package in SMALL {
         build.args(["--config", &format!("profile.release.package.{package}.opt-level='z'")]);
-    }
-    for package in FAST {
-        build.args(["--config", &format!("profile.release.package.{package}.opt-level=3")]);
     }
     // All else is optimized for speed, which a build from source does not wait for. It is a seventh smaller if all crates are optimized together.
     build.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3").env("CARGO_PROFILE_RELEASE_LTO", "fat");

@@ -1,6 +1,5 @@
 //! JSON Web Tokens (RFC 7519). Each names its user and is signed with a key that all members have (etcd: jwt.go, options.go).
 
-use super::keys::{of_certificate, of_ec_private_key, of_public_key, pem};
 use super::options::TokenOptionError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -185,44 +184,20 @@ impl Signer {
 }
 
 fn signer(how: SigningMethod, file: &[u8]) -> Option<Signer> {
-    let blocks = pem(str::from_utf8(file).ok()?);
-    blocks.iter().find_map(|block| {
-        let der = &block.der;
-        let named = &*block.label;
-        match how {
-            SigningMethod::Rsa(encoding, _) => {
-                let pair = match named {
-                    "RSA PRIVATE KEY" => RsaKeyPair::from_der(der),
-                    _ => RsaKeyPair::from_pkcs8(der),
-                };
-                Some(Signer::Rsa(Box::new(pair.ok()?), encoding))
-            }
-            SigningMethod::Ecdsa(algorithm, _) => {
-                let random = SystemRandom::new();
-                let pair = match named {
-                    "EC PRIVATE KEY" => {
-                        let (private, public) = of_ec_private_key(der)?;
-                        EcdsaKeyPair::from_private_key_and_public_key(algorithm, private, public, &random)
-                    }
-                    _ => EcdsaKeyPair::from_pkcs8(algorithm, der, &random),
-                };
-                pair.ok().map(Signer::Ecdsa)
-            }
-            SigningMethod::Ed25519 => Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).ok().map(Signer::Ed25519),
-            SigningMethod::Hmac(_) => None,
+    let key = tls::private_key_as_pkcs8(file)?;
+    match how {
+        SigningMethod::Rsa(encoding, _) => Some(Signer::Rsa(Box::new(RsaKeyPair::from_pkcs8(&key).ok()?), encoding)),
+        SigningMethod::Ecdsa(algorithm, _) => {
+            EcdsaKeyPair::from_pkcs8(algorithm, &key, &SystemRandom::new()).ok().map(Signer::Ecdsa)
         }
-    })
+        SigningMethod::Ed25519 => Ed25519KeyPair::from_pkcs8_maybe_unchecked(&key).ok().map(Signer::Ed25519),
+        SigningMethod::Hmac(_) => None,
+    }
 }
 
 /// As it is compared with signatures. That it is of the right kind shows then.
 fn public_key(how: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
-    let blocks = pem(str::from_utf8(file).ok()?);
-    let key = blocks.iter().find_map(|block| match &*block.label {
-        "PUBLIC KEY" => of_public_key(&block.der),
-        "CERTIFICATE" => of_certificate(&block.der),
-        "RSA PUBLIC KEY" => Some(&block.der[..]),
-        _ => None,
-    })?;
+    let key = tls::public_key_bits(file)?;
     // A point of P-256 or P-384, not compressed; a point of Edwards' curve; two numbers in DER.
     let fits = match how {
         SigningMethod::Ecdsa(..) => matches!((key.len(), key.first()), (65 | 97, Some(4))),
@@ -230,7 +205,7 @@ fn public_key(how: SigningMethod, file: &[u8]) -> Option<Vec<u8>> {
         SigningMethod::Rsa(..) => key.len() > 97,
         SigningMethod::Hmac(_) => false,
     };
-    fits.then(|| key.to_vec())
+    fits.then_some(key)
 }
 
 fn unfit(option: &'static str, method: &str) -> TokenOptionError {

@@ -91,6 +91,10 @@ impl TlsAcceptorsAndConnector {
 }
 
 impl PortAcceptor {
+    pub(crate) fn expiry(&self) -> Option<tls::ExpiryMonitor> {
+        self.acceptor.as_ref().map(|acceptor| acceptor.expiry().clone())
+    }
+
     /// Whether TLS can be spoken here.
     pub(crate) fn is_secure(&self) -> bool {
         self.acceptor.is_some()

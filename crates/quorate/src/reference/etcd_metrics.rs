@@ -3,7 +3,7 @@
 use super::table::{code, table};
 
 /// Name, type, meaning, and from when on the metric is there if that is not the start.
-const METRICS: [(&str, &str, &str, &str); 71] = [
+const METRICS: [(&str, &str, &str, &str); 73] = [
     ("etcd_server_has_leader", "gauge", "1 if this member knows a leader", ""),
     ("etcd_server_is_leader", "gauge", "1 on the leader", ""),
     ("etcd_server_is_learner", "gauge", "1 on a learner", ""),
@@ -12,6 +12,18 @@ const METRICS: [(&str, &str, &str, &str); 71] = [
         "gauge",
         "1 if a member that was added as a voter still does not vote after 10 election timeouts",
         "not in etcd",
+    ),
+    (
+        "quorate_client_certificate_expiry_timestamp_seconds",
+        "gauge",
+        "when the own certificate chain for clients expires",
+        "not in etcd; with TLS",
+    ),
+    (
+        "quorate_peer_certificate_expiry_timestamp_seconds",
+        "gauge",
+        "when the own certificate chain for peers expires",
+        "not in etcd; with TLS",
     ),
     ("etcd_server_leader_changes_seen_total", "counter", "changes of leader", ""),
     ("etcd_server_proposals_committed_total", "gauge", "index of the last committed entry that this member knows of", ""),

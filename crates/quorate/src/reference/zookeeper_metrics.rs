@@ -3,7 +3,7 @@
 use super::table::{code, table};
 
 /// Name, type and meaning.
-const METRICS: [(&str, &str, &str); 69] = [
+const METRICS: [(&str, &str, &str); 71] = [
     ("avg_latency", "gauge", "mean time of a request, in ms"),
     ("max_latency", "gauge", "longest time of a request, in ms"),
     ("min_latency", "gauge", "shortest time of a request, in ms"),
@@ -18,6 +18,16 @@ const METRICS: [(&str, &str, &str); 69] = [
     ("approximate_data_size", "gauge", "bytes of all paths and data"),
     ("global_sessions", "gauge", "sessions that the whole ensemble knows"),
     ("local_sessions", "gauge", "sessions that only this server knows (`localSessionsEnabled`)"),
+    (
+        "quorate_client_certificate_expiry_timestamp_seconds",
+        "gauge",
+        "with TLS: when the own certificate chain for clients expires. Not in Java",
+    ),
+    (
+        "quorate_peer_certificate_expiry_timestamp_seconds",
+        "gauge",
+        "with TLS: when the own certificate chain for peers expires. Not in Java",
+    ),
     ("open_file_descriptor_count", "gauge", "open files"),
     ("max_file_descriptor_count", "gauge", "files that may be open"),
     ("connection_drop_probability", "gauge", "always 0: connections are not throttled"),

@@ -4,7 +4,7 @@ use super::fault::Fault;
 use super::keys;
 use super::sources::ConfiguredValues;
 use std::path::{Path, PathBuf};
-use tls::{CertificateAndKeyPaths, PasswordSource, ProtocolSettings, Settings, StoreFormatAndPassword, StoreKind};
+use tls::{CertificateAndKeyPaths, PasswordSource, Policy, ProtocolSettings, Settings, StoreFormatAndPassword, StoreKind};
 use zookeeper_server::{ClientTls, PeerTls, PeerTlsOptions};
 
 /// The prefix of the TLS keys, for clients or between servers.
@@ -89,7 +89,9 @@ fn settings(
             format!("should come with {revoked}=FILE: lists of revoked certificates are read from a file, and not fetched");
         return Err(given.wrong(side.key("crl"), &right));
     }
-    Ok(Settings {
+    let settings = Settings {
+        policy: Policy::Java,
+        skip_dns_lookups: !given.is(side.key("allowReverseDnsLookup")),
         own: Some(CertificateAndKeyPaths { certificate: own.clone(), key: own }),
         own_store,
         authorities,
@@ -100,7 +102,9 @@ fn settings(
         is_client_certificate_optional: is_optional,
         protocol: protocol(given, side, warnings)?,
         ..Settings::default()
-    })
+    };
+    warnings.extend(tls::expiry_warnings(&settings));
+    Ok(settings)
 }
 
 /// A file with certificates, and how to read it.
@@ -127,14 +131,14 @@ fn store(given: &ConfiguredValues, side: TlsKeyPrefix, which: &str) -> Result<Op
 }
 
 fn known(kind: &str) -> Option<StoreKind> {
-    let kinds = [("pem", StoreKind::Pem), ("jks", StoreKind::Jks), ("pkcs12", StoreKind::Pkcs12)];
+    let kinds = [("pem", StoreKind::Pem), ("jks", StoreKind::Binary), ("pkcs12", StoreKind::Binary)];
     kinds.into_iter().find(|(name, _)| kind.eq_ignore_ascii_case(name)).map(|(_, kind)| kind)
 }
 
 /// Java goes by the end of the name, too.
 fn kind_of(path: &Path) -> Option<StoreKind> {
     match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-        "p12" | "pfx" => Some(StoreKind::Pkcs12),
+        "p12" | "pfx" => Some(StoreKind::Binary),
         extension => known(extension),
     }
 }
@@ -156,19 +160,16 @@ fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<Str
     }
     // As in Java, the former is no limit for those who call.
     let speaks = |version: &str| named.is_empty() || key == one || named.iter().any(|name| name == version);
-    let (min, max) = match (speaks("TLSv1.2"), speaks("TLSv1.3")) {
-        (true, true) => ("", ""),
-        (true, false) => ("", "TLS1.2"),
-        (false, true) => ("TLS1.3", ""),
-        (false, false) => return Err(given.wrong(key, "should name TLSv1.2, TLSv1.3 or both")),
-    };
+    let (tls12, tls13) = (speaks("TLSv1.2"), speaks("TLSv1.3"));
+    if !tls12 && !tls13 {
+        return Err(given.wrong(key, "should name TLSv1.2, TLSv1.3 or both"));
+    }
     let ciphers = side.key("ciphersuites");
-    let wrong = |error: tls::TlsSetupError| {
-        given.wrong(ciphers, &format!("cannot be used: {}", error.to_string().replace("--cipher-suites", ciphers)))
-    };
-    let mut left_out = Vec::new();
-    let protocol = ProtocolSettings::new(min, max, &list(ciphers).collect::<Vec<_>>(), &mut left_out).map_err(wrong)?;
-    protocol.check().map_err(wrong)?;
-    warnings.extend(left_out.into_iter().map(|warning| warning.replace("--cipher-suites", ciphers)));
+    let names: Vec<String> = list(ciphers).collect();
+    let (protocol, left_out) = ProtocolSettings::for_java(tls12, tls13, &names.iter().map(String::as_str).collect::<Vec<_>>())
+        .map_err(|error| given.wrong(ciphers, &format!("cannot be used: {error}")))?;
+    if !left_out.is_empty() {
+        warnings.push(format!("{ciphers}: unsupported cipher suites are left out: {}", left_out.join(", ")));
+    }
     Ok(protocol)
 }

@@ -76,6 +76,12 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("non_mtls_local_conn_count", GaugeNumber::Whole(0)),
         ("digest_mismatches_count", whole(tree.digest_mismatches().0)),
     ];
+    if let Some(tls) = &core.config().client_tls {
+        gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Whole(tls.expires_at())));
+    }
+    if let Some(tls) = &core.config().peer_tls {
+        gauges.push(("quorate_peer_certificate_expiry_timestamp_seconds", GaugeNumber::Whole(tls.expires_at())));
+    }
     let mode = core.mode();
     if mode != Mode::Standalone {
         gauges.push(("quorum_size", size(core.protocol().voters.len())));

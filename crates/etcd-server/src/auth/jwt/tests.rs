@@ -89,11 +89,7 @@ fn a_key_that_does_not_fit_is_named() {
     assert_eq!(complaint("ES256", Some(&other_point()), Some(EC)), "pub-key and priv-key do not belong together");
 }
 
-/// The public key of nobody, in PEM.
+/// A certificate with an unrelated P-256 key.
 fn other_point() -> Vec<u8> {
-    let text = str::from_utf8(include_bytes!("keys/ec.pub")).unwrap();
-    let mut der = pem(text).remove(0).der;
-    *der.last_mut().unwrap() ^= 1;
-    let letters = base64::engine::general_purpose::STANDARD.encode(der);
-    format!("-----BEGIN PUBLIC KEY-----\n{letters}\n-----END PUBLIC KEY-----\n").into_bytes()
+    tls::Issuer::new("other", Duration::ZERO).unwrap().issued.certificate.into_bytes()
 }

@@ -97,6 +97,7 @@ fn side(
         own,
         ..Settings::default()
     };
+    warnings.extend(tls::expiry_warnings(&settings));
     // Without client certificates, etcd ignores these flags and admits the clients that they should keep out.
     let guards = [(revoked, settings.revoked.is_some()), (common_names, !given.words(common_names).is_empty())];
     let guards = guards.into_iter().chain([(hosts, !given.words(hosts).is_empty())]);

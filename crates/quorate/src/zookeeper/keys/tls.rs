@@ -26,7 +26,7 @@ macro_rules! keys {
             key(concat!($prefix, "ciphersuites"), ValueKind::Text, ""),
             key(concat!($prefix, "hostnameVerification"), ValueKind::Bool, "true"),
             key(concat!($prefix, "clientHostnameVerification"), ValueKind::Bool, ""),
-            key(concat!($prefix, "allowReverseDnsLookup"), ValueKind::Bool, "false").warned("name servers are asked in any case"),
+            key(concat!($prefix, "allowReverseDnsLookup"), ValueKind::Bool, "true"),
             key(concat!($prefix, "context.supplier.class"), ValueKind::Text, "").refused(SUPPLIER),
             key(concat!($prefix, "crl"), ValueKind::Bool, "false").partly(CRL),
             key(concat!("quorate.", $prefix, "crl.file"), ValueKind::Text, ""),

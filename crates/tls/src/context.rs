@@ -1,0 +1,89 @@
+//! Builds OpenSSL's configuration from the settings and the files.
+
+use super::error::TlsSetupError;
+use super::material::LoadedTlsFiles;
+use super::policy::Usage;
+use super::settings::Settings;
+use super::verifier::{Verdict, Verifier};
+use openssl::error::ErrorStack;
+use openssl::ssl::{
+    AlpnError, NameType, SniError, Ssl, SslContext, SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode,
+    select_next_proto,
+};
+use std::sync::Arc;
+
+/// At least 112 bits of security: no SHA-1 and no RSA below 2048 bits.
+const SECURITY_LEVEL: u32 = 2;
+/// Finite field groups are left out: they let an unauthenticated client cause much work.
+const GROUPS: &str = "*X25519MLKEM768:*X25519:P-256:P-384:P-521";
+
+/// What all connections of one side share.
+pub(crate) struct TlsContext {
+    ssl: SslContext,
+    verifier: Option<Arc<Verifier>>,
+}
+
+impl TlsContext {
+    pub(crate) fn for_server(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
+        if files.own.is_none() {
+            return Err(TlsSetupError::Settings("a certificate and its key are needed to be called over TLS".to_owned()));
+        }
+        let mut builder = builder(SslMethod::tls_server(), settings, files)?;
+        let verifier = settings.asks_clients().then(|| Verifier::new(settings, files, Usage::Client)).transpose()?;
+        if let Some(verifier) = &verifier {
+            verifier.trust.certificates().iter().try_for_each(|trusted| builder.add_client_ca(&trusted.x509))?;
+            // A resumed session would skip the verification, and a ticket does not hold the chain.
+            builder.set_options(SslOptions::NO_TICKET);
+            builder.set_num_tickets(0)?;
+        }
+        let (policy, protocols) = (settings.policy, settings.application_protocols);
+        builder.set_servername_callback(move |ssl, _| match ssl.servername_raw(NameType::HOST_NAME) {
+            Some(name) if !policy.accepts_server_name(name) => Err(SniError::ALERT_FATAL),
+            _ => Ok(()),
+        });
+        if !protocols.is_empty() {
+            let supported = alpn_list(protocols);
+            builder.set_alpn_select_callback(move |_, offered| {
+                let selected = select_next_proto(&supported, offered);
+                protocols.iter().map(|name| name.as_bytes()).find(|name| Some(*name) == selected).ok_or(AlpnError::ALERT_FATAL)
+            });
+        }
+        Ok(TlsContext { ssl: builder.build(), verifier: verifier.map(Arc::new) })
+    }
+
+    pub(crate) fn for_client(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
+        let mut builder = builder(SslMethod::tls_client(), settings, files)?;
+        builder.set_alpn_protos(&alpn_list(settings.application_protocols))?;
+        let verifier = (!settings.trust_any_server).then(|| Verifier::new(settings, files, Usage::Server)).transpose()?;
+        Ok(TlsContext { ssl: builder.build(), verifier: verifier.map(Arc::new) })
+    }
+
+    /// The state for a new connection. See [`Verifier::attach`] for `host`.
+    pub(crate) fn connection(&self, host: Option<String>) -> Result<(Ssl, Verdict), ErrorStack> {
+        let mut ssl = Ssl::new(&self.ssl)?;
+        let verdict = self.verifier.clone().map(|verifier| verifier.attach(&mut ssl, host)).unwrap_or_default();
+        Ok((ssl, verdict))
+    }
+}
+
+fn builder(method: SslMethod, settings: &Settings, files: &LoadedTlsFiles) -> Result<SslContextBuilder, TlsSetupError> {
+    let mut builder = SslContext::builder(method)?;
+    builder.set_security_level(SECURITY_LEVEL);
+    builder.set_groups_list(GROUPS)?;
+    builder.set_options(SslOptions::NO_RENEGOTIATION | SslOptions::NO_COMPRESSION);
+    builder.set_mode(SslMode::AUTO_RETRY | SslMode::RELEASE_BUFFERS | SslMode::NO_AUTO_CHAIN);
+    builder.set_session_cache_mode(SslSessionCacheMode::OFF);
+    builder.set_read_ahead(true);
+    settings.protocol.apply(&mut builder)?;
+    if let Some(own) = files.own()? {
+        builder.set_certificate(&own.chain[0].x509)?;
+        builder.set_private_key(&own.key)?;
+        own.chain[1..].iter().try_for_each(|issuer| builder.add_extra_chain_cert(issuer.x509.clone()))?;
+    }
+    Ok(builder)
+}
+
+/// The wire format of RFC 7301 §3.1.
+fn alpn_list(protocols: &[&str]) -> Vec<u8> {
+    protocols.iter().flat_map(|name| [name.len() as u8].into_iter().chain(name.bytes())).collect()
+}

@@ -1,0 +1,95 @@
+//! The OpenSSL functions that the `openssl` crate has no safe binding for.
+
+#![expect(unsafe_code, reason = "calls into OpenSSL")]
+
+use foreign_types::{ForeignType, ForeignTypeRef};
+use openssl::error::ErrorStack;
+use openssl::nid::Nid;
+use openssl::pkcs12::Pkcs12Ref;
+use openssl::stack::StackRef;
+use openssl::x509::verify::X509VerifyParamRef;
+use openssl::x509::{X509, X509StoreContextRef};
+use openssl_sys::{ASN1_OBJECT, OPENSSL_STACK, PKCS12, X509_STORE_CTX, X509_VERIFY_PARAM, stack_st_X509};
+use std::ffi::{CStr, c_char, c_int, c_void};
+
+const INIT_NO_LOAD_CONFIG: u64 = 0x80;
+const NID_ORACLE_JDK_TRUSTED_KEY_USAGE: c_int = 1283;
+
+unsafe extern "C" {
+    fn OPENSSL_init_crypto(options: u64, settings: *const c_void) -> c_int;
+    fn OBJ_nid2obj(nid: c_int) -> *mut ASN1_OBJECT;
+    fn PKCS12_unpack_authsafes(store: *const PKCS12) -> *mut OPENSSL_STACK;
+    fn PKCS12_unpack_p7data(safe: *mut c_void) -> *mut OPENSSL_STACK;
+    fn PKCS12_unpack_p7encdata(safe: *mut c_void, password: *const c_char, length: c_int) -> *mut OPENSSL_STACK;
+    fn PKCS12_SAFEBAG_get0_attr(bag: *const c_void, nid: c_int) -> *const c_void;
+    fn PKCS12_SAFEBAG_get1_cert(bag: *const c_void) -> *mut openssl_sys::X509;
+    fn PKCS12_SAFEBAG_free(bag: *mut c_void);
+    fn X509_STORE_CTX_get0_untrusted(context: *const X509_STORE_CTX) -> *mut stack_st_X509;
+    fn X509_VERIFY_PARAM_add0_policy(parameters: *mut X509_VERIFY_PARAM, policy: *mut ASN1_OBJECT) -> c_int;
+}
+
+/// Makes the built-in OpenSSL ignore `OPENSSL_CONF`, which configures the system's OpenSSL. Call it before any use of TLS.
+pub fn ignore_system_configuration() {
+    // SAFETY: The settings may be null. If initialization fails, the next use of OpenSSL reports it.
+    unsafe { OPENSSL_init_crypto(INIT_NO_LOAD_CONFIG | openssl_sys::OPENSSL_INIT_NO_ATEXIT, std::ptr::null()) };
+}
+
+/// The certificates that the peer sent in a handshake, its own first.
+pub(crate) fn presented_certificates(context: &X509StoreContextRef) -> Vec<X509> {
+    // SAFETY: The context is valid. The stack is null or lives as long as the verification, and is only read here.
+    let stack = unsafe {
+        let stack = X509_STORE_CTX_get0_untrusted(context.as_ptr());
+        (!stack.is_null()).then(|| StackRef::<X509>::from_ptr(stack))
+    };
+    stack.into_iter().flatten().map(ToOwned::to_owned).collect()
+}
+
+/// Sets one of the `X509_V_ERR_*` codes. It selects the alert that the peer receives.
+pub(crate) fn set_error(context: &mut X509StoreContextRef, code: c_int) {
+    // SAFETY: The context is valid, and the function only stores the number.
+    unsafe { openssl_sys::X509_STORE_CTX_set_error(context.as_ptr(), code) }
+}
+
+/// Sets the user-initial-policy-set to any-policy (RFC 5280 §6.1.1).
+pub(crate) fn accept_any_policy(parameters: &mut X509VerifyParamRef) -> Result<(), ErrorStack> {
+    // SAFETY: The parameters are valid. They take ownership of the object, which is static: freeing it does nothing.
+    let added = unsafe { X509_VERIFY_PARAM_add0_policy(parameters.as_ptr(), OBJ_nid2obj(Nid::ANY_POLICY.as_raw())) };
+    if added == 1 { Ok(()) } else { Err(ErrorStack::get()) }
+}
+
+/// The certificates with keytool's trust attribute. Java trusts no others in a store. The caller has verified the store's MAC.
+pub(crate) fn trusted_by_java(store: &Pkcs12Ref, password: &CStr) -> Vec<X509> {
+    let mut trusted = Vec::new();
+    // SAFETY: Each unpack function returns a new stack, or null for another content type. Each element is freed once, after its
+    // last use. `get1_cert` returns a new certificate or null. The length -1 denotes a NUL-terminated password.
+    unsafe {
+        for safe in take_elements(PKCS12_unpack_authsafes(store.as_ptr())) {
+            let stacks = [PKCS12_unpack_p7data(safe), PKCS12_unpack_p7encdata(safe, password.as_ptr(), -1)];
+            for bag in stacks.into_iter().flat_map(|stack| take_elements(stack)) {
+                if !PKCS12_SAFEBAG_get0_attr(bag, NID_ORACLE_JDK_TRUSTED_KEY_USAGE).is_null() {
+                    let certificate = PKCS12_SAFEBAG_get1_cert(bag);
+                    trusted.extend((!certificate.is_null()).then(|| X509::from_ptr(certificate)));
+                }
+                PKCS12_SAFEBAG_free(bag);
+            }
+            openssl_sys::PKCS7_free(safe.cast());
+        }
+    }
+    // The unpack function that did not apply has queued an error.
+    drop(ErrorStack::get());
+    trusted
+}
+
+/// Frees a stack, and passes the ownership of its elements to the caller.
+///
+/// # Safety
+///
+/// The stack is null, or valid and owned by the caller.
+unsafe fn take_elements(stack: *mut OPENSSL_STACK) -> Vec<*mut c_void> {
+    // SAFETY: These functions accept null; its length is -1.
+    unsafe {
+        let elements = (0..openssl_sys::OPENSSL_sk_num(stack)).map(|index| openssl_sys::OPENSSL_sk_value(stack, index)).collect();
+        openssl_sys::OPENSSL_sk_free(stack);
+        elements
+    }
+}

@@ -1,0 +1,108 @@
+//! Host name rules of Go and Java. OpenSSL's matcher fits neither: it rejects `*.etcd`, which Kubernetes services use.
+
+use super::certificate::Certificate;
+use super::policy::Policy;
+use super::session::IDLE_TIMEOUT;
+use super::settings::Settings;
+use std::io::{Error, ErrorKind, Result};
+use std::net::{IpAddr, ToSocketAddrs};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// Whether a certificate matches the peer's address, directly or through DNS.
+pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate, address: IpAddr) -> Result<bool> {
+    let (policy, certificate, address) = (settings.policy, certificate.clone(), address.to_canonical());
+    // In etcd, a certificate without hosts matches any address.
+    if policy == Policy::Go && certificate.hosts() == Default::default() || policy.is_for(&certificate, &address.to_string()) {
+        return Ok(true);
+    }
+    if settings.skip_dns_lookups {
+        return Ok(false);
+    }
+    let lookup = timeout(IDLE_TIMEOUT, spawn_blocking(move || policy.resolves_to(&certificate, address))).await;
+    Ok(lookup.map_err(|_| Error::new(ErrorKind::TimedOut, "the DNS lookup for its certificate timed out"))??)
+}
+
+impl Policy {
+    /// Whether a certificate is for a host name or an IP address (Go: `VerifyHostname`; Java: `ZKHostnameVerifier`).
+    pub(crate) fn is_for(self, certificate: &Certificate, host: &str) -> bool {
+        let (names, addresses) = certificate.hosts();
+        if self == Policy::Java && names.is_empty() && addresses.is_empty() {
+            return certificate.common_name().is_some_and(|name| self.matches(&name, host));
+        }
+        match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            Ok(address) => addresses.contains(&address.to_canonical()),
+            Err(_) => names.iter().any(|name| self.matches(name, host)),
+        }
+    }
+
+    fn matches(self, pattern: &str, host: &str) -> bool {
+        let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
+        if pattern == host {
+            return !host.is_empty();
+        }
+        let host = host.strip_suffix('.').unwrap_or(&host);
+        let Some((prefix, suffix)) = pattern.split_once('*') else { return pattern == host };
+        let label = host.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix)).filter(|label| !label.contains('.'));
+        match self {
+            Policy::Go => prefix.is_empty() && suffix.starts_with('.') && label.is_some_and(|label| !label.is_empty()),
+            Policy::Java => label.is_some(),
+        }
+    }
+
+    /// Blocks on DNS (etcd: `isHostInDNS`; ZooKeeper: `ZKTrustManager`).
+    fn resolves_to(self, certificate: &Certificate, from: IpAddr) -> bool {
+        let resolves = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut found| found.any(|found| found.ip() == from));
+        let reverse = || dns_lookup::lookup_addr(&from).map(|name| name.trim_end_matches('.').to_owned());
+        // `InetAddress.getHostName` confirms a reverse lookup with a forward one.
+        if self == Policy::Java {
+            return reverse().is_ok_and(|name| self.is_for(certificate, &name) && resolves(&name));
+        }
+        let (wildcards, exact): (Vec<String>, Vec<String>) =
+            certificate.hosts().0.into_iter().partition(|name| name.starts_with("*."));
+        exact.iter().any(|name| resolves(name))
+            || reverse()
+                .is_ok_and(|name| exact.contains(&name) || wildcards.iter().any(|wildcard| name.ends_with(&wildcard[1..])))
+    }
+
+    /// Whether the original continues a handshake with this server name indication. It never selects a certificate.
+    pub(crate) fn accepts_server_name(self, name: &[u8]) -> bool {
+        let is_host_name = name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(byte));
+        !name.ends_with(b".") && (self == Policy::Go || is_host_name)
+    }
+
+    /// The hosts of a certificate, for a message.
+    pub(crate) fn describe_hosts(self, certificate: &Certificate) -> String {
+        let (names, addresses) = certificate.hosts();
+        let names = names.iter().map(|name| name.escape_debug().to_string());
+        let all: Vec<String> = names.chain(addresses.iter().map(ToString::to_string)).collect();
+        match (self, certificate.common_name()) {
+            _ if !all.is_empty() => all.join(", "),
+            (Policy::Java, Some(name)) => format!("{name:?} (its common name; it has no subject alternative names)"),
+            _ => "no host at all (it has no subject alternative names)".to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wildcards_match_as_in_each_original() {
+        for (pattern, host, go, java) in [
+            ("zk1", "ZK1", true, true),
+            ("*.example.org", "zk1.Example.org.", true, true),
+            ("*.etcd", "etcd-0.etcd", true, true),
+            ("*.example.org", "a.b.example.org", false, false),
+            ("*.example.org", "example.org", false, false),
+            ("zk*.example.org", "zk1.example.org", false, true),
+            ("zk.*.org", "zk.example.org", false, true),
+            ("*", "localhost", false, true),
+            ("a*a", "a", false, false),
+            ("zk1\0.example.org", "zk1", false, false),
+        ] {
+            assert_eq!([Policy::Go, Policy::Java].map(|policy| policy.matches(pattern, host)), [go, java], "{pattern} {host}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Reads PEM files with OpenSSL, however an editor saved them.
+
+use super::certificate::Certificate;
+use super::pkcs12::load_legacy_ciphers;
+use openssl::error::ErrorStack;
+use openssl::pkey::{PKey, Private};
+use openssl::rsa::Rsa;
+use openssl::x509::{X509, X509Crl};
+use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
+
+/// Removes byte order marks, UTF-16 padding, indentation and blank lines. PEM itself is ASCII.
+fn normalize(file: &[u8]) -> String {
+    let ascii: String = file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect();
+    let lines = ascii.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
+    // A blank line ends the headers of a key in the traditional format.
+    lines.flat_map(|line| [line, if line.starts_with("DEK-Info:") { "\n\n" } else { "\n" }]).collect()
+}
+
+fn syntax_error(text: &str, expected: &str) -> String {
+    let problem = if text.matches("-----BEGIN ").count() > text.matches("-----END ").count() {
+        "it is cut short: a line -----END …----- is missing"
+    } else {
+        "the text between BEGIN and END is no base64, or is damaged"
+    };
+    format!("it cannot be read as PEM ({problem}); expected {expected}")
+}
+
+/// All certificates in their order; at least one.
+pub(crate) fn certificates(file: &[u8]) -> Result<Vec<Certificate>, String> {
+    let text = normalize(file);
+    let found = X509::stack_from_pem(text.as_bytes()).map_err(|_| syntax_error(&text, "certificates"))?;
+    if found.is_empty() {
+        return Err("it holds no certificate; expected PEM, with a line -----BEGIN CERTIFICATE-----".to_owned());
+    }
+    (1..)
+        .zip(found)
+        .map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} in it is damaged")))
+        .collect()
+}
+
+pub(crate) fn revocation_lists(file: &[u8]) -> Result<Vec<X509Crl>, ErrorStack> {
+    let text = normalize(file);
+    text.match_indices("-----BEGIN X509 CRL-----").map(|(start, _)| X509Crl::from_pem(&text.as_bytes()[start..])).collect()
+}
+
+/// The first private key. OpenSSL never prompts for the password.
+pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, String> {
+    let text = normalize(file);
+    let is_encrypted = text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED");
+    if is_encrypted && password.is_empty() {
+        return Err("its key is encrypted, and no password is configured; decrypt it: openssl pkey -in FILE -out NEW".to_owned());
+    }
+    if is_encrypted {
+        load_legacy_ciphers();
+    }
+    let supply = |buffer: &mut [u8]| {
+        let length = password.len().min(buffer.len());
+        buffer[..length].copy_from_slice(&password.as_bytes()[..length]);
+        Ok(length)
+    };
+    PKey::private_key_from_pem_callback(text.as_bytes(), supply).map_err(|_| {
+        if is_encrypted {
+            "its key does not open with the password that was given, or it is damaged".to_owned()
+        } else if text.contains("PRIVATE KEY-----") {
+            syntax_error(&text, "a key")
+        } else {
+            "it holds no key; expected PEM, with a line -----BEGIN PRIVATE KEY-----".to_owned()
+        }
+    })
+}
+
+/// The unencrypted private key of a PEM file in any format, as PKCS #8.
+pub fn private_key_as_pkcs8(file: &[u8]) -> Option<Vec<u8>> {
+    private_key(file, "").ok()?.private_key_to_pkcs8().ok()
+}
+
+/// The subjectPublicKey (RFC 5280 §4.1) of the public key or certificate in a PEM file.
+pub fn public_key_bits(file: &[u8]) -> Option<Vec<u8>> {
+    let text = normalize(file);
+    let block = |label: &str| text.find(&format!("-----BEGIN {label}-----")).map(|start| &text.as_bytes()[start..]);
+    let key = match (block("PUBLIC KEY"), block("RSA PUBLIC KEY")) {
+        (Some(block), _) => PKey::public_key_from_pem_passphrase(block, b""),
+        (None, Some(block)) => Rsa::public_key_from_pem_pkcs1(block).and_then(PKey::from_rsa),
+        (None, None) => X509::from_pem(block("CERTIFICATE")?).and_then(|certificate| certificate.public_key()),
+    };
+    let der = key.ok()?.public_key_to_der().ok()?;
+    Some(SubjectPublicKeyInfo::from_der(&der).ok()?.1.subject_public_key.data.to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Issuer;
+    use std::time::Duration;
+
+    #[test]
+    fn the_encoding_and_line_endings_do_not_matter() {
+        let issued = Issuer::new("ca", Duration::from_secs(60)).unwrap().issued;
+        let text = issued.certificate + &issued.key;
+        let read =
+            |file: &[u8]| (certificates(file).unwrap(), private_key_as_pkcs8(file).unwrap(), public_key_bits(file).unwrap());
+        let marked = format!("\u{feff}{text}");
+        let wide = [u16::to_le_bytes, u16::to_be_bytes].map(|unit| marked.encode_utf16().flat_map(unit).collect());
+        let endings = ["\r\n", "\r", " \n", "\n  ", "\n\n"].map(|ending| text.replace('\n', ending).into_bytes());
+        for saved in wide.into_iter().chain(endings).chain([marked.clone().into_bytes(), text.trim_end().into()]) {
+            assert_eq!(read(&saved), read(text.as_bytes()));
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! What Go and Java require of a certification path in addition to OpenSSL's validation. These rules only reject.
+
+use super::algorithms::{check_key, check_signature};
+use super::certificate::Certificate;
+use super::error::Rejection;
+use std::net::IpAddr;
+use x509_parser::prelude::{GeneralName, GeneralSubtree, ParsedExtension, X509Certificate, X509Version};
+
+const WRONG_USAGE: &str = "is not made for this side of a connection (extended key usage)";
+
+/// Whose rules decide which certificates are accepted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Policy {
+    /// Go's crypto/x509, as etcd uses it.
+    #[default]
+    Go,
+    /// The JDK's PKIX trust manager, as ZooKeeper uses it.
+    Java,
+}
+
+/// The side of the connection that presents a certificate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Usage {
+    Server,
+    Client,
+}
+
+impl Policy {
+    /// Checks a path that starts with the peer's certificate and ends with a trusted one.
+    pub(crate) fn check(self, path: &[&Certificate], usage: Usage) -> Result<(), Rejection> {
+        (0..path.len()).try_for_each(|depth| {
+            self.check_at(path, depth, usage).map_err(|problem| Rejection::of(path[depth], depth, &problem))
+        })
+    }
+
+    fn check_at(self, path: &[&Certificate], depth: usize, usage: Usage) -> Result<(), String> {
+        let (fields, is_anchor) = (path[depth].fields(), depth + 1 == path.len());
+        check_key(path[depth], self)?;
+        if !is_anchor {
+            check_signature(path[depth], self)?;
+        }
+        require(depth == 0 || may_issue(&fields), "may not sign certificates (basic constraints, key usage)")?;
+        match self {
+            Policy::Go => check_for_go(&fields, &path[..depth], usage),
+            Policy::Java if is_anchor => Ok(()),
+            Policy::Java => check_for_java(&fields, &path[..depth], usage),
+        }
+    }
+}
+
+/// OpenSSL accepts a trust anchor without basic constraints. Go (`CheckSignatureFrom`) and Java (`verifyTrustAnchor`) do not.
+fn may_issue(fields: &X509Certificate<'_>) -> bool {
+    (fields.is_ca() || fields.version() != X509Version::V3)
+        && fields.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
+}
+
+/// crypto/x509: `processExtensions`, `isValid` and `checkChainForKeyUsage`. `below` is the path up to this certificate.
+fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usage) -> Result<(), String> {
+    let is_known = |name: &GeneralName<'_>| {
+        matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_) | GeneralName::RFC822Name(_) | GeneralName::URI(_))
+    };
+    require(allows(fields, usage), WRONG_USAGE)?;
+    require(fields.raw_serial().first().is_some_and(|first| *first < 0x80), "has a negative serial number")?;
+    let is_named_exactly = below.last().is_none_or(|child| child.fields().issuer().as_raw() == fields.subject().as_raw());
+    require(is_named_exactly, "has a subject that is encoded differently in the certificate that it issued")?;
+    check_extensions(fields, |extension| match extension {
+        ParsedExtension::SubjectAlternativeName(names) => names.general_names.iter().any(is_known),
+        ParsedExtension::NameConstraints(all) => {
+            bases(&all.permitted_subtrees).chain(bases(&all.excluded_subtrees)).all(is_known)
+        }
+        other => matches!(other, ParsedExtension::CRLDistributionPoints(_)),
+    })?;
+    // Unlike RFC 5280, Go counts self-issued intermediates.
+    let limit = fields.basic_constraints().ok().flatten().and_then(|basic| basic.value.path_len_constraint);
+    require(
+        limit.is_none_or(|limit| below.len().saturating_sub(1) <= limit as usize),
+        "limits the path length, which is exceeded",
+    )?;
+    let Ok(Some(constraints)) = fields.name_constraints() else { return Ok(()) };
+    let is_excluded = bases(&constraints.value.excluded_subtrees).any(|base| below.iter().any(|child| go_excludes(base, child)));
+    require(!is_excluded, "excludes a name of a certificate below it (name constraints)")
+}
+
+/// Unlike RFC 5280, Go applies a URI or email constraint to subdomains.
+fn go_excludes(base: &GeneralName<'_>, certificate: &Certificate) -> bool {
+    certificate.x509.subject_alt_names().iter().flatten().any(|name| match (base, name.uri(), name.email()) {
+        (GeneralName::URI(domain), Some(uri), _) => {
+            let host = uri.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(str::to_owned));
+            host.is_none_or(|host| is_within(&host, domain) || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok())
+        }
+        (GeneralName::RFC822Name(domain), _, Some(email)) => {
+            email.rsplit_once('@').is_none_or(|(_, host)| is_within(host, domain))
+        }
+        _ => false,
+    })
+}
+
+/// The JDK: `EndEntityChecker`, `PKIXMasterCertPathValidator` and `NameConstraintsExtension`.
+fn check_for_java(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usage) -> Result<(), String> {
+    check_extensions(fields, |extension| {
+        matches!(extension, ParsedExtension::SubjectAlternativeName(_) | ParsedExtension::NameConstraints(_))
+    })?;
+    let has_critical_names = fields.subject_alternative_name().is_ok_and(|names| names.is_some_and(|names| names.critical));
+    require(has_critical_names || fields.subject().iter().next().is_some(), "has no subject and no critical alternative names")?;
+    if !below.is_empty() {
+        let is_permitted = below.iter().all(|child| permits_common_name(fields, child));
+        return require(is_permitted, "does not permit the common name of a certificate below it (name constraints)");
+    }
+    require(allows(fields, usage), WRONG_USAGE)?;
+    fields.extensions().iter().try_for_each(|extension| match extension.parsed_extension() {
+        ParsedExtension::KeyUsage(key) => require(key.digital_signature(), "lacks the key usage digitalSignature"),
+        ParsedExtension::NSCertType(kind) => require(
+            if usage == Usage::Client { kind.ssl_client() } else { kind.ssl_server() },
+            "is not made for this side of a connection (nsCertType)",
+        ),
+        _ => Ok(()),
+    })
+}
+
+/// Java applies host constraints to the common name if there is no alternative name of the same type.
+fn permits_common_name(issuer: &X509Certificate<'_>, certificate: &Certificate) -> bool {
+    let (Ok(Some(constraints)), Some(name)) = (issuer.name_constraints(), certificate.common_name()) else { return true };
+    let (permitted, excluded) = (&constraints.value.permitted_subtrees, &constraints.value.excluded_subtrees);
+    let (names, addresses) = certificate.hosts();
+    if name.parse::<IpAddr>().is_ok() {
+        return !addresses.is_empty()
+            || !bases(permitted).chain(bases(excluded)).any(|base| matches!(base, GeneralName::IPAddress(_)));
+    }
+    if !names.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.*".contains(&byte)) {
+        return true;
+    }
+    let matches =
+        |base: &GeneralName<'_>| if let GeneralName::DNSName(domain) = base { Some(is_within(&name, domain)) } else { None };
+    let [permitted, excluded]: [Vec<bool>; 2] =
+        [permitted, excluded].map(|subtrees| bases(subtrees).filter_map(matches).collect());
+    (permitted.is_empty() || permitted.contains(&true)) && !excluded.contains(&true)
+}
+
+/// Rejects a critical extension unless both originals process it, or `is_processed` says that this one does.
+fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedExtension<'_>) -> bool) -> Result<(), String> {
+    fields.extensions().iter().filter(|extension| extension.critical).try_for_each(|extension| {
+        match extension.parsed_extension() {
+            ParsedExtension::BasicConstraints(_)
+            | ParsedExtension::KeyUsage(_)
+            | ParsedExtension::ExtendedKeyUsage(_)
+            | ParsedExtension::CertificatePolicies(_)
+            | ParsedExtension::PolicyMappings(_)
+            | ParsedExtension::PolicyConstraints(_)
+            | ParsedExtension::InhibitAnyPolicy(_) => Ok(()),
+            other if is_processed(other) => Ok(()),
+            _ => Err(format!("has the unsupported critical extension {}", extension.oid)),
+        }
+    })
+}
+
+/// Unlike OpenSSL, both originals honor anyExtendedKeyUsage.
+fn allows(fields: &X509Certificate<'_>, usage: Usage) -> bool {
+    fields.extended_key_usage().is_ok_and(|extension| {
+        let allowed = extension.map(|extension| extension.value);
+        allowed
+            .is_none_or(|allowed| allowed.any || if usage == Usage::Client { allowed.client_auth } else { allowed.server_auth })
+    })
+}
+
+fn bases<'a>(subtrees: &'a Option<Vec<GeneralSubtree<'a>>>) -> impl Iterator<Item = &'a GeneralName<'a>> {
+    subtrees.iter().flatten().map(|subtree| &subtree.base)
+}
+
+fn is_within(host: &str, domain: &str) -> bool {
+    let host = host.to_ascii_lowercase();
+    let prefix = host.strip_suffix(&domain.to_ascii_lowercase());
+    prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.') || domain.is_empty() || domain.starts_with('.'))
+}
+
+fn require(condition: bool, problem: &str) -> Result<(), String> {
+    if condition { Ok(()) } else { Err(problem.to_owned()) }
+}

@@ -1,0 +1,251 @@
+//! One TLS connection on a non-blocking transport.
+//!
+//! OpenSSL reads from the transport and writes into a buffer. So an accepted write never has to be repeated, and several
+//! records leave in one system call.
+
+use super::certificate::Certificate;
+use super::explain::explain;
+use super::stream::Socket;
+use super::verifier::Verdict;
+use openssl::error::ErrorStack;
+use openssl::ssl::{ErrorCode, Ssl, SslStream};
+use std::io::{Error, ErrorKind, IoSlice, Read, Result, Write};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+use tokio::io::ReadBuf;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// The maximum plaintext of a record (RFC 8446 §5.1).
+const RECORD_BYTES: usize = 16 << 10;
+/// The maximum plaintext that one write accepts.
+const MAX_WRITE_BYTES: usize = 4 * RECORD_BYTES;
+/// Bounds a peer that sends only control messages, or provokes alerts and does not read them.
+const MAX_CONTROL_BYTES: usize = 256 << 10;
+/// How long the peer may stall a handshake.
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) enum Transport {
+    /// The owner waits for readiness itself.
+    Tcp(Arc<TcpStream>),
+    /// Wakes the task that was last given to [`Session::set_waker`].
+    Polled(Box<dyn Socket>, Waker),
+    /// After the handshake, while the socket moves to another thread.
+    Detached,
+}
+
+#[derive(Debug)]
+pub(crate) struct Session {
+    ssl: SslStream<BufferedTransport>,
+    /// An error that followed data in the same read.
+    deferred_error: Option<Error>,
+    /// OpenSSL must not be called after a fatal error.
+    has_failed: bool,
+}
+
+#[derive(Debug)]
+struct BufferedTransport {
+    transport: Transport,
+    outgoing: Vec<u8>,
+    /// Bytes read during the current call into OpenSSL.
+    received: usize,
+    is_at_end: bool,
+}
+
+impl Session {
+    /// Runs the handshake. Returns a detached session, its socket, and the peer's certificate if one was verified.
+    pub(crate) async fn handshake(
+        ssl: Ssl,
+        verdict: Verdict,
+        socket: TcpStream,
+    ) -> Result<(Session, TcpStream, Option<Certificate>)> {
+        let socket = Arc::new(socket);
+        let io =
+            BufferedTransport { transport: Transport::Tcp(socket.clone()), outgoing: Vec::new(), received: 0, is_at_end: false };
+        let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false };
+        let stalled = |_| Error::new(ErrorKind::TimedOut, "it says nothing");
+        loop {
+            let is_complete = match session.call(SslStream::do_handshake) {
+                Ok(()) => true,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => false,
+                Err(error) => {
+                    // The alert tells the peer why, if it still listens.
+                    let _ = session.send();
+                    return Err(match verdict.get() {
+                        Some(Err(rejection)) => Error::new(ErrorKind::PermissionDenied, rejection.reason.clone()),
+                        _ => error,
+                    });
+                }
+            };
+            while !session.send()? {
+                timeout(IDLE_TIMEOUT, socket.writable()).await.map_err(stalled)??;
+            }
+            if is_complete {
+                break;
+            }
+            timeout(IDLE_TIMEOUT, socket.readable()).await.map_err(stalled)??;
+        }
+        session.attach(Transport::Detached);
+        let socket = Arc::into_inner(socket).expect("the session has released the socket");
+        Ok((session, socket, verdict.get().cloned().and_then(std::result::Result::ok)))
+    }
+
+    pub(crate) fn attach(&mut self, transport: Transport) {
+        self.ssl.get_mut().transport = transport;
+    }
+
+    pub(crate) fn transport(&mut self) -> &mut Transport {
+        &mut self.ssl.get_mut().transport
+    }
+
+    pub(crate) fn set_waker(&mut self, current: &Waker) {
+        if let Transport::Polled(_, waker) = self.transport() {
+            waker.clone_from(current);
+        }
+    }
+
+    /// Decrypts what has arrived. Adds nothing at the end of the stream. Returns whether it stopped for lack of input.
+    pub(crate) fn read(&mut self, buffer: &mut ReadBuf<'_>) -> Result<bool> {
+        if let Some(error) = self.deferred_error.take() {
+            return Err(error);
+        }
+        let start = buffer.filled().len();
+        while buffer.remaining() > 0 {
+            let space = buffer.initialize_unfilled_to(buffer.remaining().min(RECORD_BYTES));
+            match self.call(|ssl| ssl.ssl_read(space)) {
+                Ok(length) => buffer.advance(length),
+                // As in Go, close_notify is optional: every protocol above frames its messages.
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => break,
+                Err(error) if buffer.filled().len() == start => return Err(error),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(true),
+                Err(error) => {
+                    self.deferred_error = Some(error);
+                    break;
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Encrypts a prefix of the slices and starts to send it. Would block while earlier data is unsent.
+    pub(crate) fn write(&mut self, slices: &[IoSlice<'_>]) -> Result<usize> {
+        if !self.send()? {
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        let length = slices.iter().map(|slice| slice.len()).sum::<usize>().min(MAX_WRITE_BYTES);
+        let mut joined = Vec::new();
+        let plaintext = slices.first().and_then(|first| first.get(..length)).unwrap_or_else(|| {
+            joined.reserve_exact(length);
+            slices.iter().for_each(|slice| joined.extend_from_slice(&slice[..slice.len().min(length - joined.len())]));
+            &joined
+        });
+        let written = self.call(|ssl| ssl.ssl_write(plaintext))?;
+        self.send()?;
+        Ok(written)
+    }
+
+    /// Sends buffered records. Returns false if the transport does not take all of them now.
+    pub(crate) fn send(&mut self) -> Result<bool> {
+        let BufferedTransport { transport, outgoing, .. } = self.ssl.get_mut();
+        while !outgoing.is_empty() {
+            match transport.write(outgoing) {
+                Ok(0) => return Err(ErrorKind::WriteZero.into()),
+                // An idle connection keeps no buffer.
+                Ok(sent) if sent == outgoing.len() => *outgoing = Vec::new(),
+                Ok(sent) => drop(outgoing.drain(..sent)),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn has_unsent(&self) -> bool {
+        !self.ssl.get_ref().outgoing.is_empty()
+    }
+
+    /// Buffers close_notify, once.
+    pub(crate) fn close(&mut self) {
+        if !self.ssl.get_shutdown().contains(openssl::ssl::ShutdownState::SENT) {
+            // A failed connection ends without it.
+            let _ = self.call(SslStream::shutdown);
+        }
+    }
+
+    fn call<T>(
+        &mut self,
+        operation: impl FnOnce(&mut SslStream<BufferedTransport>) -> std::result::Result<T, openssl::ssl::Error>,
+    ) -> Result<T> {
+        if self.has_failed {
+            return Err(Error::new(ErrorKind::ConnectionAborted, "the TLS connection has failed"));
+        }
+        // The error queue belongs to the thread, and must be empty before each call (SSL_get_error(3)).
+        drop(ErrorStack::get());
+        self.ssl.get_mut().received = 0;
+        operation(&mut self.ssl).map_err(|error| match error.code() {
+            ErrorCode::WANT_READ if !self.ssl.get_ref().is_at_end => ErrorKind::WouldBlock.into(),
+            ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => Error::new(ErrorKind::UnexpectedEof, "it closed the connection"),
+            _ => {
+                self.has_failed = true;
+                explain(error)
+            }
+        })
+    }
+}
+
+impl Transport {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
+        match self {
+            Transport::Tcp(socket) => socket.try_read(buffer),
+            Transport::Polled(socket, waker) => {
+                let mut buffer = ReadBuf::new(buffer);
+                or_would_block(Pin::new(&mut **socket).poll_read(&mut Context::from_waker(waker), &mut buffer))?;
+                Ok(buffer.filled().len())
+            }
+            Transport::Detached => Err(ErrorKind::NotConnected.into()),
+        }
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        match self {
+            Transport::Tcp(socket) => socket.try_write(bytes),
+            Transport::Polled(socket, waker) => {
+                or_would_block(Pin::new(&mut **socket).poll_write(&mut Context::from_waker(waker), bytes))
+            }
+            Transport::Detached => Err(ErrorKind::NotConnected.into()),
+        }
+    }
+}
+
+fn or_would_block<T>(poll: Poll<Result<T>>) -> Result<T> {
+    match poll {
+        Poll::Ready(result) => result,
+        Poll::Pending => Err(ErrorKind::WouldBlock.into()),
+    }
+}
+
+impl Read for BufferedTransport {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
+        if self.received.max(self.outgoing.len()) > MAX_CONTROL_BYTES {
+            return Err(Error::new(ErrorKind::InvalidData, "it sends too many TLS records without data"));
+        }
+        let length = self.transport.read(buffer)?;
+        self.received += length;
+        // OpenSSL would treat the end as fatal, but a half-closed connection can still be written.
+        self.is_at_end = length == 0;
+        if self.is_at_end { Err(ErrorKind::WouldBlock.into()) } else { Ok(length) }
+    }
+}
+
+impl Write for BufferedTransport {
+    fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        self.outgoing.write(bytes)
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        Ok(())
+    }
+}

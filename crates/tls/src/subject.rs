@@ -1,0 +1,87 @@
+//! The subject of a peer's certificate in Java's notation, which ZooKeeper's `x509` ACLs contain.
+
+use super::certificate::Certificate;
+use x509_parser::asn1_rs::{BmpString, Tag, ToDer};
+use x509_parser::prelude::AttributeTypeAndValue;
+
+/// A peer's certificate that passed verification.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct VerifiedPeerCertificate(pub(crate) Certificate);
+
+/// The parts of a name that RFC 2253 has words for (§2.3), as Java's `X500Principal` takes them.
+const KEYWORDS: [(&str, &str); 9] = [
+    ("2.5.4.3", "CN"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.9", "STREET"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+];
+
+impl VerifiedPeerCertificate {
+    /// The certificate's subject, as Java writes it: `CN=alice,OU=staff,O=example`.
+    pub fn subject(&self) -> String {
+        let mut parts: Vec<String> =
+            self.0.fields().subject().iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
+        parts.reverse();
+        parts.join(",")
+    }
+}
+
+/// `CN=alice`.
+fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
+    let (id, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
+    let text = match value.tag() {
+        Tag::Utf8String => str::from_utf8(value.data).ok().map(str::to_owned),
+        Tag::BmpString => BmpString::try_from(value.clone()).ok().map(|text| text.string()),
+        Tag::NumericString | Tag::PrintableString | Tag::TeletexString | Tag::Ia5String => {
+            Some(value.data.iter().map(|&byte| char::from(byte)).collect())
+        }
+        _ => None,
+    };
+    match (KEYWORDS.iter().find(|(known, _)| *known == id).map(|(_, keyword)| *keyword), text) {
+        (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
+        // Any other value is written as its encoding (§2.4).
+        (keyword, _) => {
+            let hex: Vec<String> = value.to_der_vec().iter().flatten().map(|byte| format!("{byte:02x}")).collect();
+            format!("{}=#{}", keyword.unwrap_or(&id), hex.concat())
+        }
+    }
+}
+
+/// With a backslash before what has a meaning in names.
+fn escaped(text: &str) -> String {
+    let inner = text.trim_matches(' ');
+    let start = text.len() - text.trim_start_matches(' ').len();
+    let end = if inner.is_empty() { 0 } else { text.len() - text.trim_end_matches(' ').len() };
+    let mut written = "\\ ".repeat(start);
+    for letter in inner.chars() {
+        if ",=+<>#;\"\\".contains(letter) {
+            written.push('\\');
+        }
+        written.push(letter);
+    }
+    written + &"\\ ".repeat(end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use x509_parser::asn1_rs::Any;
+
+    #[test]
+    fn names_are_written_as_java_writes_them() {
+        for (id, tag, value, written) in [
+            ("2.5.4.3", Tag::Utf8String, "alice", "CN=alice"),
+            ("2.5.4.3", Tag::BmpString, "\0a\0b", "CN=ab"),
+            ("2.5.4.10", Tag::Utf8String, " A, B + C ", "O=\\ A\\, B \\+ C\\ "),
+            ("1.2.840.113549.1.9.1", Tag::Ia5String, "a@b", "1.2.840.113549.1.9.1=#1603614062"),
+        ] {
+            let value = Any::from_tag_and_data(tag, value.as_bytes());
+            assert_eq!(attribute(&AttributeTypeAndValue::new(id.parse().unwrap(), value)), written);
+        }
+    }
+}
