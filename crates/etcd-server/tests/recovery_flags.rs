@@ -18,8 +18,8 @@ async fn a_recovery_does_not_act_while_a_quorum_runs() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.stop(0).await;
     let data_dir = cluster.configs[0].data_dir.clone();
-    let recovered = tokio::task::spawn_blocking(move || recover_last_member(&data_dir, None)).await.unwrap();
-    assert!(matches!(recovered, Err(RecoverError::HasQuorum(_))), "{recovered:?}");
+    let recovered = tokio::task::spawn_blocking(move || recover_last_member(&data_dir, None).err()).await.unwrap();
+    assert!(matches!(recovered, Some(RecoverError::HasQuorum(_))), "{recovered:?}");
     // The remaining peer has a quorum together with this member.
     cluster.stop(1).await;
     cluster.configs[0].force_new_cluster = true;

@@ -1,7 +1,7 @@
 //! A certificate, as OpenSSL and x509-parser read it.
 
 use openssl::nid::Nid;
-use openssl::x509::X509;
+use openssl::x509::{X509, X509Ref};
 use std::net::IpAddr;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
@@ -46,6 +46,12 @@ impl Certificate {
     pub(crate) fn has_issuer_name_of(&self, child: &Certificate) -> bool {
         self.x509.subject_name().try_cmp(child.x509.issuer_name()).is_ok_and(|order| order.is_eq())
     }
+}
+
+/// Unlike OpenSSL's test, this ignores the serial number in the authority key identifier, which changes when a CA is renewed.
+pub(crate) fn is_issuer_candidate(issuer: &X509Ref, child: &X509Ref) -> bool {
+    issuer.subject_name().try_cmp(child.issuer_name()).is_ok_and(|order| order.is_eq())
+        && issuer.subject_key_id().zip(child.authority_key_id()).is_none_or(|(own, named)| own.as_slice() == named.as_slice())
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {

@@ -82,6 +82,7 @@ impl EncryptedSocket {
     /// Whether there may be something to read.
     pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
         if self.may_have_input.get() {
+            ready!(tokio::task::coop::poll_proceed(context)).made_progress();
             return Poll::Ready(Ok(()));
         }
         self.socket.poll_read_ready(context)

@@ -2,18 +2,30 @@
 
 #![expect(unsafe_code, reason = "calls into OpenSSL")]
 
+use super::certificate::is_issuer_candidate;
 use foreign_types::{ForeignType, ForeignTypeRef};
 use openssl::error::ErrorStack;
 use openssl::nid::Nid;
 use openssl::pkcs12::Pkcs12Ref;
+use openssl::ssl::SslRef;
 use openssl::stack::StackRef;
+use openssl::x509::store::X509StoreBuilderRef;
 use openssl::x509::verify::X509VerifyParamRef;
-use openssl::x509::{X509, X509StoreContextRef};
-use openssl_sys::{ASN1_OBJECT, OPENSSL_STACK, PKCS12, X509_STORE_CTX, X509_VERIFY_PARAM, stack_st_X509};
+use openssl::x509::{X509, X509Ref, X509StoreContextRef};
+use openssl_sys::{ASN1_OBJECT, OPENSSL_STACK, PKCS12, SSL, X509_STORE, X509_STORE_CTX, X509_VERIFY_PARAM, stack_st_X509};
+use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
 
 const INIT_NO_LOAD_CONFIG: u64 = 0x80;
 const NID_ORACLE_JDK_TRUSTED_KEY_USAGE: c_int = 1283;
+const CONTENT_TYPE_HANDSHAKE: c_int = 22;
+
+type MessageCallback = extern "C" fn(c_int, c_int, c_int, *const c_void, usize, *mut SSL, *mut c_void);
+type IssuerCallback = unsafe extern "C" fn(*mut X509_STORE_CTX, *mut openssl_sys::X509, *mut openssl_sys::X509) -> c_int;
+
+thread_local! {
+    static HANDSHAKE_MESSAGES: Cell<usize> = const { Cell::new(0) };
+}
 
 unsafe extern "C" {
     fn OPENSSL_init_crypto(options: u64, settings: *const c_void) -> c_int;
@@ -24,6 +36,8 @@ unsafe extern "C" {
     fn PKCS12_SAFEBAG_get0_attr(bag: *const c_void, nid: c_int) -> *const c_void;
     fn PKCS12_SAFEBAG_get1_cert(bag: *const c_void) -> *mut openssl_sys::X509;
     fn PKCS12_SAFEBAG_free(bag: *mut c_void);
+    fn SSL_set_msg_callback(ssl: *mut SSL, callback: MessageCallback);
+    fn X509_STORE_set_check_issued(store: *mut X509_STORE, callback: IssuerCallback);
     fn X509_STORE_CTX_get0_untrusted(context: *const X509_STORE_CTX) -> *mut stack_st_X509;
     fn X509_VERIFY_PARAM_add0_policy(parameters: *mut X509_VERIFY_PARAM, policy: *mut ASN1_OBJECT) -> c_int;
 }
@@ -32,6 +46,34 @@ unsafe extern "C" {
 pub fn ignore_system_configuration() {
     // SAFETY: The settings may be null. If initialization fails, the next use of OpenSSL reports it.
     unsafe { OPENSSL_init_crypto(INIT_NO_LOAD_CONFIG | openssl_sys::OPENSSL_INIT_NO_ATEXIT, std::ptr::null()) };
+}
+
+/// Counts the handshake messages that a connection receives, including key updates, for [`take_handshake_messages`].
+pub(crate) fn count_handshake_messages(ssl: &mut SslRef) {
+    extern "C" fn count(is_sent: c_int, _: c_int, content_type: c_int, _: *const c_void, _: usize, _: *mut SSL, _: *mut c_void) {
+        if is_sent == 0 && content_type == CONTENT_TYPE_HANDSHAKE {
+            HANDSHAKE_MESSAGES.set(HANDSHAKE_MESSAGES.get() + 1);
+        }
+    }
+    // SAFETY: The connection is valid, and the callback uses none of the pointers.
+    unsafe { SSL_set_msg_callback(ssl.as_ptr(), count) }
+}
+
+/// The number of handshake messages received on this thread since the last call.
+pub(crate) fn take_handshake_messages() -> usize {
+    HANDSHAKE_MESSAGES.take()
+}
+
+/// Replaces the test by which OpenSSL selects issuer candidates. It verifies their signatures later.
+pub(crate) fn select_issuers_by_name_and_key_id(store: &mut X509StoreBuilderRef) {
+    unsafe extern "C" fn select(_: *mut X509_STORE_CTX, child: *mut openssl_sys::X509, issuer: *mut openssl_sys::X509) -> c_int {
+        // SAFETY: OpenSSL passes two valid certificates.
+        let (issuer, child) = unsafe { (X509Ref::from_ptr(issuer), X509Ref::from_ptr(child)) };
+        // A certificate that is itself the anchor matches without an issuer.
+        (issuer != child && is_issuer_candidate(issuer, child)).into()
+    }
+    // SAFETY: The store is valid.
+    unsafe { X509_STORE_set_check_issued(store.as_ptr(), select) }
 }
 
 /// The certificates that the peer sent in a handshake, its own first.

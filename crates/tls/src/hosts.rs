@@ -36,7 +36,7 @@ impl Policy {
         }
     }
 
-    fn matches(self, pattern: &str, host: &str) -> bool {
+    pub(crate) fn matches(self, pattern: &str, host: &str) -> bool {
         let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
         if pattern == host {
             return !host.is_empty();

@@ -1,5 +1,6 @@
 //! PKCS12 (RFC 7292), which keytool has written since Java 9. OpenSSL parses and decrypts it.
 
+use super::certificate::is_issuer_candidate;
 use super::ffi;
 use super::store::KeyStoreContents;
 use openssl::error::ErrorStack;
@@ -27,7 +28,7 @@ fn contents(parsed: ParsedPkcs12_2, trusted: &[X509]) -> Result<KeyStoreContents
     let others: Vec<X509> = parsed.ca.into_iter().flatten().collect();
     let mut chain: Vec<X509> = parsed.cert.into_iter().collect();
     while let Some(last) = chain.last().filter(|last| last.issued(last) != X509VerifyResult::OK)
-        && let Some(issuer) = others.iter().find(|other| other.issued(last) == X509VerifyResult::OK && !chain.contains(other))
+        && let Some(issuer) = others.iter().find(|other| is_issuer_candidate(other, last) && !chain.contains(other))
     {
         chain.push(issuer.clone());
     }

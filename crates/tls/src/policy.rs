@@ -42,7 +42,15 @@ impl Policy {
         require(depth == 0 || may_issue(&fields), "may not sign certificates (basic constraints, key usage)")?;
         match self {
             Policy::Go => check_for_go(&fields, &path[..depth], usage),
-            Policy::Java if is_anchor => Ok(()),
+            // `AdaptableX509CertSelector`
+            Policy::Java if is_anchor => {
+                let named = path[..depth].last().and_then(|child| child.x509.authority_serial());
+                let is_named = named.is_none_or(|serial| serial == path[depth].x509.serial_number());
+                require(
+                    is_named || fields.version() != X509Version::V3,
+                    "has another serial number than the certificate below it names",
+                )
+            }
             Policy::Java => check_for_java(&fields, &path[..depth], usage),
         }
     }
@@ -61,6 +69,9 @@ fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usa
     };
     require(allows(fields, usage), WRONG_USAGE)?;
     require(fields.raw_serial().first().is_some_and(|first| *first < 0x80), "has a negative serial number")?;
+    let names = fields.subject_alternative_name();
+    let are_well_formed = names.is_ok_and(|names| names.is_none_or(|names| names.value.general_names.iter().all(is_well_formed)));
+    require(are_well_formed, "has a malformed alternative name")?;
     let is_named_exactly = below.last().is_none_or(|child| child.fields().issuer().as_raw() == fields.subject().as_raw());
     require(is_named_exactly, "has a subject that is encoded differently in the certificate that it issued")?;
     check_extensions(fields, |extension| match extension {
@@ -81,9 +92,18 @@ fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usa
     require(!is_excluded, "excludes a name of a certificate below it (name constraints)")
 }
 
-/// Unlike RFC 5280, Go applies a URI or email constraint to subdomains.
+fn is_well_formed(name: &GeneralName<'_>) -> bool {
+    match name {
+        GeneralName::DNSName(text) | GeneralName::RFC822Name(text) | GeneralName::URI(text) => text.is_ascii(),
+        GeneralName::IPAddress(bytes) => matches!(bytes.len(), 4 | 16),
+        other => !matches!(other, GeneralName::Invalid(..)),
+    }
+}
+
+/// Unlike OpenSSL, Go applies a URI or email constraint to subdomains, and rejects a wildcard that covers an excluded name.
 fn go_excludes(base: &GeneralName<'_>, certificate: &Certificate) -> bool {
     certificate.x509.subject_alt_names().iter().flatten().any(|name| match (base, name.uri(), name.email()) {
+        (GeneralName::DNSName(excluded), ..) => name.dnsname().is_some_and(|pattern| Policy::Go.matches(pattern, excluded)),
         (GeneralName::URI(domain), Some(uri), _) => {
             let host = uri.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(str::to_owned));
             host.is_none_or(|host| is_within(&host, domain) || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok())

@@ -5,6 +5,7 @@
 
 use super::certificate::Certificate;
 use super::explain::explain;
+use super::ffi;
 use super::stream::Socket;
 use super::verifier::Verdict;
 use openssl::error::ErrorStack;
@@ -24,6 +25,10 @@ const RECORD_BYTES: usize = 16 << 10;
 const MAX_WRITE_BYTES: usize = 4 * RECORD_BYTES;
 /// Bounds a peer that sends only control messages, or provokes alerts and does not read them.
 const MAX_CONTROL_BYTES: usize = 256 << 10;
+/// Key updates cost much more than their size. Clients send one after many gigabytes, if at all.
+const MAX_HANDSHAKE_MESSAGES: usize = 1000;
+/// Bounds the work of one read if the records are tiny.
+const MAX_RECORDS_PER_READ: usize = 64;
 /// How long the peer may stall a handshake.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -52,19 +57,26 @@ struct BufferedTransport {
     outgoing: Vec<u8>,
     /// Bytes read during the current call into OpenSSL.
     received: usize,
+    handshake_messages: usize,
     is_at_end: bool,
 }
 
 impl Session {
     /// Runs the handshake. Returns a detached session, its socket, and the peer's certificate if one was verified.
     pub(crate) async fn handshake(
-        ssl: Ssl,
+        mut ssl: Ssl,
         verdict: Verdict,
         socket: TcpStream,
     ) -> Result<(Session, TcpStream, Option<Certificate>)> {
+        ffi::count_handshake_messages(&mut ssl);
         let socket = Arc::new(socket);
-        let io =
-            BufferedTransport { transport: Transport::Tcp(socket.clone()), outgoing: Vec::new(), received: 0, is_at_end: false };
+        let io = BufferedTransport {
+            transport: Transport::Tcp(socket.clone()),
+            outgoing: Vec::new(),
+            received: 0,
+            handshake_messages: 0,
+            is_at_end: false,
+        };
         let mut session = Session { ssl: SslStream::new(ssl, io)?, deferred_error: None, has_failed: false };
         let stalled = |_| Error::new(ErrorKind::TimedOut, "it says nothing");
         loop {
@@ -113,7 +125,10 @@ impl Session {
             return Err(error);
         }
         let start = buffer.filled().len();
-        while buffer.remaining() > 0 {
+        for _ in 0..MAX_RECORDS_PER_READ {
+            if buffer.remaining() == 0 {
+                break;
+            }
             let space = buffer.initialize_unfilled_to(buffer.remaining().min(RECORD_BYTES));
             match self.call(|ssl| ssl.ssl_read(space)) {
                 Ok(length) => buffer.advance(length),
@@ -142,7 +157,14 @@ impl Session {
             slices.iter().for_each(|slice| joined.extend_from_slice(&slice[..slice.len().min(length - joined.len())]));
             &joined
         });
-        let written = self.call(|ssl| ssl.ssl_write(plaintext))?;
+        let written = self.call(|ssl| ssl.ssl_write(plaintext)).map_err(|error| {
+            self.has_failed = true;
+            match error.kind() {
+                // OpenSSL waits for input. The caller would wait for the socket, which is writable, and spin.
+                ErrorKind::WouldBlock => Error::new(ErrorKind::InvalidData, "it sent an incomplete TLS handshake message"),
+                _ => error,
+            }
+        })?;
         self.send()?;
         Ok(written)
     }
@@ -185,7 +207,9 @@ impl Session {
         // The error queue belongs to the thread, and must be empty before each call (SSL_get_error(3)).
         drop(ErrorStack::get());
         self.ssl.get_mut().received = 0;
-        operation(&mut self.ssl).map_err(|error| match error.code() {
+        let result = operation(&mut self.ssl);
+        self.ssl.get_mut().handshake_messages += ffi::take_handshake_messages();
+        result.map_err(|error| match error.code() {
             ErrorCode::WANT_READ if !self.ssl.get_ref().is_at_end => ErrorKind::WouldBlock.into(),
             ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => Error::new(ErrorKind::UnexpectedEof, "it closed the connection"),
             _ => {
@@ -229,7 +253,8 @@ fn or_would_block<T>(poll: Poll<Result<T>>) -> Result<T> {
 
 impl Read for BufferedTransport {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
-        if self.received.max(self.outgoing.len()) > MAX_CONTROL_BYTES {
+        self.handshake_messages += ffi::take_handshake_messages();
+        if self.received.max(self.outgoing.len()) > MAX_CONTROL_BYTES || self.handshake_messages > MAX_HANDSHAKE_MESSAGES {
             return Err(Error::new(ErrorKind::InvalidData, "it sends too many TLS records without data"));
         }
         let length = self.transport.read(buffer)?;

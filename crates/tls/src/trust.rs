@@ -4,7 +4,7 @@
 //! So each candidate trust anchor gets a validation of its own.
 
 use super::algorithms::{check_key, check_signature};
-use super::certificate::{Certificate, date};
+use super::certificate::{Certificate, date, is_issuer_candidate};
 use super::error::Rejection;
 use super::ffi;
 use super::policy::{Policy, Usage};
@@ -16,7 +16,7 @@ use openssl::stack::Stack;
 use openssl::x509::extension::BasicConstraints;
 use openssl::x509::store::X509StoreBuilder;
 use openssl::x509::verify::{X509VerifyFlags, X509VerifyParam};
-use openssl::x509::{X509, X509Extension, X509StoreContext, X509StoreContextRef, X509VerifyResult};
+use openssl::x509::{X509, X509Extension, X509StoreContext, X509StoreContextRef};
 use openssl_sys as codes;
 use x509_parser::prelude::ParsedExtension;
 
@@ -91,26 +91,24 @@ impl TrustStore {
 
     /// A trusted certificate, reduced to the fields that the original uses.
     ///
-    /// Java ignores an anchor's validity and constraints. Go enforces them, but treats the authority key identifier as a hint,
-    /// so it accepts a CA that was renewed with the same key and a new serial number.
+    /// Java ignores an anchor's validity and constraints. Go enforces them, but treats the authority key identifier as a hint.
     fn anchor(&self, trusted: &Certificate, child: &Certificate) -> Result<X509, ErrorStack> {
         let (original, fields) = (&trusted.x509, trusted.fields());
-        if self.policy == Policy::Go && original.issued(&child.x509) == X509VerifyResult::OK {
+        if self.policy == Policy::Go && is_issuer_candidate(original, &child.x509) {
             return Ok(original.clone());
         }
         let mut anchor = X509::builder()?;
         anchor.set_version(2)?;
+        anchor.set_serial_number(original.serial_number())?;
         anchor.set_subject_name(original.subject_name())?;
         anchor.set_issuer_name(original.issuer_name())?;
         anchor.set_pubkey(&*original.public_key()?)?;
         match self.policy {
             Policy::Go => {
-                anchor.set_serial_number(child.x509.authority_serial().unwrap_or(original.serial_number()))?;
                 anchor.set_not_before(original.not_before())?;
                 anchor.set_not_after(original.not_after())?;
             }
             Policy::Java => {
-                anchor.set_serial_number(original.serial_number())?;
                 anchor.set_not_before(&*Asn1Time::from_unix(0)?)?;
                 anchor.set_not_after(&*Asn1Time::days_from_now(1)?)?;
             }
@@ -138,6 +136,7 @@ fn validate_path(leaf: &X509, untrusted: &[&Certificate], anchor: &X509) -> Resu
     parameters.set_flags(X509VerifyFlags::PARTIAL_CHAIN | X509VerifyFlags::POLICY_CHECK)?;
     ffi::accept_any_policy(&mut parameters)?;
     let mut store = X509StoreBuilder::new()?;
+    ffi::select_issuers_by_name_and_key_id(&mut store);
     store.set_param(&parameters)?;
     store.add_cert(anchor.clone())?;
     let mut intermediates = Stack::new()?;
@@ -149,7 +148,7 @@ fn validate_path(leaf: &X509, untrusted: &[&Certificate], anchor: &X509) -> Resu
     })?
 }
 
-/// OpenSSL takes a certificate with its CA's subject and no authority key identifier for self-signed, and builds no path.
+/// OpenSSL takes a certificate with its CA's subject and no key identifiers for self-signed, and builds no path.
 /// Go's tools issue such certificates.
 fn resembles_self_signed(leaf: &Certificate, trusted: &Certificate) -> bool {
     let has_constraints = [leaf, trusted].iter().any(|certificate| {
@@ -157,7 +156,7 @@ fn resembles_self_signed(leaf: &Certificate, trusted: &Certificate) -> bool {
             matches!(extension.parsed_extension(), ParsedExtension::NameConstraints(_) | ParsedExtension::PolicyConstraints(_))
         })
     });
-    leaf.has_issuer_name_of(leaf) && leaf.x509.authority_key_id().is_none() && !has_constraints
+    is_issuer_candidate(&leaf.x509, &leaf.x509) && !has_constraints
 }
 
 /// Has OpenSSL check the signature, and then each certificate alone. That is a full validation if there are no constraints.

@@ -8,7 +8,7 @@
 //!   also: sni:                 one more alternative name; the server name in the handshake
 //!   v1, bmp                    no extensions; BMPString names
 //!   trusted, untrusted, unsent the root is trusted, unless any certificate has one of the first two
-//!   twin, renewed              trusts a CA of this name with another key; trusts a reissued copy instead
+//!   twin, renewed              trusts a CA of this name with another key; issues with a copy that has another serial number
 //! ```
 
 use crate::support::certificates::Pki;
@@ -45,12 +45,12 @@ pub(super) fn generate(pki: &Pki, id: usize, notation: &'static str) -> Chain {
             chain.trusted += &link.sign(pki, issuer);
         }
         link.request(pki);
-        let mut certificate = link.sign(pki, issuer);
+        let certificate = link.sign(pki, issuer);
         if link.has("trusted") || issuer.is_none() && !notation.contains("trusted") {
             chain.trusted += &certificate;
         }
         if link.has("renewed") {
-            certificate = link.sign(pki, issuer);
+            link.sign(pki, issuer);
         }
         if link.is_leaf || issuer.is_some() && !link.has("unsent") {
             chain.presented.insert_str(0, &certificate);

@@ -84,6 +84,7 @@ const ARROWS: [(&str, &[&str]); 24] = [
             "bolt",
             "http2",
             "kerberos",
+            "tls",
         ],
     ),
 ];
