@@ -10,8 +10,8 @@ const CONDA_PACKAGE: &str = "cargo-deny>=0.19";
 /// Timeout for downloading the advisory database, as an argument of `timeout`.
 const FETCH_TIMEOUT: &str = "60s";
 
-/// Checks licenses, sources and duplicates, and advisories if their database is reachable.
-pub(crate) fn check() -> Result<(), String> {
+/// Checks licenses, sources and duplicates. Advisories need the internet, and their result changes without a commit.
+pub(crate) fn check(with_advisories: bool) -> Result<(), String> {
     let program = match find_or_install() {
         Err(why) if !is_ci() => {
             eprintln!("xtask: skipped the dependency check: {why}");
@@ -23,6 +23,9 @@ pub(crate) fn check() -> Result<(), String> {
     run(cargo("fetch").args(["--locked", "--quiet"]))?;
     let check = |checks: &[&str]| run(Command::new(&program).current_dir(root()).args(["--frozen", "check"]).args(checks));
     check(&["licenses", "sources", "bans"])?;
+    if !with_advisories {
+        return Ok(());
+    }
     match quietly(Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).current_dir(root())) {
         Ok(()) => check(&["advisories"]),
         Err(why) => {

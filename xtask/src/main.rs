@@ -72,7 +72,7 @@ fn main() -> ExitCode {
         Some("fuzz") => fuzz::fuzz(),
         Some("fix") => lint::fix(),
         Some("tidy") => tidy::tidy(),
-        Some("deny") => deny::check(),
+        Some("deny") => deny::check(true),
         Some("dist") => dist::dist(&arguments[1..]),
         Some("image") => image::image(&arguments[1..]),
         Some("peers") => peers::fetch(),

@@ -80,7 +80,7 @@ pub(crate) fn all(effort: &Effort) -> Stages {
             let mut beside = Stages::default();
             beside.run("tests under load", || cargo_test(&["--workspace", "--test", "processes"], &[UNDER_LOAD], &one_by_one));
             beside.run("what ships", ships::check);
-            beside.run("dependencies", deny::check);
+            beside.run("dependencies", || deny::check(false));
             beside.run("messages", messages::check);
             beside.run("the package", dist::check_package);
             // Whoever embeds the protocols begins with these. No other crate is read for examples (`doctest = false`).
