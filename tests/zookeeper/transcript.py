@@ -16,6 +16,7 @@ class Transcript:
 
     def __init__(self, addresses):
         self.addresses, self.names, self.base = addresses, {}, 0
+        self.newest_zxids = {}  # by server address
 
     def section(self, title):
         """Begins anew: zxids count from here."""
@@ -78,7 +79,16 @@ class Session(Connection):
 
     def __init__(self, transcript, address, name, **how):
         self.transcript, self.name, self.address = transcript, name, address
+        self.last_zxid = 0
         super().__init__(address, **how)
+
+    def call(self, op, body=b"", xid=None):
+        """Hides one permitted race: a read on a client thread may have an older zxid than another session just got."""
+        zxid, err, reader = super().call(op, body, xid)
+        newest = max(zxid, self.transcript.newest_zxids.get(self.address, 0))
+        may_lag = op in (GET, EXISTS, CHILDREN, CHILDREN2) and err == 0 and zxid >= max(self.last_zxid, newest - 1)
+        self.transcript.newest_zxids[self.address], self.last_zxid = newest, max(self.last_zxid, zxid)
+        return newest if may_lag else zxid, err, reader
 
     def tell(self, label, op, body=b"", xid=None):
         """Asks, and tells the answer."""
