@@ -73,10 +73,13 @@ async fn a_call_ends_when_its_timeout_expires() {
     assert_eq!(Transport::Grpc.call(address, LOCK, lock, &[]).await, Outcome::Served);
     for transport in TRANSPORTS.into_iter().filter(|&transport| transport != Transport::WebSocket) {
         assert_eq!(transport.call(address, LOCK, lock, &short).await, Outcome::Failed(Code::DeadlineExceeded), "{transport:?}");
+        let start = std::time::Instant::now();
         let (head, body) = transport.send(address, transport.request(WATCH, REQUEST, &short)).await.unwrap().into_parts();
         let body = body.collect().await.unwrap();
         if transport.is_grpc() {
             assert_eq!(body.trailers().unwrap_or(&head.headers)["grpc-status"], "4");
+            // A response that has begun must not race the client's own timer.
+            assert!(body.trailers().is_none() || start.elapsed().as_millis() >= 500);
         } else {
             assert!(String::from_utf8_lossy(&body.to_bytes()).contains("context deadline exceeded"));
         }

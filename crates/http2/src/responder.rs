@@ -110,6 +110,11 @@ pub struct AbortHandle {
 }
 
 impl AbortHandle {
+    /// Whether the response's headers have been sent.
+    pub fn has_begun(&self) -> bool {
+        self.shared.change(|state| state.streams.get(&self.stream).is_some_and(|stream| stream.has_sent_headers))
+    }
+
     /// Sends `head` if the response has not begun, or else `trailers`. A stream that is blocked in the middle of its data is reset.
     pub fn abort(self, head: &EncodedResponseHeaders, trailers: &EncodedResponseHeaders) {
         self.shared.change(|state| match state.streams.get(&self.stream) {

@@ -9,6 +9,9 @@ use tonic::Status;
 pub(super) const TIMEOUT: &str = "grpc-timeout";
 /// Maximum length of gRPC's header: eight digits and a unit. The gateway has no such limit.
 const TIMEOUT_BYTES_MAX: usize = 9;
+/// Extra time for a response that has begun. The client's own timer should fire first: Go's client reports a truncated
+/// message with another error than `context deadline exceeded`.
+const RESPONSE_GRACE: Duration = Duration::from_millis(500);
 
 /// The time at which a call ends, if any.
 #[derive(Clone, Copy)]
@@ -51,6 +54,7 @@ pub(super) fn enforce(deadline: Result<Deadline, Status>, mut call: CallFuture, 
             Ok(Deadline(None)) => return call.await,
             Ok(Deadline(Some(deadline))) => match timeout_at(deadline, &mut call).await {
                 Ok(()) => return,
+                Err(_) if stream.has_begun() && timeout_at(deadline + RESPONSE_GRACE, &mut call).await.is_ok() => return,
                 Err(_) => exceeded(),
             },
             Err(status) => status,
