@@ -1,7 +1,7 @@
 //! libFuzzer, on everything in `fuzz/`.
 //!
 //! cargo-fuzz is built into `target/tools` and leaves its builds in `target/fuzz`, so that nothing is installed. With a nightly
-//! compiler it looks for wrong uses of memory as well; without one it does as well without: no crate that it calls may be `unsafe`.
+//! compiler it also looks for memory errors. That adds little: the parsers that it calls are safe Rust.
 
 use crate::shell::{exists, quietly, root, run};
 use std::path::PathBuf;

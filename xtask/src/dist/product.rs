@@ -52,6 +52,8 @@ pub(super) fn build(release: &Release, profile: &Path) -> Result<PathBuf, String
     // Cargo's default. cargo-zigbuild turns it off, which would give the symbols other names than in the instrumented build.
     build.args(["--config", "target-applies-to-host=true"]);
     build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
+    // Zig turns this off, but OpenSSL needs it for the AVX-512 functions that it selects at run time.
+    build.env("CFLAGS_x86_64_unknown_linux_gnu", "-mevex512");
     let profile_use = format!("-Cprofile-use={}", profile.display());
     // The profile puts code into `.text.hot.*` and `.text.unlikely.*`. Sorted by name, the hot code lies together.
     let sorted = "-Clink-arg=-Wl,--sort-section=name";
