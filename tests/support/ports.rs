@@ -1,6 +1,7 @@
 //! Ports of loopback for members that tests start. None is one that an outgoing connection takes while a member is down: those are above.
 //!
 //! ```text
+//!    7,100   unit tests of `quorate dev`
 //!   10,000   tests: 500 at a time for one process
 //!   20,000   tests that need ports at given distances
 //!   24,000   `quorate bench`

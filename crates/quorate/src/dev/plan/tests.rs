@@ -1,8 +1,8 @@
 use super::*;
 use crate::cli::{Cli, Command};
-use crate::processes::free_ports;
 use clap::Parser;
 use std::net::{Ipv4Addr, TcpListener};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 fn options(line: &str) -> cli::DevArgs {
     match Cli::parse_from(["quorate", "dev"].into_iter().chain(line.split_whitespace())).command {
@@ -11,11 +11,17 @@ fn options(line: &str) -> cli::DevArgs {
     }
 }
 
-/// A folder that is not there yet, in one that is gone with the value, and a base port whose neighbours are likely free.
+/// A missing directory within a temporary one, and a base port with room for two members of either kind.
 fn somewhere() -> (tempfile::TempDir, PathBuf, u16) {
+    // Below the ephemeral ports and those of all other tests.
+    static NEXT: AtomicU16 = AtomicU16::new(7100);
+    let is_free = |base: &u16| {
+        let members = ["", "--zookeeper"].map(|kind| plan(&options(&format!("{kind} --members 2 --base-port {base}"))).unwrap());
+        members.iter().flatten().flat_map(MemberPlan::ports).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())
+    };
     let root = tempfile::tempdir().expect("the temporary folder can be written");
     let dir = root.path().join("dev");
-    (root, dir, free_ports(1).expect("a free port")[0].min(60_000))
+    (root, dir, std::iter::repeat_with(|| NEXT.fetch_add(2, Ordering::Relaxed)).find(is_free).expect("free ports"))
 }
 
 #[test]
@@ -111,7 +117,7 @@ fn an_ensemble_has_zookeepers_ports_and_its_observers_come_last() {
 #[test]
 fn a_folder_of_the_other_kind_is_refused_by_its_shape() {
     let (_root, dir, port) = somewhere();
-    let line = format!("--members 1 --base-port {} --dir {}", port.min(50_000), dir.display());
+    let line = format!("--members 1 --base-port {port} --dir {}", dir.display());
     let etcd = options(&line);
     prepare(&etcd, &plan(&etcd).expect("it fits")).expect("a new folder");
     let zookeeper = options(&format!("--zookeeper {line}"));
