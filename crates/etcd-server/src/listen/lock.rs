@@ -35,15 +35,22 @@ impl Lock for LockService {
 
         let put = Op::Put(PutRequest { key: key.clone(), lease, ..PutRequest::default() });
         let oldest = Op::Range(campaign.oldest());
-        let txn = if_created(port, &key, 0, vec![put, oldest.clone()], vec![Op::Range(one(&key)), oldest]).await?;
-        let mine = if txn.succeeded { txn.revision } else { found(&txn, 0).map_or(txn.revision, |kv| kv.create_revision) };
+        // In a task, so that a waiter's key also gets its guard if the caller cancels during the write.
+        let enqueue = tokio::spawn({
+            let (port, key) = (port.clone(), key.clone());
+            async move {
+                let txn = if_created(&port, &key, 0, vec![put, oldest.clone()], vec![Op::Range(one(&key)), oldest]).await?;
+                let mine =
+                    if txn.succeeded { txn.revision } else { found(&txn, 0).map_or(txn.revision, |kv| kv.create_revision) };
+                // The first caller sees its own key, or none if its lease has just ended.
+                let must_wait = found(&txn, 1).is_some_and(|owner| owner.create_revision != mine);
+                Ok::<_, Status>((txn.revision, mine, must_wait.then(|| CampaignKeyGuard::taken(&port, key, mine))))
+            }
+        });
+        let (revision, mine, place) = enqueue.await.map_err(|error| unknown(error.to_string()))??;
         let locked =
             |revision: i64, key: Bytes| Ok(Response::new(pb::LockResponse { header: Some(port.header().at(revision)), key }));
-        // The first to come sees his own key, or none: a lease may be ended between the put and the look.
-        if found(&txn, 1).is_none_or(|owner| owner.create_revision == mine) {
-            return locked(txn.revision, key);
-        }
-        let place = CampaignKeyGuard::taken(port, key.clone(), mine);
+        let Some(place) = place else { return locked(revision, key) };
         campaign.wait_for_older(mine).await?;
         // The lease may have ended meanwhile, and the key with it.
         let held = range(port, one(&key)).await?;
