@@ -3,7 +3,7 @@
 
 use crate::support::zookeeper::{Ensemble, Kind as Server};
 use crate::support::{Cluster, Kind, http_get, wait};
-use etcd::pb::etcdserverpb::StatusRequest;
+use etcd_wire::pb::etcdserverpb::StatusRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};

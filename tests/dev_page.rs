@@ -1,4 +1,4 @@
-//! The page of `quorate dev` and that of a running member, as a browser and as a stranger see them. `crates/server/src/page/browser` holds what
+//! The page of `quorate dev` and that of a running member, as a browser and as a stranger see them. `crates/common/runtime/src/page/browser` holds what
 //! runs in the browser.
 
 use crate::dev::{Dev, base_port, base_port_of};

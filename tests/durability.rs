@@ -2,7 +2,7 @@
 //! process, and on a disk that keeps unsynced writes in process memory, where kill -9 is a power failure.
 
 use crate::support::{Cluster, Kind, count};
-use etcd::pb::etcdserverpb::{PutRequest, RangeRequest, kv_client::KvClient};
+use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest, kv_client::KvClient};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

@@ -2,8 +2,8 @@
 
 use crate::support::watching::{Watching, connect};
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, said, wait};
-use etcd::pb::etcdserverpb::HashKvRequest;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::HashKvRequest;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;

@@ -4,8 +4,8 @@
 
 use crate::support::zookeeper::{Ensemble, Kind as Server, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, said, signal, wait};
-use etcd::pb::etcdserverpb::PutRequest;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::PutRequest;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -2,7 +2,7 @@
 
 use crate::support::watching::{Watching, connect, put};
 use crate::support::{Cluster, Kind, Member, http_get};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::time::{Duration, Instant};
 use tonic::Status;
 

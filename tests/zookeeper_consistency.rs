@@ -6,7 +6,7 @@ use crate::support::{signal, wait};
 use bytes::BytesMut;
 use rustix::process::Signal;
 use znodes::{ErrorCode, QueryOp, WriteOp};
-use zookeeper::client::RequestWithHeader;
+use zookeeper_wire::client::RequestWithHeader;
 
 const LEADER: usize = 2;
 const OBSERVER: usize = 3;

@@ -14,7 +14,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use znodes::{Acl, CreateMode, Id, Permissions, Settings, Tree, WriteOp};
-use zookeeper::client::{ConnectRequest, RequestWithHeader};
+use zookeeper_wire::client::{ConnectRequest, RequestWithHeader};
 
 const LOSSY: [(&str, &str); 1] = [("QUORATE_TEST_DISK", "lossy")];
 const NO_LIMIT: &str = "admin.rateLimiterIntervalInMS=0";

@@ -10,8 +10,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 use tls::{CertificateAndKeyPaths, Connector};
 use znodes::{CreateMode, ErrorCode, QueryOp, WriteOp};
-use zookeeper::client::{FrameFromServer, RequestBody, RequestWithHeader, xid};
-use zookeeper::opcode;
+use zookeeper_wire::client::{FrameFromServer, RequestBody, RequestWithHeader, xid};
+use zookeeper_wire::opcode;
 
 fn start(servers: usize, settings: &[&str]) -> Ensemble {
     let settings = [&["threads=3"], settings].concat();

@@ -1,7 +1,7 @@
 //! The `msgapp` stream: however its bytes are cut, the same messages come out, and nothing panics.
 
 use consensus::NodeId;
-use etcd::peer::{ReceivedMessage, msgapp::Decoder};
+use etcd_wire::peer::{ReceivedMessage, msgapp::Decoder};
 
 fn decode(bytes: &[u8], size: usize) -> (Vec<ReceivedMessage>, bool) {
     let mut decoder = Decoder::new(NodeId(1), NodeId(2));

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use znodes::WriteOp;
-use zookeeper::client::{ConnectRequest, RequestBody, RequestWithHeader, decode};
+use zookeeper_wire::client::{ConnectRequest, RequestBody, RequestWithHeader, decode};
 
 const LIMIT: usize = 1 << 16;
 

@@ -1,6 +1,6 @@
 //! DIGEST-MD5 challenges and responses. No response may authenticate without the password.
 
-use zookeeper::digest_md5::{CLIENTS, SERVERS};
+use zookeeper_wire::digest_md5::{CLIENTS, SERVERS};
 
 const NONCE: &str = "OA6MG9tEQGm2hh";
 const USER: &str = "b\"öb";

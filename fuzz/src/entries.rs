@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use consensus::{EntryKind, Position, Restore, StateMachine};
-use etcd::codec::{decode_data, encode};
+use etcd_wire::codec::{decode_data, encode};
 use keyspace::{Command, Keyspace};
 
 /// Each entry behind its kind and a length of one byte.

@@ -4,10 +4,10 @@ use crate::memory::MemoryDisk;
 use crate::{keys, ledger};
 use bytes::Bytes;
 use consensus::{Chance, EntryKind, Position, StateMachine};
-use etcd::codec::{encode, kind};
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{LeaseKeepAliveRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest};
-use etcd::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use etcd_wire::codec::{encode, kind};
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{LeaseKeepAliveRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use keyspace::row::encode_mark;
 use keyspace::{
     AuthRequest, Caller, Command, KeyChange, KeyValue, Keyspace, MemoryValues, PasswordHash, Permission, PermissionKind,
@@ -16,22 +16,22 @@ use keyspace::{
 use prost::Message;
 use std::io::Cursor;
 
-const MESSAGES: &[u8] = include_bytes!("../../crates/etcd/tests/captured/message-3.5.16.bin");
-const APPENDS: &[u8] = include_bytes!("../../crates/etcd/tests/captured/msgapp-3.5.16.bin");
-const CLIENT: &[u8] = include_bytes!("../../crates/zookeeper/tests/captured/client-requests.bin");
-const REPLIES: &[u8] = include_bytes!("../../crates/zookeeper/tests/captured/client-replies.bin");
+const MESSAGES: &[u8] = include_bytes!("../../crates/etcd/wire/tests/captured/message-3.5.16.bin");
+const APPENDS: &[u8] = include_bytes!("../../crates/etcd/wire/tests/captured/msgapp-3.5.16.bin");
+const CLIENT: &[u8] = include_bytes!("../../crates/zookeeper/wire/tests/captured/client-requests.bin");
+const REPLIES: &[u8] = include_bytes!("../../crates/zookeeper/wire/tests/captured/client-replies.bin");
 const ELECTION: [&[u8]; 2] = [
-    include_bytes!("../../crates/zookeeper/tests/captured/election-larger.bin"),
-    include_bytes!("../../crates/zookeeper/tests/captured/election-smaller.bin"),
+    include_bytes!("../../crates/zookeeper/wire/tests/captured/election-larger.bin"),
+    include_bytes!("../../crates/zookeeper/wire/tests/captured/election-smaller.bin"),
 ];
 const QUORUM: [&[u8]; 4] = [
-    include_bytes!("../../crates/zookeeper/tests/captured/quorum-1-leader.bin"),
-    include_bytes!("../../crates/zookeeper/tests/captured/quorum-1-learner.bin"),
-    include_bytes!("../../crates/zookeeper/tests/captured/quorum-2-leader.bin"),
-    include_bytes!("../../crates/zookeeper/tests/captured/quorum-2-learner.bin"),
+    include_bytes!("../../crates/zookeeper/wire/tests/captured/quorum-1-leader.bin"),
+    include_bytes!("../../crates/zookeeper/wire/tests/captured/quorum-1-learner.bin"),
+    include_bytes!("../../crates/zookeeper/wire/tests/captured/quorum-2-leader.bin"),
+    include_bytes!("../../crates/zookeeper/wire/tests/captured/quorum-2-learner.bin"),
 ];
 /// Java's records, one a line: its name, and its bytes in hexadecimal.
-const RECORDS: &str = include_str!("../../crates/zookeeper/tests/captured/records-3.9.3.txt");
+const RECORDS: &str = include_str!("../../crates/zookeeper/wire/tests/captured/records-3.9.3.txt");
 
 /// Some targets are fed in pieces, and take their size, less one, from a byte in front.
 const SIZE: u8 = 30;
@@ -251,6 +251,6 @@ pub(crate) fn zookeeper_snapshot() -> Vec<Vec<u8>> {
     let disk = MemoryDisk::new();
     drop(ledger::open(&disk.disk(), ledger::SMALL).expect("a disk in memory"));
     let own = disk.files("version-2").into_iter().find(|path| path.contains("snapshot.")).expect("a start writes one");
-    let packed = include_bytes!("../../crates/storage/tests/java_files/snapshot.17.snappy");
+    let packed = include_bytes!("../../crates/common/storage/tests/java_files/snapshot.17.snappy");
     vec![[&[3, SIZE], &stream[8..]].concat(), [&[0, 0], &disk.bytes(&own)[..]].concat(), [&[2, 0], &packed[..]].concat()]
 }

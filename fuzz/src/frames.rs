@@ -1,7 +1,7 @@
 //! The `message` stream: however its bytes are cut, the same messages come out, and nothing panics.
 
 use consensus::NodeId;
-use etcd::peer::{ReceivedMessage, frame::MessageStreamDecoder};
+use etcd_wire::peer::{ReceivedMessage, frame::MessageStreamDecoder};
 
 fn decode(bytes: &[u8], size: usize) -> (Vec<ReceivedMessage>, bool) {
     let mut decoder = MessageStreamDecoder::new(NodeId(2));

@@ -1,6 +1,6 @@
 //! The gateway's JSON requests, and protobuf that is printed as JSON. An accepted request must survive a round trip.
 
-use etcd::transcode::{JsonForm, MessageType, from_json, to_json};
+use etcd_wire::transcode::{JsonForm, MessageType, from_json, to_json};
 
 const REQUESTS: [(&str, &str); 5] = [
     (

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use consensus::Position;
-use etcd::backend::{BackendStateWithoutKeys, KEYS, key_row};
-use etcd::v2_store::membership;
-use etcd::wal::{Record, SegmentReader, WalReader};
+use etcd_wire::backend::{BackendStateWithoutKeys, KEYS, key_row};
+use etcd_wire::v2_store::membership;
+use etcd_wire::wal::{Record, SegmentReader, WalReader};
 use prost::encoding::{bytes as data_field, uint32 as checksum_field};
 
 pub(crate) fn run(data: &[u8]) {

@@ -19,8 +19,8 @@ pub(crate) fn run(data: &[u8]) {
 
 pub(crate) fn examples() -> Vec<Vec<u8>> {
     let stores: [&[u8]; 2] = [
-        include_bytes!("../../crates/tls/tests/captured/server.jks"),
-        include_bytes!("../../crates/tls/tests/captured/trusted.jks"),
+        include_bytes!("../../crates/common/tls/tests/captured/server.jks"),
+        include_bytes!("../../crates/common/tls/tests/captured/trusted.jks"),
     ];
     stores.map(|store| store[MAGIC.len()..store.len() - Sha1::output_size()].to_vec()).into()
 }

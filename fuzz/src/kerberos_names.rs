@@ -1,6 +1,6 @@
 //! Kerberos principals, from a client's ticket or from a keytab.
 
-#[path = "../../crates/kerberos/src/keytab/entries.rs"]
+#[path = "../../crates/zookeeper/kerberos/src/keytab/entries.rs"]
 mod keytab;
 
 use kerberos::{NameRules, Principal};

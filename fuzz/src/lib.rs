@@ -39,11 +39,11 @@ mod zookeeper_log;
 mod zookeeper_snapshot;
 
 // Disks and histories that the storage's tests use, too.
-#[path = "../../crates/storage/tests/keys/mod.rs"]
+#[path = "../../crates/common/storage/tests/keys/mod.rs"]
 mod keys;
-#[path = "../../crates/storage/tests/ledger/mod.rs"]
+#[path = "../../crates/common/storage/tests/ledger/mod.rs"]
 mod ledger;
-#[path = "../../crates/storage/tests/memory/mod.rs"]
+#[path = "../../crates/common/storage/tests/memory/mod.rs"]
 mod memory;
 
 pub use noise::damaged;

@@ -1,11 +1,11 @@
 //! Text that describes members: etcd's URLs, versions and peer headers, and the arguments of ZooKeeper's `reconfig`.
 
 use consensus::{NodeId, Position};
-use etcd::peer::http::{Refusal, StreamType, check};
-use etcd::url::Url;
-use etcd::version::check_supported;
+use etcd_wire::peer::http::{Refusal, StreamType, check};
+use etcd_wire::url::Url;
+use etcd_wire::version::check_supported;
 use znodes::{EnsembleState, Reconfig};
-use zookeeper::config::reconfigure;
+use zookeeper_wire::config::reconfigure;
 
 pub(crate) fn run(data: &[u8]) {
     let text = &*String::from_utf8_lossy(data);

@@ -2,8 +2,8 @@
 
 use bytes::BytesMut;
 use consensus::NodeId;
-use etcd::peer::message::{decode, encode, encoded_len};
-use etcd::peer::{Envelope, ReceivedMessage};
+use etcd_wire::peer::message::{decode, encode, encoded_len};
+use etcd_wire::peer::{Envelope, ReceivedMessage};
 use raft::Body;
 
 pub(crate) fn run(data: &[u8]) {

@@ -1,8 +1,8 @@
 //! The election port: greetings and notifications, and the texts of configurations that come with them.
 
 use bytes::BytesMut;
-use zookeeper::config::Ensemble;
-use zookeeper::election::{InitialMessage, encode, frame, notification};
+use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::election::{InitialMessage, encode, frame, notification};
 
 pub(crate) fn run(data: &[u8]) {
     let mut buffer = BytesMut::from(data);

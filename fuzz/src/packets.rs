@@ -2,9 +2,9 @@
 
 use bytes::{Bytes, BytesMut};
 use zab::Packet;
-use zookeeper::quorum::snapshot::SnapshotEndFinder;
-use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
-use zookeeper::request;
+use zookeeper_wire::quorum::snapshot::SnapshotEndFinder;
+use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
+use zookeeper_wire::request;
 
 const LIMIT: usize = 1 << 16;
 

@@ -1,9 +1,9 @@
 //! The HTTP/1.1 response that carries a peer's stream. Its body must not depend on how reads split the bytes.
 
 #[allow(dead_code, reason = "only the read buffer is used")]
-#[path = "../../crates/etcd-server/src/peer/blocks.rs"]
+#[path = "../../crates/etcd/server/src/peer/blocks.rs"]
 mod blocks;
-#[path = "../../crates/etcd-server/src/peer/stream_reader.rs"]
+#[path = "../../crates/etcd/server/src/peer/stream_reader.rs"]
 mod stream_reader;
 
 use bytes::BufMut;

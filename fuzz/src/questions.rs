@@ -1,9 +1,9 @@
 //! What members ask each other beside Raft, and answer: leases in protobuf, checksums and membership in JSON. What is understood is
 //! written as it is understood.
 
-use etcd::json::{self, HashKvAnswer, HashKvQuestion, Member, Versions};
-use etcd::pb::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use etcd::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use etcd_wire::json::{self, HashKvAnswer, HashKvQuestion, Member, Versions};
+use etcd_wire::pb::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use znodes::Change;
-use zookeeper::txn::{decode, encode, origin_of, position_of};
+use zookeeper_wire::txn::{decode, encode, origin_of, position_of};
 
 pub(crate) fn run(data: &[u8]) {
     let payload = Bytes::copy_from_slice(data);

@@ -2,9 +2,9 @@
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, StateMachine};
-use etcd::kv::ResponseHeaderWithoutRevision;
-use etcd::pb::etcdserverpb::{self as pb, watch_request::RequestUnion};
-use etcd::watch::{fragments, watch_request, watch_response};
+use etcd_wire::kv::ResponseHeaderWithoutRevision;
+use etcd_wire::pb::etcdserverpb::{self as pb, watch_request::RequestUnion};
+use etcd_wire::watch::{fragments, watch_request, watch_response};
 use keyspace::{
     Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId, WatchDispatcher,
     WatchServerSettings,

@@ -1,13 +1,13 @@
 //! The locks and elections that a server keeps for clients: Quorate's tell the story that Go etcd's tell.
 
 use crate::support::{Cluster, Kind, peer};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, RangeRequest, ResponseHeader};
-use etcd::pb::v3electionpb::election_client::ElectionClient;
-use etcd::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
-use etcd::pb::v3lockpb::lock_client::LockClient;
-use etcd::pb::v3lockpb::{LockRequest, UnlockRequest};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, RangeRequest, ResponseHeader};
+use etcd_wire::pb::v3electionpb::election_client::ElectionClient;
+use etcd_wire::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
+use etcd_wire::pb::v3lockpb::lock_client::LockClient;
+use etcd_wire::pb::v3lockpb::{LockRequest, UnlockRequest};
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;

@@ -3,9 +3,9 @@
 use crate::support::dice::ops;
 use crate::support::watching::connect;
 use crate::support::{Cluster, Kind, peer};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::request_op::Request as Op;
-use etcd::pb::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest, TxnRequest, TxnResponse};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
+use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest, TxnRequest, TxnResponse};
 
 fn txn(steps: Vec<Op>) -> TxnRequest {
     TxnRequest { success: ops(steps), ..TxnRequest::default() }

@@ -2,8 +2,8 @@
 
 use crate::support::compare::{Printed, etcdctl};
 use crate::support::{Cluster, Kind, http_get, peer, wait};
-use etcd::pb::etcdserverpb::HashRequest;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::HashRequest;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;

@@ -164,7 +164,7 @@ fn ranges_that_end_before_they_begin_are_judged_alike(access: &Access) {
 
 /// What a member gives to a user whose password is his name.
 fn token(member: &Member, user: &str) -> String {
-    use etcd::pb::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
+    use etcd_wire::pb::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
     runtime().block_on(async {
         let mut client = AuthClient::new(crate::support::watching::connect(member).await);
         let request = AuthenticateRequest { name: user.into(), password: user.into() };
@@ -174,7 +174,7 @@ fn token(member: &Member, user: &str) -> String {
 
 /// How many keys she finds at another.
 fn ask_with(member: &Member, token: &str) -> Result<i64, String> {
-    use etcd::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
+    use etcd_wire::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
     runtime().block_on(async {
         let mut client = KvClient::new(crate::support::watching::connect(member).await);
         let mut request = tonic::Request::new(RangeRequest { key: "own/0".into(), ..RangeRequest::default() });

@@ -3,13 +3,13 @@
 use crate::support::dice::{Dice, ops};
 use crate::support::watching::{connect, put};
 use crate::support::{Cluster, Kind, Member, peer, wait};
-use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::request_op::Request as Op;
-use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
+use etcd_wire::pb::etcdserverpb::response_op::Response;
+use etcd_wire::pb::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseRevokeRequest,
     PutRequest, RangeRequest, TxnRequest, TxnResponse,
 };

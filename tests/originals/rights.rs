@@ -3,15 +3,15 @@
 use crate::support::dice::Dice;
 use crate::support::watching::connect;
 use crate::support::{Cluster, Kind, count, peer};
-use etcd::pb::authpb::Permission;
-use etcd::pb::authpb::permission::Type;
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::request_op::Request as Op;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::authpb::Permission;
+use etcd_wire::pb::authpb::permission::Type;
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{
     AuthEnableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGrantPermissionRequest, AuthUserAddRequest,
     AuthUserGrantRoleRequest, AuthenticateRequest, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, TxnRequest,
     WatchCreateRequest, WatchRequest,

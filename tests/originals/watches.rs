@@ -2,9 +2,9 @@
 
 use crate::support::watching::{Watching, connect, put};
 use crate::support::{Cluster, Kind, peer};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{CompactionRequest, WatchProgressRequest, WatchResponse};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{CompactionRequest, WatchProgressRequest, WatchResponse};
 
 /// What a watcher is told that begins before a compaction, and one that begins there, and what progress they make.
 async fn compacted(kind: Kind) -> Vec<WatchResponse> {

@@ -134,8 +134,8 @@ fn our_observer_goes_from_one_of_javas_followers_to_the_next() {
 /// apply that transaction twice, and leave it out of what it brings others up to date with.
 #[test]
 fn a_sync_does_not_have_the_name_of_a_containers_deletion() {
-    let speaker = zookeeper::quorum::SenderInfo { sid: 4, configuration: Default::default() };
-    let sync = zookeeper::request::decode(&speaker.encode(&zab::Packet::SyncRequest), 1 << 10).expect("a request");
+    let speaker = zookeeper_wire::quorum::SenderInfo { sid: 4, configuration: Default::default() };
+    let sync = zookeeper_wire::request::decode(&speaker.encode(&zab::Packet::SyncRequest), 1 << 10).expect("a request");
     // `ContainerManager.checkContainers`.
     assert_ne!((sync.session, sync.cxid), (0, 0));
 }

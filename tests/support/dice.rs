@@ -1,8 +1,8 @@
 //! Requests at random.
 
-use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use etcd::pb::etcdserverpb::request_op::Request as Op;
-use etcd::pb::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
+use etcd_wire::pb::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use hyper::body::Bytes;
 
 pub fn ops(requests: Vec<Op>) -> Vec<RequestOp> {

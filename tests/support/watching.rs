@@ -1,11 +1,11 @@
 //! A client that watches.
 
 use super::Member;
-use etcd::grpc::Streaming;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest, WatchResponse};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;

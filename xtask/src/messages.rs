@@ -1,4 +1,4 @@
-//! The Rust of etcd's messages and services, in `crates/etcd/src/pb`, is generated from its .proto files and tracked: so nobody who
+//! The Rust of etcd's messages and services, in `crates/etcd/wire/src/pb`, is generated from its .proto files and tracked: so nobody who
 //! builds Quorate builds the generator, too.
 
 use crate::apart;
@@ -9,8 +9,8 @@ use std::process::Command;
 
 /// All that the generator reads and writes.
 const PATHS: [&str; 7] = [
-    "crates/etcd/proto",
-    "crates/etcd/src/pb",
+    "crates/etcd/wire/proto",
+    "crates/etcd/wire/src/pb",
     "rustfmt.toml",
     "tests/apart/Cargo.lock",
     "tests/apart/Cargo.toml",

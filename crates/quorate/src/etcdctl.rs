@@ -58,7 +58,7 @@ fn run_as(arguments: &[String], is_known: fn(CommandKind) -> bool) -> ExitCode {
 fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     match given.verb {
         CommandKind::Version => {
-            let text = format!("etcdctl version: {}\nAPI version: 3.5\nquorate {}\n", etcd::version::SERVER, crate::version());
+            let text = format!("etcdctl version: {}\nAPI version: 3.5\nquorate {}\n", etcd_wire::version::SERVER, crate::version());
             return print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS);
         }
         CommandKind::NotHere(instead) => return Err(Fault::bad_feature(instead)),

@@ -44,7 +44,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         }
         Ok(CommandLine::Version) => {
             // What images and start scripts read comes first.
-            println!("etcd Version: {}\nquorate {}", etcd::version::SERVER, crate::version());
+            println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, crate::version());
             ExitCode::SUCCESS
         }
         Ok(CommandLine::Member(given)) => start(given).unwrap_or_else(|fault| refuse(&fault)),

@@ -2,7 +2,7 @@
 
 use crate::cli;
 use crate::member::log_folder;
-use etcd::json::rfc3339;
+use etcd_wire::json::rfc3339;
 use etcd_server::{StoppedMemberSummary, give_to_etcd, look_at_last_member, recover_last_member};
 use std::fs;
 use std::path::Path;

@@ -2,8 +2,8 @@
 
 use crate::cli;
 use crate::member::log_folder;
-use etcd::bootstrap::parse_initial_cluster;
-use etcd::url::Url;
+use etcd_wire::bootstrap::parse_initial_cluster;
+use etcd_wire::url::Url;
 use etcd_server::{Config, RestoreOptions, RestoreReport, RestoredFrom, restore};
 use std::path::PathBuf;
 use std::process::ExitCode;

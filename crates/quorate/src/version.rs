@@ -7,7 +7,7 @@ pub(crate) const ZOOKEEPER: &str = "3.9.3";
 
 /// Which version this is, and which originals' it speaks for.
 pub(crate) fn version() -> String {
-    format!("{} (answers for etcd {} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"), etcd::version::SERVER)
+    format!("{} (answers for etcd {} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"), etcd_wire::version::SERVER)
 }
 
 /// Whether the arguments are `--version --verbose`.
@@ -28,7 +28,7 @@ pub(crate) fn tell() -> ExitCode {
         ("compiler", env!("QUORATE_COMPILER")),
         ("platform", &platform),
         ("features", "all of them: no build leaves any out"),
-        ("answers for etcd", etcd::version::SERVER),
+        ("answers for etcd", etcd_wire::version::SERVER),
         ("answers for ZooKeeper", ZOOKEEPER),
     ] {
         println!("  {name:<22}{fact}");

@@ -1,4 +1,4 @@
-//! The messages between ZooKeeper's servers. Field names follow the wire (`crates/zookeeper` encodes them).
+//! The messages between ZooKeeper's servers. Field names follow the wire (`crates/zookeeper/wire` encodes them).
 
 use crate::Vote;
 use alloc::vec::Vec;

@@ -1,14 +1,14 @@
 //! What etcdctl cannot ask, by gRPC: the code and the words with which it ends, and what it says, where that is the same everywhere.
 
 use crate::originals::etcdctl::side::{Side, Wrong};
-use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_create_request::FilterType;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{
     AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest,
     WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
@@ -176,7 +176,7 @@ async fn watches(leader: Channel) -> Said {
 }
 
 /// The next response, with revisions counted from `base`.
-async fn next(stream: &mut etcd::grpc::Streaming<WatchResponse>, base: i64) -> String {
+async fn next(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64) -> String {
     let answer = match tokio::time::timeout(Duration::from_secs(5), stream.message()).await {
         Err(_) => return "silence".into(),
         Ok(Err(status)) => return format!("{:?}: {}", status.code(), status.message()),
@@ -222,9 +222,9 @@ async fn alarms(leader: Channel) -> Said {
         }
         let put = PutRequest { key: "alarmed".into(), ..PutRequest::default() };
         said.push((format!("put under {kind:?}"), outcome(kv.put(put).await, |_| ())));
-        let range = etcd::pb::etcdserverpb::RangeRequest { key: "alarmed".into(), ..Default::default() };
+        let range = etcd_wire::pb::etcdserverpb::RangeRequest { key: "alarmed".into(), ..Default::default() };
         said.push((format!("range under {kind:?}"), outcome(kv.range(range).await, |answer| answer.count)));
-        let delete = etcd::pb::etcdserverpb::DeleteRangeRequest { key: "alarmed".into(), ..Default::default() };
+        let delete = etcd_wire::pb::etcdserverpb::DeleteRangeRequest { key: "alarmed".into(), ..Default::default() };
         said.push((format!("delete under {kind:?}"), outcome(kv.delete_range(delete).await, |answer| answer.deleted)));
         let granted = leases.lease_grant(LeaseGrantRequest { ttl: 60, id: 815 }).await;
         said.push((format!("grant under {kind:?}"), outcome(granted, |answer| answer.id)));

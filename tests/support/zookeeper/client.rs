@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use znodes::{Acl, CreateMode, Id, OpResponse, Permissions, QueryOp, WriteOp};
-use zookeeper::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
-use zookeeper::opcode;
+use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
+use zookeeper_wire::opcode;
 
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Time without progress after which a socket counts as blocked.

@@ -3,8 +3,8 @@
 use crate::support::Cluster;
 use crate::under_load::chaos::proxy::{CLIENTS, Flow, Flows, MEMBERS, Network, OPEN};
 use crate::under_load::chaos::scene::{Chance, Scene};
-use etcd::pb::etcdserverpb::StatusRequest;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::StatusRequest;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use crate::under_load::chaos::model::{Answer, Call, Done, Guard, Key, Step, Target, Told};
 use crate::under_load::chaos::scene::{Chance, Scene};
 use crate::under_load::chaos::wire::{self, Failure};
-use etcd::pb::etcdserverpb::CompactionRequest;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::CompactionRequest;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -3,11 +3,11 @@
 use crate::under_load::chaos::scene::{Chance, Scene};
 use crate::under_load::chaos::watched::{Heard, Watched};
 use crate::under_load::chaos::wire::{self, Failure, Outgoing};
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_create_request::FilterType;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
-use etcd::pb::mvccpb::event::EventType;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use etcd_wire::pb::mvccpb::event::EventType;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

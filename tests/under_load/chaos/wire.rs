@@ -1,15 +1,15 @@
 //! The model's words as etcd's messages, and back.
 
 use crate::under_load::chaos::model::{Answer, Call, Guard, Held, Key, Step, Target, Told};
-use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::request_op::Request as Op;
-use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
+use etcd_wire::pb::etcdserverpb::response_op::Response;
+use etcd_wire::pb::etcdserverpb::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp,
     ResponseHeader, TxnRequest,
 };
-use etcd::pb::mvccpb::KeyValue;
+use etcd_wire::pb::mvccpb::KeyValue;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;

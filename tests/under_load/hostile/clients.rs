@@ -1,7 +1,7 @@
 //! gRPC by hand, so that it can be wrong.
 
-use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget};
-use etcd::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op};
+use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget};
+use etcd_wire::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};

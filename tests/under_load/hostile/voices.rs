@@ -1,6 +1,6 @@
 //! Messages of forged members: well-formed enough to be read, and nonsense.
 
-use etcd::pb::raftpb::{ConfState, Entry, Message, Snapshot, SnapshotMetadata};
+use etcd_wire::pb::raftpb::{ConfState, Entry, Message, Snapshot, SnapshotMetadata};
 use prost::Message as _;
 use std::io::{Read, Write};
 use std::net::TcpListener;

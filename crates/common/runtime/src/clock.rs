@@ -46,7 +46,7 @@ pub fn wall() -> WallTime {
 /// A moment since 1970 as people read it: `2026-12-18T16:49:07.123Z`.
 pub fn moment(since_1970: Duration) -> String {
     let millis = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
-    etcd::json::rfc3339(Duration::from_millis(millis))
+    etcd_wire::json::rfc3339(Duration::from_millis(millis))
 }
 
 /// A number that nobody could have foreseen, never 0: for seeds, and for telling processes apart.

@@ -66,7 +66,7 @@ pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<P
     if name != "events" {
         return file(name);
     }
-    let event = format!("retry: {AGAIN_MS}\ndata: {}\n\n", etcd::json::to_string(&view().await));
+    let event = format!("retry: {AGAIN_MS}\ndata: {}\n\n", etcd_wire::json::to_string(&view().await));
     Some(PageResource { kind: "text/event-stream", text: event.into() })
 }
 

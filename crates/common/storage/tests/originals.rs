@@ -35,7 +35,7 @@ impl Writer {
             position = if position.epoch == epoch { Position::new(epoch, position.index + 1) } else { Position::new(epoch, 1) };
             let wall = WallTime(Duration::from_millis(1_700_000_000_000 + position.index));
             let txn = self.tree.prepare(position, wall, NodeId(1), request);
-            let data: Bytes = ::zookeeper::txn::encode(&txn);
+            let data: Bytes = zookeeper_wire::txn::encode(&txn);
             let entry = Entry { position, kind: EntryKind::Command, data };
             apply(&mut self.tree, &entry);
             entries.push(entry);

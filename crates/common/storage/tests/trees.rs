@@ -48,8 +48,8 @@ pub(crate) fn tree(store: &OpenedStoreParts) -> Tree {
 }
 
 pub(crate) fn apply(tree: &mut Tree, entry: &Entry) {
-    let txn = ::zookeeper::txn::decode(&entry.data).unwrap();
-    assert_eq!(::zookeeper::txn::encode(&txn), entry.data, "nothing is lost by reading");
+    let txn = zookeeper_wire::txn::decode(&entry.data).unwrap();
+    assert_eq!(zookeeper_wire::txn::encode(&txn), entry.data, "nothing is lost by reading");
     let _answer = tree.apply(entry.position, txn, &mut Vec::new());
 }
 

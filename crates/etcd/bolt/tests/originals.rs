@@ -7,7 +7,7 @@ use std::process::Command;
 #[test]
 fn go_finds_nothing_wrong() {
     let folder =
-        std::env::var_os("QUORATE_PEERS").unwrap_or_else(|| concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/peers").into());
+        std::env::var_os("QUORATE_PEERS").unwrap_or_else(|| concat!(env!("CARGO_MANIFEST_DIR"), "/../../../target/peers").into());
     let etcdutl = Path::new(&folder).join("etcd-3.5.16/usr/bin/etcdutl");
     if !etcdutl.exists() {
         assert!(std::env::var_os("CI").is_none(), "{} is missing: run `cargo xtask peers`", etcdutl.display());

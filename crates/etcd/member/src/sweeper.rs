@@ -13,7 +13,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use consensus::{Instant, StateMachine};
 use core::time::Duration;
-use etcd::buckets::{before_keys, behind_keys};
+use etcd_wire::buckets::{before_keys, behind_keys};
 use keyspace::{Answer, AnswerOrError, HashInProgress, HashKv, Keyspace, KeyspaceError, Query, ReadValues, ReadView, ValueStore};
 use replica::RequestToken;
 

@@ -1,8 +1,8 @@
 //! Resolves URLs to sockets.
 
 use super::error::StartError;
-use etcd::url::{Address, Url};
-use server::cuts;
+use etcd_wire::url::{Address, Url};
+use runtime::cuts;
 use std::fs::{remove_file, symlink_metadata};
 use std::io::{Error, ErrorKind, Result};
 use std::net::{Ipv4Addr, SocketAddr};

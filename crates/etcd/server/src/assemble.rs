@@ -5,11 +5,11 @@ use super::config::Config;
 use super::engine::{Machine, Protocol, ProtocolRunner, Replica};
 use super::error::FatalError;
 use consensus::{Configuration, EntryKind, NodeId, SmallMap, StateMachine};
-use etcd::conf_change::ConfChange;
-use etcd::url::Url;
+use etcd_wire::conf_change::ConfChange;
+use etcd_wire::url::Url;
 use keyspace::{LeaseFailoverSettings, Member, MemberChange};
 use replica::Options;
-use server::clock::Clock;
+use runtime::clock::Clock;
 use std::time::Duration;
 use storage::{OpenedMemberFolder, RecoveredLogMetadata};
 

@@ -3,8 +3,8 @@
 use super::auth::TokenKind;
 use super::compactor::Retention;
 use super::unread::UNSENT_BYTES_MAX;
-use etcd::bootstrap::MemberSpec;
-use etcd::url::Url;
+use etcd_wire::bootstrap::MemberSpec;
+use etcd_wire::url::Url;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -165,7 +165,7 @@ impl Config {
             bcrypt_cost: 10,
             watch_progress_notify_interval: Duration::from_secs(10 * 60),
             unsent_bytes_max: UNSENT_BYTES_MAX,
-            threads: server::threads::usual_count(),
+            threads: runtime::threads::usual_count(),
             alarm_patience: Duration::from_secs(60),
             client_tls: Settings::default(),
             peer_tls: Settings::default(),

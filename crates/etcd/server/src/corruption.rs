@@ -18,7 +18,7 @@ use super::peer::TransportState;
 use super::peer::hash::{self, PeerHashError};
 use super::status::StatusBoard;
 use consensus::{NodeId, Role, StateMachine};
-use etcd::url::Url;
+use etcd_wire::url::Url;
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, HashKv, Keyspace, Member, Query, ValueStore};
 use std::sync::Arc;
 use std::time::Duration;

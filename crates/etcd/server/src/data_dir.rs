@@ -4,8 +4,8 @@ use super::config::Config;
 use super::error::StartError;
 use super::staging::Staging;
 use super::{import, recovery_flags};
-use server::busy::busy;
-use server::clock::unforeseen;
+use runtime::busy::busy;
+use runtime::clock::unforeseen;
 use std::path::Path;
 use storage::layout::{Contents, Layout, MEMBER, migrate};
 use storage::{

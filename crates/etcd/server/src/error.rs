@@ -1,7 +1,7 @@
 //! Errors that prevent a member from starting, or that stop it.
 
 use super::import::ImportError;
-use etcd::version::UnsupportedVersion;
+use etcd_wire::version::UnsupportedVersion;
 use std::path::PathBuf;
 use storage::layout::LayoutError;
 use storage::{DataError, Fault, OpenError};

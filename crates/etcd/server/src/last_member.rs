@@ -16,9 +16,9 @@ use super::assemble::READ_BYTES;
 use super::error::{FatalError, StartError};
 use super::stopped::{self, OpenStoppedMemberError};
 use consensus::{Append, Birth, Entry, EntryKind, Persist, Position, Promise, SmallMap, StateMachine, Ticket};
-use etcd::conf_change::ConfChange;
+use etcd_wire::conf_change::ConfChange;
 use keyspace::{Member, MemberChange};
-use server::clock::unforeseen;
+use runtime::clock::unforeseen;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
@@ -202,8 +202,8 @@ pub(crate) fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd::bootstrap::{MemberSpec, bootstrap};
-    use etcd::url::Url;
+    use etcd_wire::bootstrap::{MemberSpec, bootstrap};
+    use etcd_wire::url::Url;
     use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, LogOptions, open_keyspace};
 
     #[test]

@@ -62,7 +62,7 @@ pub use restore::{
     snapshot_status,
 };
 pub use same_urls::{are_same, unknown_host};
-pub use server::{cuts, page};
+pub use runtime::{cuts, page};
 pub use stopped::OpenStoppedMemberError;
 pub use to_etcd::{FolderConversionError, give_to_etcd};
 pub use versions::check_versions;

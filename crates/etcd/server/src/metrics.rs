@@ -30,7 +30,7 @@ use certificates::CertificateExpiry;
 use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
 use disk::DiskMetrics;
-use etcd::version::SERVER;
+use etcd_wire::version::SERVER;
 use health::HealthMetrics;
 use leases::LeaseMetrics;
 use mvcc::MvccMetrics;

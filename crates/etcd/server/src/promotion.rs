@@ -5,7 +5,7 @@ use super::membership::MembershipChangeHandle;
 use consensus::{Instant, NodeId};
 use etcd_member::CatchUp;
 use keyspace::Member;
-use server::clock::Clock;
+use runtime::clock::Clock;
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::{info, warn};

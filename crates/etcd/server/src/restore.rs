@@ -28,9 +28,9 @@ use super::engine::Machine;
 use super::error::StartError;
 use bytes::Bytes;
 use consensus::{BirthMismatch, Births, NodeId, Position, Promise, SmallSet, StateMachine};
-use etcd::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
-use etcd::codec;
-use etcd::url::Url;
+use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
+use etcd_wire::codec;
+use etcd_wire::url::Url;
 use go_file::{GoFile, checksum};
 use keyspace::{Member, ValueStore};
 use scratch::RestoreStagingFolder;
@@ -373,7 +373,7 @@ fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &P
         assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
         for entry in entries {
             let position = entry.position;
-            let unclear = |why: etcd::Malformed| RestoreFault::Entry { copy: copy.to_owned(), position, why: why.to_string() };
+            let unclear = |why: etcd_wire::Malformed| RestoreFault::Entry { copy: copy.to_owned(), position, why: why.to_string() };
             match codec::decode(&entry).map_err(unclear)?.command {
                 Some(mut command) => {
                     command.unshare_minor_values(entry.data.len());

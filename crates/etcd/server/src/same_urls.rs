@@ -1,6 +1,6 @@
 //! Compares two lists of URLs by the addresses that they resolve to.
 
-use etcd::url::{Address, Url};
+use etcd_wire::url::{Address, Url};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// Whether both lists are equally long, and each URL has a match with the same scheme, the same port and a common address. etcd

@@ -4,7 +4,7 @@ use super::membership::LearnerProgress;
 use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap};
 use etcd_member::StartupState;
-use server::page::{LeaderHistory, LeaderPeriod, wall_ms};
+use runtime::page::{LeaderHistory, LeaderPeriod, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};

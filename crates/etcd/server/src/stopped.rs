@@ -2,7 +2,7 @@
 
 use super::error::StartError;
 use rustix::process::geteuid;
-use server::clock::unforeseen;
+use runtime::clock::unforeseen;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;

@@ -16,7 +16,7 @@ pub(crate) use metrics::WatchMetrics;
 pub(crate) use streams::Streams;
 
 use super::budget::BudgetShare;
-use etcd::error::KnownError;
+use etcd_wire::error::KnownError;
 use etcd_member::WatchStreamRequest;
 use keyspace::{StreamId, WatchResponse};
 use std::sync::Arc;

@@ -1,17 +1,17 @@
 //! Users, roles and log-ins: what clients hear of them, and what each caller may do.
 
 use crate::support::Cluster;
-use etcd::pb::authpb::{Permission, UserAddOptions};
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
-use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::v3lockpb::lock_client::LockClient;
-use etcd::pb::v3lockpb::{LockRequest, UnlockRequest};
+use etcd_wire::pb::authpb::{Permission, UserAddOptions};
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::v3lockpb::lock_client::LockClient;
+use etcd_wire::pb::v3lockpb::{LockRequest, UnlockRequest};
 use std::time::Duration;
 use tonic::codegen::tokio_stream;
 use tonic::metadata::{Ascii, MetadataValue};

@@ -1,23 +1,23 @@
 //! What clients hear: gRPC's codes and etcd's texts, and plain HTTP on the same port.
 
 use crate::support::Cluster;
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
-use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::{
     AuthStatusRequest, CompactionRequest, DeleteRangeRequest, LeaseLeasesRequest, MemberListRequest, MoveLeaderRequest,
     PutRequest, RangeRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest, WatchRequest, request_op,
 };
-use etcd::pb::health::HealthCheckRequest;
-use etcd::pb::health::health_check_response::ServingStatus;
-use etcd::pb::health::health_client::HealthClient;
-use etcd::pb::v3electionpb::LeaderRequest;
-use etcd::pb::v3electionpb::election_client::ElectionClient;
-use etcd::pb::v3lockpb::UnlockRequest;
-use etcd::pb::v3lockpb::lock_client::LockClient;
+use etcd_wire::pb::health::HealthCheckRequest;
+use etcd_wire::pb::health::health_check_response::ServingStatus;
+use etcd_wire::pb::health::health_client::HealthClient;
+use etcd_wire::pb::v3electionpb::LeaderRequest;
+use etcd_wire::pb::v3electionpb::election_client::ElectionClient;
+use etcd_wire::pb::v3lockpb::UnlockRequest;
+use etcd_wire::pb::v3lockpb::lock_client::LockClient;
 use futures_util::stream::{self, StreamExt};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -90,7 +90,7 @@ async fn a_request_is_answered_though_its_client_says_not_that_it_was_the_last()
     let path = "/etcdserverpb.Maintenance/Status".parse().unwrap();
     let answers = timeout(Duration::from_secs(20), client.streaming(Request::new(requests), path, codec)).await.unwrap();
     let answer = answers.unwrap().into_inner().message().await.unwrap().unwrap();
-    assert_eq!(answer.version, etcd::version::SERVER);
+    assert_eq!(answer.version, etcd_wire::version::SERVER);
 }
 
 #[tokio::test]

@@ -1,8 +1,8 @@
 //! A member gives the space that a compaction frees back to the file system.
 
 use crate::support::Cluster;
-use etcd::pb::etcdserverpb::CompactionRequest;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::CompactionRequest;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};

@@ -2,16 +2,16 @@
 
 use crate::support::{Client, Cluster};
 use bytes::Bytes;
-use etcd::grpc::Streaming;
-use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::{
     AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse, PutRequest,
 };
-use etcd::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
+use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use prost::Message;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

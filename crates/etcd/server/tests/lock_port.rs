@@ -1,12 +1,12 @@
 //! Locks and elections that the server keeps for clients.
 
 use crate::support::{Client, Cluster};
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
-use etcd::pb::v3electionpb::election_client::ElectionClient;
-use etcd::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
-use etcd::pb::v3lockpb::lock_client::LockClient;
-use etcd::pb::v3lockpb::{LockRequest, UnlockRequest};
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use etcd_wire::pb::v3electionpb::election_client::ElectionClient;
+use etcd_wire::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
+use etcd_wire::pb::v3lockpb::lock_client::LockClient;
+use etcd_wire::pb::v3lockpb::{LockRequest, UnlockRequest};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;

@@ -2,11 +2,11 @@
 
 use crate::support::Cluster;
 use consensus::{Position, StateMachine};
-use etcd::grpc::outgoing;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::request_op::Request;
-use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::grpc::outgoing;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request;
+use etcd_wire::pb::etcdserverpb::response_op::Response;
+use etcd_wire::pb::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest,
     TxnResponse,
 };
@@ -107,7 +107,7 @@ fn made_whole(request: TxnRequest) -> TxnResponse {
         answer = machine.apply(Position::new(1, index), Command::Txn(request.into()), &mut Vec::new()).ok();
     }
     let Some(Answer::Txn(answer)) = answer else { panic!("it is refused") };
-    etcd::kv::txn_response(Default::default(), answer)
+    etcd_wire::kv::txn_response(Default::default(), answer)
 }
 
 async fn post(cluster: &Cluster, path: &str, json: Value) -> hyper::Response<hyper::body::Incoming> {

@@ -1,14 +1,14 @@
 //! Members that come and go while a cluster serves.
 
 use crate::support::{Client, Cluster, free_port, local};
-use etcd::bootstrap::MemberSpec;
-use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::bootstrap::MemberSpec;
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use etcd_wire::pb::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
 };
-use etcd::pb::health::HealthCheckRequest;
-use etcd::pb::health::health_client::HealthClient;
-use etcd::url::Url;
+use etcd_wire::pb::health::HealthCheckRequest;
+use etcd_wire::pb::health::health_client::HealthClient;
+use etcd_wire::url::Url;
 use etcd_server::{ClusterState, Config, FatalError, StartError};
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};

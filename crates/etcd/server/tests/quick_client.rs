@@ -1,8 +1,8 @@
 //! A client that has thousands of small things to say on one connection, and says them all before it listens.
 
 use crate::support::Cluster;
-use etcd::pb::etcdserverpb::LeaseGrantRequest;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::LeaseGrantRequest;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,9 +1,9 @@
 //! A range in pieces.
 
 use crate::support::{Client, Cluster};
-use etcd::grpc::Streaming;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest, RangeResponse, RangeStreamResponse};
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest, RangeResponse, RangeStreamResponse};
 use prost::Message;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};

@@ -3,9 +3,9 @@
 use crate::membership::{add, joiner, until, url};
 use crate::support::transports::{Outcome, TRANSPORTS};
 use crate::support::{Client, Cluster};
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::{AuthenticateRequest, RangeRequest};
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::{AuthenticateRequest, RangeRequest};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

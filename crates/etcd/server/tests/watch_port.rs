@@ -1,12 +1,12 @@
 //! Streams of watches: how they end, what they are split into, and what is counted of them.
 
 use crate::support::Cluster;
-use etcd::grpc::Streaming;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{
     DeleteRangeRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use std::time::Duration;

@@ -3,9 +3,9 @@
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, NodeId, Position};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use etcd::codec;
-use etcd::pb::etcdserverpb as pb;
-use etcd::peer::{Envelope, ReceivedMessage, msgapp};
+use etcd_wire::codec;
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::peer::{Envelope, ReceivedMessage, msgapp};
 use keyspace::{Command, PutRequest};
 use prost::Message as _;
 use raft::{Body, Message};

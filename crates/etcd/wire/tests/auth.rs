@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use consensus::EntryKind;
-use etcd::codec::{self, DecodedEntry};
-use etcd::pb::authpb::UserAddOptions;
-use etcd::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
+use etcd_wire::codec::{self, DecodedEntry};
+use etcd_wire::pb::authpb::UserAddOptions;
+use etcd_wire::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
 use keyspace::{
     AuthRequest, Caller, Command, DeleteRangeRequest, PasswordHash, Permission, PermissionKind, PutRequest, TxnRequest,
 };

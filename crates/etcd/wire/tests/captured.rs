@@ -2,8 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, NodeId, Position};
-use etcd::codec::{self, DecodedEntry};
-use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
+use etcd_wire::codec::{self, DecodedEntry};
+use etcd_wire::peer::{Envelope, ReceivedMessage, frame, msgapp};
 use keyspace::{
     Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, LeaseGrantRequest, Op, PutRequest, RangeRequest,
     TxnRequest,

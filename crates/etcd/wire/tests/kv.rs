@@ -1,8 +1,8 @@
 //! Answers as clients see them, and what is odd in their requests.
 
 use bytes::Bytes;
-use etcd::kv::{self, ResponseHeaderWithoutRevision};
-use etcd::pb::etcdserverpb::{self as pb, compare, response_op};
+use etcd_wire::kv::{self, ResponseHeaderWithoutRevision};
+use etcd_wire::pb::etcdserverpb::{self as pb, compare, response_op};
 use keyspace::{
     Compare, CompareFieldAndValue, CompareOperator, DeleteRangeAnswer, KeyValue, OpAnswer, PutAnswer, RangeAnswer, RangeRequest,
     SortOrder, SortTarget, TxnAnswer,

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
-use etcd::Malformed;
-use etcd::codec::{self, DecodedEntry};
-use etcd::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
-use etcd::pb::membershippb;
+use etcd_wire::Malformed;
+use etcd_wire::codec::{self, DecodedEntry};
+use etcd_wire::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
+use etcd_wire::pb::membershippb;
 use keyspace::{
     AlarmAction, AlarmKind, AlarmRequest, Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator,
     DeleteRangeRequest, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, Member, MemberChange, Op, PutRequest, RangeRequest,

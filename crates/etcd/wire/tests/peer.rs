@@ -2,9 +2,9 @@
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Configuration, Entry, EntryKind, GatherBuffer, NodeId, Position, Snapshot};
-use etcd::Malformed;
-use etcd::pb::raftpb as pb;
-use etcd::peer::{Envelope, ReceivedMessage, frame, message, msgapp};
+use etcd_wire::Malformed;
+use etcd_wire::pb::raftpb as pb;
+use etcd_wire::peer::{Envelope, ReceivedMessage, frame, message, msgapp};
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 use prost::Message as _;

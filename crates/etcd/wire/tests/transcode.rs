@@ -1,8 +1,8 @@
 //! JSON of every request and answer, beside that of a library that knows all of protobuf.
 
 use consensus::Chance;
-use etcd::pb::DESCRIPTORS;
-use etcd::transcode::{JsonForm, MessageType, MethodDescriptor, count_list_items, from_json, to_json};
+use etcd_wire::pb::DESCRIPTORS;
+use etcd_wire::transcode::{JsonForm, MessageType, MethodDescriptor, count_list_items, from_json, to_json};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, SerializeOptions};
 use serde_json::{Map, Value, json};
@@ -69,7 +69,7 @@ fn compare(ours: &'static MessageType, theirs: &MessageDescriptor, text: &str) -
     assert_eq!(DynamicMessage::decode(theirs.clone(), &read[..]).unwrap().encode_to_vec(), encoded, "{text}");
     let (mut written, form) = (Vec::new(), SerializeOptions::new().use_proto_field_name(true).skip_default_fields(true));
     wanted.serialize_with_options(&mut serde_json::Serializer::new(&mut written), &form).unwrap();
-    assert_eq!(to_json(ours, &encoded, JsonForm::Gateway), Some(etcd::json::harmless(String::from_utf8(written).unwrap())));
+    assert_eq!(to_json(ours, &encoded, JsonForm::Gateway), Some(etcd_wire::json::harmless(String::from_utf8(written).unwrap())));
     true
 }
 
@@ -113,7 +113,7 @@ fn what_is_no_message_gives_no_json() {
 fn the_spellings_of_both_gateway_versions_are_accepted() {
     let read = |text: &str| {
         let bytes = from_json(MessageType::named("etcdserverpb.Compare").unwrap(), text.as_bytes());
-        bytes.map(|bytes| etcd::pb::etcdserverpb::Compare::decode(&bytes[..]).unwrap())
+        bytes.map(|bytes| etcd_wire::pb::etcdserverpb::Compare::decode(&bytes[..]).unwrap())
     };
     for (spelling, canonical) in [
         ("null", "{}"),

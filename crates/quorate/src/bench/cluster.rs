@@ -5,7 +5,7 @@ use crate::certificates::CertificateFolder;
 use crate::cli::TlsArgs;
 use crate::client::{self, reach, status_of};
 use crate::processes::{free_ports, this_program};
-use etcd::pb::etcdserverpb::StatusResponse;
+use etcd_wire::pb::etcdserverpb::StatusResponse;
 use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};

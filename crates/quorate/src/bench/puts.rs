@@ -2,8 +2,8 @@
 
 use super::failover::{GIVE_UP, WRITE_EVERY, WriteOutcome};
 use crate::client::channel;
-use etcd::pb::etcdserverpb::PutRequest;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::PutRequest;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;

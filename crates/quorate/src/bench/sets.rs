@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use znodes::{Acl, CreateMode, Id, Permissions, WriteOp};
-use zookeeper::client::RequestWithHeader;
-use zookeeper::opcode;
+use zookeeper_wire::client::RequestWithHeader;
+use zookeeper_wire::opcode;
 
 /// Longer than any election that is waited for.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(40);

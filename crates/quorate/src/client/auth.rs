@@ -6,9 +6,9 @@ use super::login::{Channel, ask_new_password};
 use super::reach::{ClientError, RetrySafety, ask};
 use super::show::{AuthJson, auth_json, role_simple};
 use crate::cli::{self, AuthCommand, ClientArgs, OutputForm, RoleCommand, Secret, UserCommand};
-use etcd::pb::authpb::{Permission, UserAddOptions};
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::authpb::{Permission, UserAddOptions};
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
 use tonic::{Response, Status};
 
 /// What is said when there is a user `root` who does not have the role.

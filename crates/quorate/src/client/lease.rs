@@ -5,8 +5,8 @@ use super::login::Channel;
 use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, RetrySafety, ask};
 use super::show;
 use crate::cli::{self, LeaseCommand, LeaseIdArg, OutputForm};
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 };

@@ -3,8 +3,8 @@
 use super::member::MemberUrlAndTls;
 use super::reach::{ClientError, said};
 use crate::cli;
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
-use etcd::pb::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::ops::Deref;

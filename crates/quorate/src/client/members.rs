@@ -5,12 +5,12 @@ use super::login::Channel;
 use super::reach::{ClientError, RetrySafety, ask};
 use super::show;
 use crate::cli::{self, OutputForm};
-use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use etcd_wire::pb::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberListResponse, MemberPromoteRequest, MemberRemoveRequest,
     MemberUpdateRequest, ResponseHeader,
 };
-use etcd::url::{Address, Url};
+use etcd_wire::url::{Address, Url};
 use std::time::{Duration, Instant};
 use tonic::Status;
 

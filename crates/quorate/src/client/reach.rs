@@ -2,8 +2,8 @@
 
 use super::login::{self, EndpointsWithCredentials};
 use super::member::MemberUrlAndTls;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::{StatusRequest, StatusResponse};
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::{StatusRequest, StatusResponse};
 use std::fmt;
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};

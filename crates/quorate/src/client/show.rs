@@ -19,8 +19,8 @@ pub(super) use watch::{watch_lines, watch_simple};
 
 use super::reach::ClientError;
 use crate::cli;
-use etcd::pb::etcdserverpb::{DeleteRangeResponse, Member, MemberListResponse, PutResponse, RangeResponse, StatusResponse};
-use etcd::pb::mvccpb::KeyValue;
+use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, Member, MemberListResponse, PutResponse, RangeResponse, StatusResponse};
+use etcd_wire::pb::mvccpb::KeyValue;
 
 type EndpointStatuses = [(String, Result<StatusResponse, String>)];
 

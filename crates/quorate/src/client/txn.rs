@@ -14,10 +14,10 @@ use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask};
 use super::show;
 use crate::cli::{self, Cli, Command, OutputForm};
 use clap::Parser;
-use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::request_op::Request;
-use etcd::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
+use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request;
+use etcd_wire::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use std::io::Read;
 
 pub(super) async fn txn(options: &cli::TxnArgs) -> Result<OutputAndExitCode, ClientError> {

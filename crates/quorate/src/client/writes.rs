@@ -4,8 +4,8 @@ use super::actions::urls;
 use super::members::{block_on, quietly};
 use super::reach::{RetrySafety, ask};
 use crate::cli;
-use etcd::pb::etcdserverpb::PutRequest;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::PutRequest;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 
 /// Writes a key to the cluster at `endpoints`, again if it is not sure whether it was done: the last write is the same then. Blocks.
 pub(crate) fn write_key(endpoints: Vec<String>, tls: cli::TlsArgs, key: &str, value: &str) -> Result<(), String> {

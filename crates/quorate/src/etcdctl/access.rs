@@ -7,10 +7,10 @@ use super::fault::Fault;
 use super::keys::after_prefix;
 use super::password;
 use super::print::{OutputFormat, Printer, fields};
-use etcd::pb::authpb::permission::Type;
-use etcd::pb::authpb::{Permission, UserAddOptions};
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::auth_client::AuthClient;
+use etcd_wire::pb::authpb::permission::Type;
+use etcd_wire::pb::authpb::{Permission, UserAddOptions};
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
 
 const ROOT: &str = "root";
 const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";

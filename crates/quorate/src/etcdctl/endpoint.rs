@@ -5,10 +5,10 @@ use super::cluster::{EtcdctlClient, RetrySafety};
 use super::fault::Fault;
 use super::print::{OutputFormat, Printer, fields, object, out, table, text};
 use super::{go, maintenance};
-use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::{AlarmMember, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, StatusResponse};
+use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::{AlarmMember, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, StatusResponse};
 use std::process::ExitCode;
 use std::time::Instant;
 

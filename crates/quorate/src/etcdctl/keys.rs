@@ -4,9 +4,9 @@ use super::arguments::ParsedCommand;
 use super::cluster::{EtcdctlClient, RetrySafety};
 use super::fault::Fault;
 use super::print::{OutputFormat, Printer, fields};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
-use etcd::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
+use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use std::io::Read;
 
 /// The byte 0: as a key the first of all, as an end none.

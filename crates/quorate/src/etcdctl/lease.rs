@@ -8,8 +8,8 @@ use super::keys::lease_id;
 use super::print::{OutputFormat, Printer, fields, inlined, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, ResponseHeader,
 };

@@ -6,10 +6,10 @@ use super::endpoint::complain;
 use super::fault::Fault;
 use super::member::member_id;
 use super::print::{OutputFormat, Printer, fields, out};
-use etcd::pb::etcdserverpb::alarm_request::AlarmAction;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmResponse, CompactionRequest, DefragmentRequest, MoveLeaderRequest, StatusRequest,
 };
 use std::process::ExitCode;

@@ -5,8 +5,8 @@ use super::cluster::{EtcdctlClient, RetrySafety};
 use super::commands::CommandKind;
 use super::fault::Fault;
 use super::print::{OutputFormat, Printer, fields, table, text};
-use etcd::pb::etcdserverpb::cluster_client::ClusterClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
+use etcd_wire::pb::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest,
     MemberRemoveRequest, MemberUpdateRequest,
 };

@@ -9,7 +9,7 @@ pub(super) use table::table;
 
 use super::arguments::ParsedCommand;
 use super::fault::Fault;
-use etcd::pb::mvccpb::KeyValue;
+use etcd_wire::pb::mvccpb::KeyValue;
 use prost::Message;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

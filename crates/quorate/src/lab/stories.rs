@@ -18,7 +18,7 @@ use serde::Serialize;
 pub(super) struct Story {
     pub(super) id: &'static str,
     pub(super) protocol: Protocol,
-    /// The golden script's path in `crates/script/tests/scripts`, without its ending.
+    /// The golden script's path in `crates/tools/script/tests/scripts`, without its ending.
     path: &'static str,
     golden: &'static str,
     words: &'static str,
@@ -30,7 +30,7 @@ macro_rules! story {
             id: $id,
             protocol: Protocol::$protocol,
             path: $path,
-            golden: include_str!(concat!("../../../script/tests/scripts/", $path, ".txt")),
+            golden: include_str!(concat!("../../../tools/script/tests/scripts/", $path, ".txt")),
             words: include_str!(concat!("stories/", $id, ".txt")),
         }
     };

@@ -4,7 +4,7 @@ use super::fault::ConfigFault;
 use super::folder::{self, FolderContents, contents};
 use super::sources::{self, CommandLine, FlagValues};
 use crate::check::{ConfigFactsAndWarnings, StartupRefusal, folders, ports};
-use etcd::url::{Address, Url};
+use etcd_wire::url::{Address, Url};
 use etcd_server::{ClusterState, Config};
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};

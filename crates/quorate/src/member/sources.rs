@@ -10,7 +10,7 @@ use super::file;
 use super::flags::{self, Flag, FlagKind, FlagSupport};
 use super::nearest::nearest;
 use super::value::ParsedFlagValue;
-use etcd::url::Url;
+use etcd_wire::url::Url;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Values of flags: parsed as Go's flag package and etcd's own types parse them.
 
 use super::flags::FlagKind;
-use etcd::url::Url;
+use etcd_wire::url::Url;
 
 /// A flag's value.
 #[derive(Clone, PartialEq, Eq, Debug)]

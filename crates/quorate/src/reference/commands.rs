@@ -2,7 +2,7 @@
 //! lists.
 
 use super::table::{code, table};
-use zookeeper::words::FourLetterWord;
+use zookeeper_wire::words::FourLetterWord;
 
 /// What a word answers; `None`: it is nothing that a reader could type.
 fn meaning(word: FourLetterWord) -> Option<&'static str> {

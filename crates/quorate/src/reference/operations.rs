@@ -1,7 +1,7 @@
 //! The operations of ZooKeeper's client protocol.
 
 use super::table::{code, table};
-use zookeeper::opcode;
+use zookeeper_wire::opcode;
 
 /// Name, number, and what differs from Java.
 const OPERATIONS: [(&str, i32, &str); 30] = [

@@ -9,8 +9,8 @@ use super::{access, quota, show};
 use bytes::Bytes;
 use std::io::Read;
 use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, WriteOp};
-use zookeeper::client::ReplyBody;
-use zookeeper::opcode;
+use zookeeper_wire::client::ReplyBody;
+use zookeeper_wire::opcode;
 
 /// Where the list of servers stands.
 pub(super) const CONFIG: &str = "/zookeeper/config";

@@ -3,8 +3,8 @@
 use super::connection::{ClientError, Connection};
 use bytes::Bytes;
 use znodes::{Acl, ClientInfo, ErrorCode, OpResponse, QueryOp, Reconfig, Stat, WriteOp};
-use zookeeper::client::{ReplyBody, RequestBody};
-use zookeeper::opcode;
+use zookeeper_wire::client::{ReplyBody, RequestBody};
+use zookeeper_wire::opcode;
 
 impl Connection {
     /// `None`: there is no such node.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use znodes::{QueryOp, WatchEventKind, WriteOp};
-use zookeeper::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
 
 /// Replies may be as long as a server likes to make them: nodes of many children.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
@@ -170,7 +170,7 @@ impl Connection {
                 Err(_) if self.pings > 1 => return Err(ClientError::Connection(SILENT.to_owned())),
                 Err(_) => {
                     let ping =
-                        RequestWithHeader { xid: client::xid::PING, op: zookeeper::opcode::PING, request: RequestBody::Ping };
+                        RequestWithHeader { xid: client::xid::PING, op: zookeeper_wire::opcode::PING, request: RequestBody::Ping };
                     let mut out = BytesMut::new();
                     ping.encode(&mut out);
                     self.send(&out).await?;

@@ -29,7 +29,7 @@ use std::time::Duration;
 use tally::CopyProgress;
 use tokio::time::{sleep, timeout};
 use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
-use zookeeper::client::{ReplyBody, RequestWithHeader};
+use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
 /// If the target still differs after this many passes, another client is writing to it.
 const PASSES_MAX: usize = 10;

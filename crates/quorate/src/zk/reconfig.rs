@@ -1,8 +1,8 @@
 //! Builds a reconfig request, which changes the list of servers (Java: `ReconfigCommand`).
 
 use std::path::Path;
-use zookeeper::client::Reconfig;
-use zookeeper::config::Ensemble;
+use zookeeper_wire::client::Reconfig;
+use zookeeper_wire::config::Ensemble;
 
 /// The servers that join and leave, or the complete list, separated by commas.
 #[derive(Default)]
@@ -39,7 +39,7 @@ fn read(file: &Path) -> Result<String, String> {
     let wrong = |why: String| format!("{}: {why}", file.display());
     let bytes = crate::text::read(file).map_err(|error| wrong(error.to_string()))?;
     let text = String::from_utf8(bytes).map_err(|_| wrong("it is no text in UTF-8".to_owned()))?;
-    let ensemble: Ensemble = text.parse().map_err(|line: zookeeper::config::BadLine| wrong(line.to_string()))?;
+    let ensemble: Ensemble = text.parse().map_err(|line: zookeeper_wire::config::BadLine| wrong(line.to_string()))?;
     if ensemble.servers.is_empty() {
         return Err(wrong("it names no server; lines such as server.1=HOST:PORT:PORT;CLIENT_PORT do".to_owned()));
     }

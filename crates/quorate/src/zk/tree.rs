@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::time::Duration;
 use znodes::{AddMode, ErrorCode, QueryOp};
-use zookeeper::client::{ReplyBody, RequestBody, RequestWithHeader};
-use zookeeper::opcode;
+use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::opcode;
 
 /// How long to look for a server after one was lost: an election takes some seconds.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -9,8 +9,8 @@ use super::options::ConnectionArgs;
 use super::{SESSION, connect, connect_after, show};
 use std::collections::VecDeque;
 use znodes::{AddMode, OpResponse, QueryOp, Stat, WatchEventKind};
-use zookeeper::client::{ReplyBody, RequestBody, RequestWithHeader};
-use zookeeper::opcode;
+use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::opcode;
 
 /// Nodes that are asked for at once.
 const NODES: usize = 1000;

@@ -13,8 +13,8 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use zookeeper::config::{Ensemble, HostPort};
-use zookeeper::words::FourLetterWord;
+use zookeeper_wire::config::{Ensemble, HostPort};
+use zookeeper_wire::words::FourLetterWord;
 use zookeeper_server::Config;
 
 const DEFAULT_METRICS: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";

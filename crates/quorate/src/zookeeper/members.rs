@@ -6,7 +6,7 @@ use super::properties::Property;
 use super::sources::{ConfiguredValues, load};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use zookeeper::config::Ensemble;
+use zookeeper_wire::config::Ensemble;
 use zookeeper_server::ReconfigSettings;
 
 /// Everybody. Without servers: the server stands alone.

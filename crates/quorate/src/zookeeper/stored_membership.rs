@@ -6,7 +6,7 @@
 use super::fault::Fault;
 use consensus::Position;
 use std::path::Path;
-use zookeeper::config::Ensemble;
+use zookeeper_wire::config::Ensemble;
 use zookeeper_server::{ReconfigSettings, stored_memberships};
 
 /// Returns the membership to start with, and adds a stored pending one to `reconfig`.

@@ -8,8 +8,8 @@ use std::time::Instant;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
-use zookeeper::client::{self, RequestWithHeader};
-use zookeeper::opcode;
+use zookeeper_wire::client::{self, RequestWithHeader};
+use zookeeper_wire::opcode;
 
 /// More than any reply has beside a node's data.
 const OTHER_BYTES: usize = 4 << 10;

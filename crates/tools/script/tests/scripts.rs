@@ -4,8 +4,8 @@ use script::{Argument, Command, Protocol, Raft, Runner, Zab};
 use std::error::Error;
 use std::path::Path;
 
-test_each_file::test_each_path! { in "./crates/script/tests/scripts/raft" as raft => run::<Raft> }
-test_each_file::test_each_path! { in "./crates/script/tests/scripts/zab" as zab => run::<Zab> }
+test_each_file::test_each_path! { in "./crates/tools/script/tests/scripts/raft" as raft => run::<Raft> }
+test_each_file::test_each_path! { in "./crates/tools/script/tests/scripts/zab" as zab => run::<Zab> }
 
 fn run<P: Protocol>(path: &Path) {
     if let Err(error) = goldenscript::run(&mut Golden::<P>(Runner::default()), path) {

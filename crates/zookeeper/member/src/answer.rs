@@ -5,8 +5,8 @@ use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView}
 use consensus::{Instant, Position};
 use replica::RequestToken;
 use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
-use zookeeper::client::encode_answer;
-use zookeeper::opcode;
+use zookeeper_wire::client::encode_answer;
+use zookeeper_wire::opcode;
 
 impl Connections {
     /// What was asked under `token` has ended. Reads that wait for it are not answered before the turn has settled.

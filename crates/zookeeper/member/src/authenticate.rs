@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use core::net::SocketAddr;
 use sha1::{Digest, Sha1};
 use znodes::{ErrorCode, Id};
-use zookeeper::client::encode_header;
+use zookeeper_wire::client::encode_header;
 
 impl Connections {
     /// A client has shown a good certificate for `subject` before it said anything (Java: `X509AuthenticationProvider`).

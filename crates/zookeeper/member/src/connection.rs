@@ -15,7 +15,7 @@ use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
 use replica::RequestToken;
 use znodes::Id;
-use zookeeper::client::RequestWithHeader;
+use zookeeper_wire::client::RequestWithHeader;
 
 /// As so many a connection is known at most, and their schemes and names take at most so many bytes (Java: no bound). Each of its
 /// writes carries all of them to the leader.
@@ -198,7 +198,7 @@ impl Connection {
 
     /// Whether a session's end is on its way, asked for by this very client: it waits for the answer, and must not be let go before.
     pub(crate) fn is_closing_session(&self) -> bool {
-        self.queue.iter().any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper::opcode::CLOSE_SESSION, .. }))
+        self.queue.iter().any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper_wire::opcode::CLOSE_SESSION, .. }))
     }
 
     /// Whether it can be known as these, too.

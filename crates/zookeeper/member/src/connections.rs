@@ -14,7 +14,7 @@ use consensus::{Instant, WallTime};
 use core::net::{IpAddr, SocketAddr};
 use replica::RequestToken;
 use znodes::{SessionTracker, Watches};
-use zookeeper::words::FourLetterWord;
+use zookeeper_wire::words::FourLetterWord;
 
 /// Settings that concern clients.
 #[derive(Clone, Debug)]
@@ -123,7 +123,7 @@ pub struct ConnectionSummary<'a> {
 }
 
 impl Connections {
-    /// Nobody is connected yet. Sessions count on from `first_session`, see [`zookeeper::session::first_id`], and what is asked of the
+    /// Nobody is connected yet. Sessions count on from `first_session`, see [`zookeeper_wire::session::first_id`], and what is asked of the
     /// replica from `first_token`.
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {

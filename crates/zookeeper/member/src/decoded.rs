@@ -8,7 +8,7 @@ use crate::request::{decode_request, is_write};
 use crate::{ConnectionId, Connections};
 use alloc::collections::VecDeque;
 use znodes::WriteOp;
-use zookeeper::client::{RequestBody, RequestWithHeader};
+use zookeeper_wire::client::{RequestBody, RequestWithHeader};
 
 /// Once a queue takes this much memory, no write is added.
 const DECODED_BYTES_MAX: usize = 128 << 10;

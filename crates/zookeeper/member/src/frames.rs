@@ -2,7 +2,7 @@
 
 use crate::connection::ConnectionStage;
 use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
-use zookeeper::words::FourLetterWord;
+use zookeeper_wire::words::FourLetterWord;
 
 /// The maximum frame size for a client without a session. Java applies the same limit as to any other client.
 const GREETING_BYTES_MAX: usize = 4096;

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Instant, SessionNote};
 use znodes::{ClientWriteRequest, OpResponse, WriteOp};
-use zookeeper::client::{ConnectRequest, ConnectResponse};
-use zookeeper::{opcode, session};
+use zookeeper_wire::client::{ConnectRequest, ConnectResponse};
+use zookeeper_wire::{opcode, session};
 
 impl Connections {
     /// A client's first frame (Java: `ZooKeeperServer.processConnectRequest`).

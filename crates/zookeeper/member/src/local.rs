@@ -8,8 +8,8 @@ use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::vec::Vec;
 use consensus::Instant;
 use znodes::{ClientWriteRequest, CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, SessionTracker, WriteOp};
-use zookeeper::client::{encode_answer, encode_header};
-use zookeeper::opcode;
+use zookeeper_wire::client::{encode_answer, encode_header};
+use zookeeper_wire::opcode;
 
 /// The number of the request that makes a session known to the whole ensemble (Java: `makeUpgradeRequest`).
 const UPGRADE_XID: i32 = 0;

@@ -13,9 +13,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
 use znodes::{ErrorCode, Id};
-use zookeeper::client::{encode_header, encode_sasl, encode_sasl_failure};
-use zookeeper::digest_md5::CLIENTS;
-use zookeeper::opcode;
+use zookeeper_wire::client::{encode_header, encode_sasl, encode_sasl_failure};
+use zookeeper_wire::digest_md5::CLIENTS;
+use zookeeper_wire::opcode;
 
 const SCHEME: &str = "sasl";
 

@@ -73,7 +73,7 @@ pub enum ConnectionEventKind {
         most: usize,
     },
     /// Its request cannot be understood.
-    Malformed(zookeeper::Malformed),
+    Malformed(zookeeper_wire::Malformed),
     /// It asks for an operation that there is not.
     Unimplemented {
         /// The operation's number.

@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 use consensus::Instant;
 use core::mem::take;
 use znodes::Id;
-use zookeeper::opcode;
+use zookeeper_wire::opcode;
 
 /// The nodes that the next flush withdraws and publishes.
 #[derive(Default)]

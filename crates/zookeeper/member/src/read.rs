@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 use consensus::Instant;
 use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response};
-use zookeeper::client::{encode_answer, encode_children, encode_data, encode_header, xid as reserved};
-use zookeeper::opcode;
+use zookeeper_wire::client::{encode_answer, encode_children, encode_data, encode_header, xid as reserved};
+use zookeeper_wire::opcode;
 
 /// No reply is longer. Java makes whatever it is asked for, up to two gigabytes; a client's own bound (`jute.maxbuffer`) is a megabyte
 /// unless it was raised.

@@ -19,8 +19,8 @@ use alloc::vec::Vec;
 use bytes::{Buf, BytesMut};
 use consensus::Instant;
 use znodes::{Id, OpResponse};
-use zookeeper::client::{encode_answer, encode_children, encode_data};
-use zookeeper::opcode;
+use zookeeper_wire::client::{encode_answer, encode_children, encode_data};
+use zookeeper_wire::opcode;
 
 /// With so many bytes a relay's input or output is full. Then the connection's own back pressure acts, as with a full socket.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;

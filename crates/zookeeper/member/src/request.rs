@@ -7,9 +7,9 @@ use crate::{ConnectionEventKind, ConnectionId, Connections, ServerView};
 use alloc::boxed::Box;
 use bytes::{Bytes, BytesMut};
 use znodes::{ClientWriteRequest, ErrorCode, Query, QueryOp, WriteOp};
-use zookeeper::client::{RequestBody, RequestWithHeader, encode_header};
-use zookeeper::jute::length_limit;
-use zookeeper::{Malformed, opcode};
+use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header};
+use zookeeper_wire::jute::length_limit;
+use zookeeper_wire::{Malformed, opcode};
 
 /// The zxid of an answer that has seen no transaction: Java's request knows none yet.
 const NO_ZXID: i64 = -1;

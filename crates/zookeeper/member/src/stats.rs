@@ -97,7 +97,7 @@ impl ConnectionStats {
 
 /// What an operation is called there (Java: `FinalRequestProcessor.processRequest`).
 pub(crate) fn short_name(op: i32) -> &'static str {
-    use zookeeper::opcode;
+    use zookeeper_wire::opcode;
     match op {
         opcode::PING => "PING",
         opcode::CREATE_SESSION => "SESS",

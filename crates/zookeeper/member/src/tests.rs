@@ -20,7 +20,7 @@ use std::string::String;
 use std::time::Duration;
 use std::{format, vec, vec::Vec};
 use znodes::{Acl, ClientWriteRequest, Event, Id, Permissions, QueryOp, Tree, WriteOp};
-use zookeeper::client::{ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
+use zookeeper_wire::client::{ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
 
 const ME: NodeId = NodeId(1);
 
@@ -59,7 +59,7 @@ impl World {
 
     fn with(set: impl FnOnce(&mut Settings)) -> World {
         let mut settings = Settings {
-            frame_bytes_max: zookeeper::client::FRAME_LIMIT,
+            frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
             reconfigures: false,
             outstanding_max: 1000,
             window_bytes: 32 << 20,
@@ -72,7 +72,7 @@ impl World {
         let mut tree = Tree::new(settings.tree.clone());
         tree.lead(Instant::ZERO);
         World {
-            connections: Connections::new(settings, zookeeper::session::first_id(ME.0, 1), RequestToken(1)),
+            connections: Connections::new(settings, zookeeper_wire::session::first_id(ME.0, 1), RequestToken(1)),
             tree,
             now: Instant::from_nanos(1),
             serving: true,
@@ -233,7 +233,7 @@ fn create(path: &str, data: &'static str) -> WriteOp {
         data: Some(Bytes::from_static(data.as_bytes())),
         acl: everybody(),
         mode: znodes::CreateMode::Persistent { sequential: false },
-        op: zookeeper::opcode::CREATE,
+        op: zookeeper_wire::opcode::CREATE,
     }
 }
 

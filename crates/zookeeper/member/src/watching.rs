@@ -8,8 +8,8 @@ use alloc::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position};
 use znodes::{Acl, AddMode, ErrorCode, Event, FiredWatch, Permissions, SetWatches, WatchEventKind, WatcherType, Watches};
-use zookeeper::client::{RequestBody, RequestWithHeader, encode_added_watch, encode_event, encode_header};
-use zookeeper::opcode;
+use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_added_watch, encode_event, encode_header};
+use zookeeper_wire::opcode;
 
 /// What happened while a client was away has no zxid of its own.
 const WHILE_AWAY: i64 = -1;

@@ -2,14 +2,14 @@
 
 use super::error::StartError;
 use consensus::LinkLoss;
-use server::cuts;
+use runtime::cuts;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
-use zookeeper::config::HostPort;
+use zookeeper_wire::config::HostPort;
 
 /// When no connection can be accepted, for want of files say, there may be one a moment later.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -70,7 +70,7 @@ pub(crate) async fn serve(clients: Rc<Clients>, listener: TcpListener, offer: Ht
             continue;
         };
         let (clients, last) = (clients.clone(), last.clone());
-        server::task::spawn_local(async move {
+        runtime::task::spawn_local(async move {
             converse(clients, stream, from, offer, &last).await;
             drop(place);
         });
@@ -120,7 +120,7 @@ fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: HttpService
 }
 
 async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
-    match server::journal_queue::read(&clients.core().config().data_dir, journal_tail).await {
+    match runtime::journal_queue::read(&clients.core().config().data_dir, journal_tail).await {
         Ok(lines) => text_of(clients, StatusCode::OK, "text/plain; charset=utf-8", lines),
         Err(why) => text_of(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", why),
     }

@@ -9,7 +9,7 @@ use super::lists::ServerLists;
 use super::reconfig::reconfiguration;
 use consensus::Chance;
 use replica::{Options, OverloadPolicy};
-use server::clock::{Clock, unforeseen};
+use runtime::clock::{Clock, unforeseen};
 use std::time::Duration;
 use storage::zookeeper::{OpenedStoreParts, Recovered};
 use znodes::{AuthSchemes, Settings};

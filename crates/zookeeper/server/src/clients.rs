@@ -30,7 +30,7 @@ use super::status::lock;
 use super::words::{self, RemainingOutput};
 use consensus::{Instant, Role};
 use replica::RequestToken;
-use server::clock::{unforeseen, wall};
+use runtime::clock::{unforeseen, wall};
 use socket_task::SocketWriter;
 use sockets::ClientSockets;
 use std::cell::{Cell, Ref, RefCell};
@@ -43,7 +43,7 @@ use threads::SocketThreads;
 use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info};
-use zookeeper::words::FourLetterWord;
+use zookeeper_wire::words::FourLetterWord;
 use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
 
 /// Maximum bytes of this server's writes and syncs in flight.
@@ -93,7 +93,7 @@ impl Clients {
         };
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
         let frame_bytes_max = settings.frame_bytes_max;
-        let mut connections = Connections::new(settings, zookeeper::session::first_id(config.id, millis), RequestToken(1));
+        let mut connections = Connections::new(settings, zookeeper_wire::session::first_id(config.id, millis), RequestToken(1));
         let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
         let clients = Clients {
             connections: RefCell::new(connections),

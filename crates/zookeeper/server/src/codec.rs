@@ -5,7 +5,7 @@ use consensus::{Entry, EntryKind};
 use replica::{DecodedEntry, RequestId, Undecodable};
 use std::cell::RefCell;
 use znodes::{ClientWriteRequest, Tree, Txn, TxnOpCode};
-use zookeeper::{Malformed, request, txn};
+use zookeeper_wire::{Malformed, request, txn};
 
 /// Bytes of a [`EncodeBuffer`], and with how few left another one is begun.
 const BLOCK_BYTES: usize = 64 << 10;

@@ -10,7 +10,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use zookeeper::config::{Ensemble, Server};
+use zookeeper_wire::config::{Ensemble, Server};
 use zookeeper_member::LoginSettings;
 
 /// One server's settings, already validated. They are those of a zoo.cfg, whose keys are named with each.
@@ -181,7 +181,7 @@ impl Config {
             max_session_timeout: 20 * tick,
             max_client_connections: 60,
             max_connections: 0,
-            threads: server::threads::usual_count(),
+            threads: runtime::threads::usual_count(),
             outstanding_max: 1000,
             leader_serves: true,
             read_only_mode: false,
@@ -251,7 +251,7 @@ impl Config {
 
     /// The maximum length of a string or buffer accepted from any source. It is also the maximum length of a new transaction.
     pub(crate) fn length_max(&self) -> usize {
-        zookeeper::jute::length_limit(self.jute_max, self.jute_extra)
+        zookeeper_wire::jute::length_limit(self.jute_max, self.jute_extra)
     }
 
     /// How long a learner may take to connect and synchronize.

@@ -26,8 +26,8 @@ use super::peer_login::PeerLogins;
 use super::socket::ClientOrPeerSocket;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
-use server::panic_watch::PanicWatch;
-use server::task::spawn_local;
+use runtime::panic_watch::PanicWatch;
+use runtime::task::spawn_local;
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -39,7 +39,7 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::debug;
 use zab::Notification;
-use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server};
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// So many servers that nobody has configured may have a say at a time.
 const STRANGERS_MAX: usize = 32;
@@ -150,7 +150,7 @@ impl ElectionTransport {
 
     /// Tells a server whom this one votes for.
     pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
-        let bytes = zookeeper::election::encode(notification, &self.configuration.borrow());
+        let bytes = zookeeper_wire::election::encode(notification, &self.configuration.borrow());
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
         peer.waiting = Some(bytes);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tls::{Acceptor, Connector, EncryptedSocket, HandshakeThread, Settings, TlsSetupError, VerifiedPeerCertificate};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use zookeeper::config::HostPort;
+use zookeeper_wire::config::HostPort;
 
 /// The type of a record with a part of a handshake (RFC 8446 §5.1).
 const HANDSHAKE: u8 = 22;

@@ -1,15 +1,15 @@
 //! The single queue through which messages from other servers reach the member.
 
 use consensus::{LinkKind, LinkLoss, NodeId};
-use server::leader_probe::SilentLeaderDiagnosis;
+use runtime::leader_probe::SilentLeaderDiagnosis;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use zab::Message;
-use zookeeper::config::Ensemble;
-use zookeeper::quorum::PacketExtras;
+use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::quorum::PacketExtras;
 
 /// The most bytes of one connection's messages that wait for the member. A reader that would exceed it stops reading, and TCP tells
 /// the sender.

@@ -3,8 +3,8 @@
 use super::config::Config;
 use super::disk::SnapshotAndFetchCommand;
 use super::status::{LoggedDecision, SharedStatus, lock};
-use server::clock::wall;
-use server::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
+use runtime::clock::wall;
+use runtime::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::status::lock;
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
-use server::page::LinkState;
+use runtime::page::LinkState;
 use std::sync::Mutex;
 
 /// The last known state of each connection. Two servers have one for elections, and a leader has another one to each learner.

@@ -8,7 +8,7 @@ use std::path::Path;
 use storage::Disk;
 use storage::zookeeper::{keep_servers, read_servers, servers_file};
 use tracing::{info, warn};
-use zookeeper::config::{Ensemble, Server};
+use zookeeper_wire::config::{Ensemble, Server};
 
 /// Before each earlier list that goes with a notification.
 const EARLIER: &str = "\n#earlier";

@@ -20,9 +20,9 @@ use super::replica_loop::AdminRequest;
 use super::status::{LoggedDecision, ProtocolStatus, SharedStatus, lock};
 use consensus::{NodeId, Position, Role};
 use replica::RequestToken;
-use server::clock::Clock;
-use server::page::LeaderHistory;
-use server::panic_watch::PanicWatch;
+use runtime::clock::Clock;
+use runtime::page::LeaderHistory;
+use runtime::panic_watch::PanicWatch;
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ use std::rc::Rc;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use tokio::sync::oneshot;
-use zookeeper::config::Ensemble;
+use zookeeper_wire::config::Ensemble;
 use zookeeper_member::{Outcome, QueuedReplicaRequests};
 
 /// The state shared by the replica's loop and the clients' side.

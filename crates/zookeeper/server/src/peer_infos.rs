@@ -6,7 +6,7 @@
 use super::status::{SharedStatus, lock};
 use consensus::{NodeId, SmallMap};
 use std::sync::Mutex;
-use zookeeper::config::Ensemble;
+use zookeeper_wire::config::Ensemble;
 
 /// The latest information that each peer sent about itself. It is kept when the peer disconnects.
 #[derive(Default)]

@@ -21,7 +21,7 @@ use super::lists::ServerLists;
 use super::socket::ClientOrPeerSocket;
 use bytes::{Buf, BufMut, BytesMut};
 use kerberos::TOKEN_BYTES_MAX;
-use server::clock::unforeseen;
+use runtime::clock::unforeseen;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{Error, ErrorKind, Result};
@@ -29,8 +29,8 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tracing::warn;
-use zookeeper::config::HostPort;
-use zookeeper::digest_md5::SERVERS;
+use zookeeper_wire::config::HostPort;
+use zookeeper_wire::digest_md5::SERVERS;
 
 /// What a login begins with (Java: `QuorumAuth.QUORUM_AUTH_MAGIC_NUMBER`, written as −0xa0dbcafecafe1234).
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;

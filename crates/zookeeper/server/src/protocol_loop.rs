@@ -26,10 +26,10 @@ use super::status::{SharedStatus, lock};
 use bytes::Bytes;
 use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
 use replica::ProtocolCommand;
-use server::clock::{Clock, ClockJumpDetector, wall};
-use server::panic_watch::PanicWatch;
-use server::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
-use server::timer::LoopTimer;
+use runtime::clock::{Clock, ClockJumpDetector, wall};
+use runtime::panic_watch::PanicWatch;
+use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
+use runtime::timer::LoopTimer;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -38,8 +38,8 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
-use zookeeper::config::{Ensemble, servers};
-use zookeeper::quorum::SenderInfo;
+use zookeeper_wire::config::{Ensemble, servers};
+use zookeeper_wire::quorum::SenderInfo;
 use zookeeper_member::turn::pass_to_protocol;
 
 /// A message from the replica's loop to the protocol's.

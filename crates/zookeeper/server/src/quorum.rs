@@ -34,9 +34,9 @@ use consensus::{LinkKind, LinkLoss, NodeId, Position, SmallMap};
 use link::QuorumConnection;
 use listen::PortKind;
 use observers::ObserverPort;
-use server::leader_probe::SilentLeaderDiagnosis;
-use server::panic_watch::PanicWatch;
-use server::task::spawn_local;
+use runtime::leader_probe::SilentLeaderDiagnosis;
+use runtime::panic_watch::PanicWatch;
+use runtime::task::spawn_local;
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -47,8 +47,8 @@ use tokio::task::AbortHandle;
 use tracing::{debug, info, warn};
 use wire::SocketWithCutSwitch;
 use zab::{Message, Packet, ReconfigInfo};
-use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server, list_of};
-use zookeeper::quorum::SenderInfo;
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, list_of};
+use zookeeper_wire::quorum::SenderInfo;
 
 /// So many connections may be without a first packet at a time.
 const UNKNOWN_MAX: usize = 64;

@@ -18,7 +18,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use tracing::warn;
 use zab::ReconfigSetup;
-use zookeeper::config::{Ensemble, Server, membership, read_membership};
+use zookeeper_wire::config::{Ensemble, Server, membership, read_membership};
 
 /// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]

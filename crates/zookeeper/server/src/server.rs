@@ -21,10 +21,10 @@ use super::replica_loop::ReplicaLoop;
 use super::status::SharedStatus;
 use super::words::report;
 use consensus::{Position, Role};
-use server::busy::busy;
-use server::clock::{Clock, moment, wall};
-use server::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
-use server::task::spawn_local;
+use runtime::busy::busy;
+use runtime::clock::{Clock, moment, wall};
+use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
+use runtime::task::spawn_local;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -38,7 +38,7 @@ use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
-use zookeeper::config::QuorumAndElectionAddress;
+use zookeeper_wire::config::QuorumAndElectionAddress;
 
 /// How long a stopping server waits for another to lead.
 const HANDOVER: Duration = Duration::from_secs(2);

@@ -1,6 +1,6 @@
 //! A plain or TLS connection, with non-blocking reads and writes.
 
-use server::task::spawn_local;
+use runtime::task::spawn_local;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;

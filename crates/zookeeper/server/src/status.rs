@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use zab::LearnerStatus;
 use znodes::EnsembleState;
-use zookeeper::config::Ensemble;
+use zookeeper_wire::config::Ensemble;
 
 /// The status that both loops of a server share.
 #[derive(Default)]

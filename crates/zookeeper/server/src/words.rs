@@ -18,7 +18,7 @@ pub(crate) use settings::{environment, folders};
 
 use super::clients::Clients;
 use tracing::debug;
-use zookeeper::words::FourLetterWord;
+use zookeeper_wire::words::FourLetterWord;
 
 /// The version whose behaviour this is, in the form in which clients and monitors look for it: what they can rely on is 3.9.3, and when
 /// that was released. Behind it, who says so.

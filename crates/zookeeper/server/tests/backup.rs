@@ -3,7 +3,7 @@
 use crate::support::standalone::{Client, Standalone, ask};
 use std::time::Duration;
 use znodes::{Acl, Id, Permissions, WriteOp};
-use zookeeper::client::RequestWithHeader;
+use zookeeper_wire::client::RequestWithHeader;
 
 fn say(server: &Standalone, method: &str, path: &str, header: &str, body: &str) -> String {
     let length = body.len();

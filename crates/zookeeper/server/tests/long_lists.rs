@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
-use zookeeper::client::RequestWithHeader;
+use zookeeper_wire::client::RequestWithHeader;
 
 /// Several pages.
 const MANY: i32 = 5_000;

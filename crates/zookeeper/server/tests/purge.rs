@@ -5,8 +5,8 @@ use std::fs::read_dir;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
 use znodes::{CreateMode, WriteOp};
-use zookeeper::client::RequestWithHeader;
-use zookeeper::opcode;
+use zookeeper_wire::client::RequestWithHeader;
+use zookeeper_wire::opcode;
 
 fn count(folder: &TempDir, kind: &str) -> usize {
     let files = read_dir(folder.path().join("version-2")).expect("its data").flatten();

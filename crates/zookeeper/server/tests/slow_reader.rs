@@ -4,7 +4,7 @@ use crate::support::standalone::{Client, Standalone};
 use bytes::Bytes;
 use std::num::NonZeroUsize;
 use znodes::{Acl, CreateMode, Id, Permissions, QueryOp, WriteOp};
-use zookeeper::client::RequestWithHeader;
+use zookeeper_wire::client::RequestWithHeader;
 
 const DATA: usize = 500_000;
 const READS: i32 = 200;

@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 use tempfile::tempdir;
-use zookeeper::config::{QuorumAndElectionAddress, Server};
+use zookeeper_wire::config::{QuorumAndElectionAddress, Server};
 use zookeeper_server::{Config, run_until};
 
 const LENGTH: i32 = 2_000_000_000;

@@ -4,12 +4,12 @@ use bytes::BytesMut;
 use std::collections::BTreeMap;
 use zab::{Packet, State};
 use znodes::{Change, QueryOp, TxnOpCode, WatchEventKind, WriteOp};
-use zookeeper::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
-use zookeeper::config::Ensemble;
-use zookeeper::election::{self, InitialMessage};
-use zookeeper::jute::DEFAULT_LIMIT;
-use zookeeper::quorum::{self, PacketExtras, ReceivedPacket, SenderInfo, snapshot};
-use zookeeper::{opcode, request, session, txn};
+use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::election::{self, InitialMessage};
+use zookeeper_wire::jute::DEFAULT_LIMIT;
+use zookeeper_wire::quorum::{self, PacketExtras, ReceivedPacket, SenderInfo, snapshot};
+use zookeeper_wire::{opcode, request, session, txn};
 
 /// The packets of one side of a quorum connection, each with its bytes; snapshots are passed over.
 fn packets(said: &'static [u8]) -> Vec<(&'static [u8], ReceivedPacket)> {

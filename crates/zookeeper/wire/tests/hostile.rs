@@ -3,11 +3,11 @@
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zookeeper::client::{self, ConnectRequest, ConnectResponse, RequestWithHeader};
-use zookeeper::config::Ensemble;
-use zookeeper::election::{self, InitialMessage};
-use zookeeper::quorum::{self, snapshot};
-use zookeeper::{opcode, request, txn};
+use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, RequestWithHeader};
+use zookeeper_wire::config::Ensemble;
+use zookeeper_wire::election::{self, InitialMessage};
+use zookeeper_wire::quorum::{self, snapshot};
+use zookeeper_wire::{opcode, request, txn};
 
 const LIMIT: usize = 1 << 16;
 

@@ -8,10 +8,10 @@ use znodes::{
     Acl, Change, CreateMode, Header, Id, MultiOpResult, OpResponse, Permissions, QueryOp, SetWatches, Stat, TreeDigest, Txn,
     TxnOpCode, WatchEventKind, WriteOp,
 };
-use zookeeper::client::{self, ConnectRequest, FrameFromServer, Reconfig, ReplyBody, RequestBody, RequestWithHeader};
-use zookeeper::jute::DEFAULT_LIMIT;
-use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
-use zookeeper::{opcode, request, txn};
+use zookeeper_wire::client::{self, ConnectRequest, FrameFromServer, Reconfig, ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::jute::DEFAULT_LIMIT;
+use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode};
+use zookeeper_wire::{opcode, request, txn};
 
 fn java(name: &str) -> Bytes {
     let records: BTreeMap<&str, &str> =

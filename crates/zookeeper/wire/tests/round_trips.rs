@@ -8,11 +8,11 @@ use zab::{Notification, Packet, State, Vote};
 use znodes::{
     Acl, Change, ClientWriteRequest, CreateMode, Header, Id, Permissions, QueryOp, TreeDigest, Txn, TxnOpCode, WriteOp,
 };
-use zookeeper::client::{RequestBody, RequestWithHeader};
-use zookeeper::election::{self, InitialMessage};
-use zookeeper::jute::DEFAULT_LIMIT;
-use zookeeper::quorum::{self, SenderInfo};
-use zookeeper::{config::HostPort, opcode, request, txn};
+use zookeeper_wire::client::{RequestBody, RequestWithHeader};
+use zookeeper_wire::election::{self, InitialMessage};
+use zookeeper_wire::jute::DEFAULT_LIMIT;
+use zookeeper_wire::quorum::{self, SenderInfo};
+use zookeeper_wire::{config::HostPort, opcode, request, txn};
 
 fn path() -> impl Strategy<Value = String> {
     "/[a-z0-9é/]{0,20}"

@@ -1,4 +1,4 @@
-//! `messages check` compares the Rust in `crates/etcd/src/pb` with what etcd's .proto files say; `messages write` writes it anew.
+//! `messages check` compares the Rust in `crates/etcd/wire/src/pb` with what etcd's .proto files say; `messages write` writes it anew.
 
 mod services;
 
@@ -19,9 +19,9 @@ const HEALTH: &str = "health.proto";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).ok_or("this lies in the repository")?;
-    let folder = root.join("crates/etcd/src/pb");
+    let folder = root.join("crates/etcd/wire/src/pb");
     let mut texts = BTreeMap::<PathBuf, String>::new();
-    let (modules, descriptors) = generate(&root.join("crates/etcd/proto"))?;
+    let (modules, descriptors) = generate(&root.join("crates/etcd/wire/proto"))?;
     for (name, text) in modules {
         split(&folder.join(name), &text, &mut texts);
     }

@@ -8,11 +8,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 #[allow(dead_code, unreachable_pub, reason = "others' tests want more of it")]
-#[path = "../../../../tests/support/ports.rs"]
+#[path = "../../../../../tests/support/ports.rs"]
 mod ports;
 
 #[allow(unreachable_pub, reason = "it is theirs as well")]
-#[path = "../../../../tests/support/originals.rs"]
+#[path = "../../../../../tests/support/originals.rs"]
 mod originals;
 
 use originals::peer;

@@ -60,7 +60,7 @@ impl Folder {
         let store = open(other.path());
         let mut tree = restore(store.newest.as_ref().unwrap());
         for payload in before {
-            let txn = ::zookeeper::txn::decode(&payload.clone().into()).unwrap();
+            let txn = zookeeper_wire::txn::decode(&payload.clone().into()).unwrap();
             let _answer = tree.apply(txn.header.position, txn, &mut Vec::new());
         }
         if tree.applied().zxid() < zxid {
@@ -112,7 +112,7 @@ impl Folder {
 
 fn payload(zxid: u64, kind: TxnOpCode, change: Change) -> Vec<u8> {
     let header = Header { session: 7, cxid: 3, position: Position::from_zxid(zxid), time: 1_700_000_000_000, kind };
-    ::zookeeper::txn::encode(&Txn { header, change, digest: None }).to_vec()
+    zookeeper_wire::txn::encode(&Txn { header, change, digest: None }).to_vec()
 }
 
 fn create(zxid: u64, path: &str) -> Vec<u8> {
@@ -223,7 +223,7 @@ fn a_name_beyond_the_basic_plane_is_written_in_halves() {
     folder.log(&[payload]);
     folder.suits_java(&[]);
     let store = open(&folder.data());
-    let txn = ::zookeeper::txn::decode(&store.recovered.tail[0].data).unwrap();
+    let txn = zookeeper_wire::txn::decode(&store.recovered.tail[0].data).unwrap();
     let Change::Create { acl, .. } = txn.change else { panic!("{txn:?}") };
     assert_eq!(acl[0].id.id, name);
 }

@@ -4,7 +4,7 @@ use super::super::error::FatalError;
 use super::super::metrics::Metrics;
 use super::{DataEvent, DiskThreadsEvent, failed};
 use consensus::{Births, Persist, Snapshot, Ticket};
-use server::disk_thread::{DiskThread, LogWriter, write_log};
+use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::Arc;
 use std::time::Instant;
 use storage::{BirthsFile, DurablePosition, Fault, Lock, Log, SealedData};
@@ -107,7 +107,7 @@ mod tests {
     use bytes::Bytes;
     use consensus::{Append, Entry, EntryKind, NodeId, Position, Promise, StateMachine};
     use keyspace::{Command, PutRequest};
-    use server::disk_thread::step;
+    use runtime::disk_thread::step;
     use std::sync::mpsc::channel;
     use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, LogSchedule, open_keyspace};
     use tokio::sync::mpsc::unbounded_channel;

@@ -8,7 +8,7 @@ use super::{DataEvent, DiskThreadsEvent, failed};
 use consensus::Fetch;
 use etcd_member::DataFileId;
 use keyspace::PageRequest;
-use server::disk_thread::DiskThread;
+use runtime::disk_thread::DiskThread;
 use storage::{HistoryReader, LogReader};
 use tokio::sync::mpsc::UnboundedSender;
 

@@ -5,7 +5,7 @@ use super::super::peer::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, Out
 use super::go_snapshot;
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
-use etcd::v2_store::Membership;
+use etcd_wire::v2_store::Membership;
 use keyspace::Member;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

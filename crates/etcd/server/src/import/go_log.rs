@@ -5,7 +5,7 @@
 
 use super::ImportError;
 use consensus::{Entry, NodeId, Position, Promise};
-use etcd::wal::{Record, SegmentReader, WalError, WalReader, segment_name};
+use etcd_wire::wal::{Record, SegmentReader, WalError, WalReader, segment_name};
 use std::fs::{self, File};
 use std::io::{self, BufReader};
 use std::ops::RangeInclusive;

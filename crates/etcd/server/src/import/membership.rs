@@ -5,9 +5,9 @@
 use super::ImportError;
 use super::go_log::GoLogSummary;
 use consensus::{Position, RestoreError, SmallSet, StateMachine};
-use etcd::backend::BackendStateWithoutKeys;
-use etcd::v2_store::{Membership, membership};
-use etcd::{Malformed, codec};
+use etcd_wire::backend::BackendStateWithoutKeys;
+use etcd_wire::v2_store::{Membership, membership};
+use etcd_wire::{Malformed, codec};
 use keyspace::{Command, Keyspace, MemoryValues, SnapshotHead, row};
 use std::fs;
 use std::path::{Path, PathBuf};

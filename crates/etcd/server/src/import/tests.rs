@@ -3,8 +3,8 @@
 use super::*;
 use bolt::Writer;
 use consensus::NodeId;
-use etcd::backend::EncodedBucket;
-use etcd::wal::{Record, WalSegmentWriter};
+use etcd_wire::backend::EncodedBucket;
+use etcd_wire::wal::{Record, WalSegmentWriter};
 use std::fs;
 
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);

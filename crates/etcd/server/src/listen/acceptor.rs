@@ -3,7 +3,7 @@
 use super::super::config::Config;
 use super::super::error::StartError;
 use super::caller::ClientCertificateUser;
-use etcd::url::{Address, Url};
+use etcd_wire::url::{Address, Url};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -15,7 +15,7 @@ use super::super::unread::AnswerReservation;
 use super::super::views::ViewSender;
 use super::context::{ClientServiceContext, known};
 use bytes::Bytes;
-use etcd::error::KnownError;
+use etcd_wire::error::KnownError;
 use keyspace::{Answer, Caller, Command, PermissionQuery, Query};
 use std::ops::Deref;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::super::membership::MembershipRefusal;
 use super::caller::ContextWithCredentials;
 use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::cluster_server::Cluster;
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::cluster_server::Cluster;
 use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};

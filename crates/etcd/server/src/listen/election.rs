@@ -5,10 +5,10 @@ use super::campaign::{CampaignKeyGuard, LocalWatch, LockOrElectionHandle, found,
 use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
 use bytes::Bytes;
-use etcd::pb::mvccpb;
-use etcd::pb::v3electionpb as pb;
-use etcd::pb::v3electionpb::election_server::Election;
-use etcd::request_id::RequestIdGenerator;
+use etcd_wire::pb::mvccpb;
+use etcd_wire::pb::v3electionpb as pb;
+use etcd_wire::pb::v3electionpb::election_server::Election;
+use etcd_wire::request_id::RequestIdGenerator;
 use futures_util::stream;
 use keyspace::{DeleteRangeRequest, KeyChange, KeyValue, Op, PutRequest};
 use std::sync::{Arc, Mutex};
@@ -27,7 +27,7 @@ impl ElectionService {
         ElectionService { port, ids }
     }
 
-    fn header(&self, revision: i64) -> Option<etcd::pb::etcdserverpb::ResponseHeader> {
+    fn header(&self, revision: i64) -> Option<etcd_wire::pb::etcdserverpb::ResponseHeader> {
         Some(self.port.header().at(revision))
     }
 }

@@ -1,9 +1,9 @@
 //! Encodes answers with many keys a key at a time, so that a worker can yield its core in between. The bytes are prost's.
 
-use etcd::grpc::{Message as _, PREFIX_BYTES};
-use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
-use etcd::pb::mvccpb;
+use etcd_wire::grpc::{Message as _, PREFIX_BYTES};
+use etcd_wire::pb::etcdserverpb::response_op::Response;
+use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
+use etcd_wire::pb::mvccpb;
 use keyspace::KeyValue;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
@@ -93,7 +93,7 @@ fn encode_each(field: u32, kvs: Vec<mvccpb::KeyValue>, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd::pb::etcdserverpb::ResponseHeader;
+    use etcd_wire::pb::etcdserverpb::ResponseHeader;
 
     #[test]
     fn bytes_and_lengths_are_those_of_the_generated_code() {

@@ -21,7 +21,7 @@ use super::grpc::Services;
 use crate::workers::make;
 use answers::{GrpcResponseReader, failure, lines};
 use bytes::Bytes;
-use etcd::transcode::{self, JsonForm, MessageType};
+use etcd_wire::transcode::{self, JsonForm, MessageType};
 use http_body_util::{BodyExt, Full};
 use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TE};
 use hyper::{Method, Request, Response, StatusCode};

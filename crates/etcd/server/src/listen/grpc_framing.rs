@@ -4,7 +4,7 @@ use super::request_buffer::{RequestBudget, RequestBuffer};
 use super::rpcs::MethodMetrics;
 use crate::budget::{BudgetShare, shared};
 use bytes::Bytes;
-use etcd::grpc::{OutgoingMessage, PREFIX_BYTES};
+use etcd_wire::grpc::{OutgoingMessage, PREFIX_BYTES};
 use flate2::bufread::MultiGzDecoder;
 use futures_util::stream::{self, StreamExt};
 use hyper::Response;

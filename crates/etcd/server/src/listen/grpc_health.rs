@@ -3,10 +3,10 @@
 
 use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
-use etcd::grpc::server::HandlerResult;
-use etcd::pb::health::health_check_response::ServingStatus;
-use etcd::pb::health::health_server::Health;
-use etcd::pb::health::{HealthCheckRequest, HealthCheckResponse};
+use etcd_wire::grpc::server::HandlerResult;
+use etcd_wire::pb::health::health_check_response::ServingStatus;
+use etcd_wire::pb::health::health_server::Health;
+use etcd_wire::pb::health::{HealthCheckRequest, HealthCheckResponse};
 use futures_util::stream::{self, StreamExt};
 use std::sync::Arc;
 use tonic::codegen::BoxStream;

@@ -8,15 +8,15 @@ use super::health::{HealthCheck, LIVE, READY, alone_because, is_well};
 use super::page;
 use bytes::Bytes;
 use core::time::Duration;
-use etcd::health::{self, CheckOutcome};
-use etcd::json::{self, Health, Versions};
-use etcd::version::{SERVER, UNDECIDED};
+use etcd_wire::health::{self, CheckOutcome};
+use etcd_wire::json::{self, Health, Versions};
+use etcd_wire::version::{SERVER, UNDECIDED};
 use http_body_util::Full;
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use keyspace::{Answer, Query};
 use serde::Serialize;
-use server::page::LinkState;
+use runtime::page::LinkState;
 use storage::Journal;
 use storage::layout::MEMBER;
 use tonic::body::Body;
@@ -93,7 +93,7 @@ pub(super) async fn answer(request: &Request<()>, port: &ClientServiceContext, w
         }
         "/version" => version(port).await,
         "/quorate/status" => text(StatusCode::OK, JSON, status(port)),
-        "/quorate/journal" => match server::journal_queue::read(&port.config.data_dir.join(MEMBER), Journal::tail).await {
+        "/quorate/journal" => match runtime::journal_queue::read(&port.config.data_dir.join(MEMBER), Journal::tail).await {
             Ok(lines) => text(StatusCode::OK, TEXT, lines),
             Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, why),
         },

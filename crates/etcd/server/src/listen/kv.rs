@@ -11,10 +11,10 @@ use super::metered::{AnswerPermit, is_large, is_large_txn};
 use super::range_stream;
 use crate::unread::AnswerReservation;
 use crate::workers::make;
-use etcd::error::KnownError;
-use etcd::kv;
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::kv_server::Kv;
+use etcd_wire::error::KnownError;
+use etcd_wire::kv;
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::kv_server::Kv;
 use keyspace::{
     Answer, Command, CompactRequest, DeleteRangeRequest, PermissionQuery, PutRequest, Query, RangeRequest, TxnRequest,
     check_delete_range, check_put, check_range, check_txn,

@@ -2,7 +2,7 @@
 
 use super::super::status::{Leadership, StatusBoard};
 use super::context::{ClientServiceContext, known};
-use etcd::error::KnownError;
+use etcd_wire::error::KnownError;
 use etcd_member::Options;
 use futures_util::stream::{self, Stream, StreamExt};
 use std::future::Future;

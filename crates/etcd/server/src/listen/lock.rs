@@ -4,9 +4,9 @@ use super::caller::ContextWithCredentials;
 use super::campaign::{CampaignKeyGuard, LockOrElectionHandle, delete, found, if_created, lease, one, range, unknown};
 use super::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
-use etcd::pb::v3lockpb as pb;
-use etcd::pb::v3lockpb::lock_server::Lock;
-use etcd::request_id::RequestIdGenerator;
+use etcd_wire::pb::v3lockpb as pb;
+use etcd_wire::pb::v3lockpb::lock_server::Lock;
+use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{Op, PutRequest};
 use std::sync::{Arc, Mutex};
 use tonic::{Request, Response, Status};
@@ -66,7 +66,7 @@ impl Lock for LockService {
         port.admit(request.metadata(), VoterRequirement::Voter)?;
         let key = request.into_inner().key;
         if key.is_empty() {
-            return Err(unknown(etcd::error::KnownError::EmptyKey.text()));
+            return Err(unknown(etcd_wire::error::KnownError::EmptyKey.text()));
         }
         let revision = delete(port, key).await?;
         Ok(Response::new(pb::UnlockResponse { header: Some(port.header().at(revision)) }))

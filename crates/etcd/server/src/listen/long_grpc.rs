@@ -15,10 +15,10 @@ use super::long_range::{ResponseInPieces, ResponsePart, UnreadKeys, incomplete_a
 use super::reads::checked;
 use crate::views::ReadView;
 use bytes::Bytes;
-use etcd::grpc::PREFIX_BYTES;
-use etcd::kv;
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::response_op::Response;
+use etcd_wire::grpc::PREFIX_BYTES;
+use etcd_wire::kv;
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::response_op::Response;
 use http2::Responder;
 use keyspace::{Answer, KeyValue, RangeCursor};
 use prost::Message;

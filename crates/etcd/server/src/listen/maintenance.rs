@@ -5,10 +5,10 @@ use super::super::handle::Operation;
 use super::caller::ContextWithCredentials;
 use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
 use consensus::{NodeId, Role};
-use etcd::error::KnownError;
-use etcd::pb::etcdserverpb as pb;
-use etcd::pb::etcdserverpb::maintenance_server::Maintenance;
-use etcd::version::SERVER;
+use etcd_wire::error::KnownError;
+use etcd_wire::pb::etcdserverpb as pb;
+use etcd_wire::pb::etcdserverpb::maintenance_server::Maintenance;
+use etcd_wire::version::SERVER;
 use etcd_member::ChecksumScope;
 use futures_util::stream::{self, Stream};
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, PermissionQuery, Query};
@@ -97,7 +97,7 @@ impl Maintenance for MaintenanceService {
         Ok(Response::new(pb::DefragmentResponse::default()))
     }
 
-    /// Of the whole file that a Go member would have (see `etcd::buckets`).
+    /// Of the whole file that a Go member would have (see `etcd_wire::buckets`).
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         let port = &ContextWithCredentials::of(&self.0, &request);
         port.admit(request.metadata(), VoterRequirement::Voter)?;

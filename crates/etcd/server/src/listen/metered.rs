@@ -8,7 +8,7 @@ use super::super::workers::make;
 use super::context::known;
 use super::request_buffer::CALL_BYTES;
 use bytes::Bytes;
-use etcd::error::KnownError;
+use etcd_wire::error::KnownError;
 use http_body_util::BodyExt;
 use hyper::body::{Body as HttpBody, Frame};
 use hyper::{HeaderMap, Response};

@@ -8,7 +8,7 @@ use consensus::{NodeId, Role, SmallMap};
 use http_body_util::Full;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use server::page::{self, ClusterView, EventText, Link, LinkState, Member, Vote, vote_in, wall_ms};
+use runtime::page::{self, ClusterView, EventText, Link, LinkState, Member, Vote, vote_in, wall_ms};
 use std::time::Duration;
 use tonic::body::Body;
 

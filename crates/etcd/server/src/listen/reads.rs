@@ -10,7 +10,7 @@ use crate::unread::{AnswerReservation, UnreadAnswers};
 use crate::views::{BorrowedView, ReadView};
 use crate::workers::WorkerThreadPool;
 use consensus::StateMachine;
-use etcd::error::KnownError;
+use etcd_wire::error::KnownError;
 use keyspace::{Answer, AnswerOrError, Keyspace, KeyspaceError, Query};
 use std::sync::Arc;
 use std::time::Instant;

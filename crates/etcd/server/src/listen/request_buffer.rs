@@ -4,7 +4,7 @@ use super::metered::too_many;
 use super::rpcs::MethodMetrics;
 use crate::budget::{BudgetShare, ByteBudget};
 use bytes::Bytes;
-use etcd::transcode::count_list_items;
+use etcd_wire::transcode::count_list_items;
 use http_body_util::BodyExt;
 use http2::MemoryReservation;
 use tonic::Status;

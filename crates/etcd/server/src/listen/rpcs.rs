@@ -9,7 +9,7 @@
 use super::super::metrics::{Metrics, RpcCounters, RpcMethodLabels, ShardedCounter};
 use super::messages::MessageCounter;
 use bytes::Bytes;
-use etcd::transcode::{MessageType, MethodDescriptor};
+use etcd_wire::transcode::{MessageType, MethodDescriptor};
 use hyper::Response;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use std::ops::Deref;

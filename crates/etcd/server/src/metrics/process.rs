@@ -5,7 +5,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use server::process_usage::{ProcessUsage, open_files, open_files_max};
+use runtime::process_usage::{ProcessUsage, open_files, open_files_max};
 use std::fmt;
 
 /// Collects the process metrics.

@@ -5,7 +5,7 @@ use super::http::HttpClient;
 use super::identity::incarnation;
 use bytes::Bytes;
 use consensus::{AddressProbeResult, NodeId};
-use etcd::url::{Address, Url};
+use etcd_wire::url::{Address, Url};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::Empty;

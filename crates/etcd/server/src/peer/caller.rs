@@ -12,7 +12,7 @@ use super::identity::{LISTENS, incarnation};
 use super::known_members::BirthCheckFailure;
 use super::{Peer, Transport};
 use consensus::AddressProbeResult;
-use etcd::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
+use etcd_wire::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
 use hyper::header::HeaderMap;
 use std::net::SocketAddr;
 use tracing::{debug, warn};

@@ -1,8 +1,8 @@
-//! Connections to other members that `quorate dev` may cut: see [`server::cuts`].
+//! Connections to other members that `quorate dev` may cut: see [`runtime::cuts`].
 
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
-use server::cuts::{CutSwitch, way};
+use runtime::cuts::{CutSwitch, way};
 use std::error::Error;
 use std::io::ErrorKind;
 use std::pin::Pin;

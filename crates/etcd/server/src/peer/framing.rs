@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use bytes::buf::Limit;
 use consensus::{GatherBuffer, NodeId};
-use etcd::Malformed;
-use etcd::peer::http::StreamType;
-use etcd::peer::{Envelope, ReceivedMessage, frame, msgapp};
+use etcd_wire::Malformed;
+use etcd_wire::peer::http::StreamType;
+use etcd_wire::peer::{Envelope, ReceivedMessage, frame, msgapp};
 
 /// The writing end of a new connection.
 #[derive(Debug)]

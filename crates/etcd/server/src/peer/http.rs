@@ -3,7 +3,7 @@
 use super::super::address::authority;
 use super::cuttable::{PeerConnector, held};
 use bytes::Bytes;
-use etcd::url::{Address, Url};
+use etcd_wire::url::{Address, Url};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;

@@ -1,9 +1,9 @@
 //! The HTTP headers in which members identify themselves to each other.
 
 use consensus::NodeId;
-use etcd::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Refusal, SERVER_FROM, SERVER_VERSION, check};
-use etcd::url::Url;
-use etcd::version::{MIN_CLUSTER, SERVER};
+use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Refusal, SERVER_FROM, SERVER_VERSION, check};
+use etcd_wire::url::Url;
+use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::{HeaderMap, HeaderValue};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 

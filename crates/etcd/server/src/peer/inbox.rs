@@ -3,7 +3,7 @@
 use super::snapshot::IncomingSnapshotPermit;
 use consensus::{LinkLoss, NodeId};
 use raft::Message;
-use server::leader_probe::SilentLeaderDiagnosis;
+use runtime::leader_probe::SilentLeaderDiagnosis;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

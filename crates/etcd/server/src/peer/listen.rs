@@ -20,16 +20,16 @@ use super::watchdog::{WatchdogStream, WriteTimedOutFlag};
 use super::{Transport, body, hash, lease, snapshot};
 use bytes::Bytes;
 use consensus::NodeId;
-use etcd::bootstrap::FIRST_TERM;
-use etcd::error::KnownError;
-use etcd::json::{self, Member, PeerProbeResponse, Versions};
-use etcd::peer::http::{
+use etcd_wire::bootstrap::FIRST_TERM;
+use etcd_wire::error::KnownError;
+use etcd_wire::json::{self, Member, PeerProbeResponse, Versions};
+use etcd_wire::peer::http::{
     CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
     SNAPSHOT, StreamType, TAKEN, VERSION, parse_id,
 };
-use etcd::peer::{ReceivedMessage, message};
-use etcd::url::Url;
-use etcd::version::{SERVER, UNDECIDED};
+use etcd_wire::peer::{ReceivedMessage, message};
+use etcd_wire::url::Url;
+use etcd_wire::version::{SERVER, UNDECIDED};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
@@ -38,8 +38,8 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use keyspace::KeyspaceError;
-use server::clock::wall;
-use server::task::spawn;
+use runtime::clock::wall;
+use runtime::task::spawn;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};

@@ -4,9 +4,9 @@
 use super::super::rejected_peers::RejectionKind;
 use super::TransportState;
 use consensus::NodeId;
-use etcd::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, Refusal, SERVER_FROM, SERVER_VERSION, parse_id};
-use etcd::url::Url;
-use etcd::version::{MIN_CLUSTER, SERVER};
+use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, Refusal, SERVER_FROM, SERVER_VERSION, parse_id};
+use etcd_wire::url::Url;
+use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::HeaderMap;
 use std::net::SocketAddr;
 use tracing::warn;

@@ -12,15 +12,15 @@ use super::http::{self, refusal, whole};
 use super::{Peer, Transport};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{NodeId, Snapshot};
-use etcd::peer::http::{OCTET_STREAM, SNAPSHOT};
-use etcd::peer::{Envelope, ReceivedMessage, frame, message};
-use etcd::v2_store::{self, Membership};
+use etcd_wire::peer::http::{OCTET_STREAM, SNAPSHOT};
+use etcd_wire::peer::{Envelope, ReceivedMessage, frame, message};
+use etcd_wire::v2_store::{self, Membership};
 use http_body_util::BodyExt;
 use hyper::body::{Frame, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use raft::{Body, Message};
-use server::task::spawn;
+use runtime::task::spawn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -223,7 +223,7 @@ pub(crate) async fn receive(
 ) -> Result<(), SnapshotRefusal> {
     let mut body = BodyReader { body: request.into_body(), unread: BytesMut::new(), outdated: watch::channel(false).1 };
     let message = body.message().await?;
-    let malformed = |error: etcd::Malformed| SnapshotRefusal::Malformed(error.to_string());
+    let malformed = |error: etcd_wire::Malformed| SnapshotRefusal::Malformed(error.to_string());
     let ReceivedMessage::Message(envelope) = message::decode(NodeId(0), &message).map_err(malformed)? else {
         return Err(SnapshotRefusal::NoSnapshot);
     };

@@ -163,8 +163,8 @@ mod tests {
     use super::super::framing::{Decoder, Encoder};
     use super::*;
     use consensus::{Entry, EntryKind, GatherBuffer, NodeId, Position};
-    use etcd::peer::http::StreamType;
-    use etcd::peer::{Envelope, ReceivedMessage};
+    use etcd_wire::peer::http::StreamType;
+    use etcd_wire::peer::{Envelope, ReceivedMessage};
     use raft::{Body, Message};
     use tokio::io::{duplex, join, sink};
 

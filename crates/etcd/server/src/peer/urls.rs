@@ -1,7 +1,7 @@
 //! The URLs of a peer, and the choice of which one to use.
 
 use super::identity::PeerUrlsAtIndex;
-use etcd::url::Url;
+use etcd_wire::url::Url;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{RwLock, RwLockReadGuard};
 

@@ -7,7 +7,7 @@
 
 use bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
 use bytes::Bytes;
-use etcd::backend::{BackendStateWithoutKeys, KEYS, UnknownRow, key_row};
+use etcd_wire::backend::{BackendStateWithoutKeys, KEYS, UnknownRow, key_row};
 use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead, row};
 use ring::digest::{Context, SHA256};
 use std::fs::File;

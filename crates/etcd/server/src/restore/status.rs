@@ -2,7 +2,7 @@
 
 use super::go_file::{GoFileError, checksum};
 use bolt::{BoltFile, Value};
-use etcd::backend::{KEYS, key_row};
+use etcd_wire::backend::{KEYS, key_row};
 use std::fs::File;
 use std::path::Path;
 

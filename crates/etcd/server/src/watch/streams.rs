@@ -2,7 +2,7 @@
 
 use super::super::metrics::Metrics;
 use super::{MessageToWatchStream, WatchCommand};
-use etcd::error::KnownError;
+use etcd_wire::error::KnownError;
 use etcd_member::{Housekeeping, WatchStreamRequest};
 use keyspace::{StreamId, WatchPayload, WatchResponse};
 use std::collections::HashMap;

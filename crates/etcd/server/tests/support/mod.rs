@@ -1,15 +1,15 @@
 //! Clusters of members in this process, on free ports and in folders that go away.
 
-#[path = "../../../../tests/support/ports.rs"]
+#[path = "../../../../../tests/support/ports.rs"]
 #[allow(unreachable_pub, reason = "it is theirs as well")]
 mod ports;
 pub(crate) mod transports;
 
-use etcd::bootstrap::MemberSpec;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd::pb::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse};
-use etcd::url::Url;
+use etcd_wire::bootstrap::MemberSpec;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_wire::pb::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse};
+use etcd_wire::url::Url;
 use etcd_server::{Config, MemberHandle};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;

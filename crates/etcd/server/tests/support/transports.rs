@@ -1,7 +1,7 @@
 //! Makes the same call over each transport of a client port.
 
 use bytes::Bytes;
-use etcd::transcode::{MethodDescriptor, from_json};
+use etcd_wire::transcode::{MethodDescriptor, from_json};
 use flate2::{Compression, write::GzEncoder};
 use futures_util::{SinkExt, StreamExt};
 use http_body_util::{BodyExt, Full};

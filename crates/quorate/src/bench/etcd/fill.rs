@@ -7,7 +7,7 @@ use crate::bench::usage::Usage;
 use crate::bench::{moving, progress};
 use crate::cli::etcd::FillArgs;
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;
 use load::etcd::Connection;
 use load::etcd::keys;

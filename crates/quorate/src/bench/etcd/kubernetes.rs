@@ -14,11 +14,11 @@ use crate::bench::measured::{LoadResult, UsageMeter};
 use crate::bench::{moving, progress};
 use crate::cli::etcd::KubernetesArgs;
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::request_op::Request;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::request_op::Request;
+use etcd_wire::pb::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp,
     TxnRequest, WatchCreateRequest,
 };

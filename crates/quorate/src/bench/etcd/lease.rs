@@ -5,9 +5,9 @@ use super::servers::{Servers, whose};
 use crate::bench::measured::UsageMeter;
 use crate::bench::{moving, progress};
 use crate::cli::etcd::LeaseArgs;
-use etcd::grpc::Streaming;
-use etcd::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
+use etcd_wire::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
 };
 use load::etcd::Connection;

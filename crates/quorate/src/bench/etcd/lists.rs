@@ -8,7 +8,7 @@ use crate::bench::measured::{LoadResult, UsageMeter, line};
 use crate::bench::{moving, progress};
 use crate::cli::etcd::ListArgs;
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::RangeRequest;
+use etcd_wire::pb::etcdserverpb::RangeRequest;
 use load::RequestStats;
 use load::etcd::keys::{self, clean, key};
 use load::etcd::{BackgroundListLoad, drive};

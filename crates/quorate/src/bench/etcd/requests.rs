@@ -7,7 +7,7 @@ use crate::bench::{moving, progress};
 use crate::cli::etcd::{ClientArgs, KeyWorkloadArgs};
 use crate::client::MemberUrlAndTls;
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::RangeRequest;
+use etcd_wire::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
 use load::etcd::Kind;
 use load::etcd::keys::{self, clean};

@@ -6,7 +6,7 @@ use crate::bench::measured::line;
 use crate::bench::usage::{Usage, processes};
 use crate::cli::etcd::FillArgs;
 use crate::client::MemberUrlAndTls;
-use etcd::pb::etcdserverpb::RangeRequest;
+use etcd_wire::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
 use load::etcd::keys::{self, key};
 use rustix::process::Signal;

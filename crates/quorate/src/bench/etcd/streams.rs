@@ -1,10 +1,10 @@
 //! Streams of watchers.
 
 use bytes::Bytes;
-use etcd::grpc::Streaming;
-use etcd::pb::etcdserverpb::watch_client::WatchClient;
-use etcd::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd::pb::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use load::etcd::Connection;
 use std::time::Duration;
 use tokio::sync::mpsc;

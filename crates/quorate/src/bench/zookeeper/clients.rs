@@ -84,7 +84,7 @@ pub(super) async fn run(
 /// Deletes what the run has made: children first.
 pub(super) async fn clean(client: &mut Connection) -> Result<(), ClientError> {
     let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
-    if let zookeeper::client::ReplyBody::Answer(znodes::OpResponse::Children { children, .. }) = listed {
+    if let zookeeper_wire::client::ReplyBody::Answer(znodes::OpResponse::Children { children, .. }) = listed {
         for some in children.chunks(DELETES_AT_ONCE) {
             let deletes = some.iter().map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
             client.write(WriteOp::Multi(deletes.collect())).await?;

@@ -2,8 +2,8 @@
 
 use super::super::keys::is_prefix;
 use super::json::{Object, header};
-use etcd::pb::authpb::Permission;
-use etcd::pb::etcdserverpb as pb;
+use etcd_wire::pb::authpb::Permission;
+use etcd_wire::pb::etcdserverpb as pb;
 use serde_json::Value;
 
 /// An answer about users and roles, on its way to JSON.

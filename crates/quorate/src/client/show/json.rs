@@ -3,13 +3,13 @@
 use super::EndpointStatuses;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::etcdserverpb::{
+use etcd_wire::pb::etcdserverpb::response_op::Response;
+use etcd_wire::pb::etcdserverpb::{
     CompactionResponse, DeleteRangeResponse, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse,
     LeaseRevokeResponse, LeaseTimeToLiveResponse, MemberListResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp,
     TxnResponse, WatchResponse,
 };
-use etcd::pb::mvccpb::{Event, KeyValue};
+use etcd_wire::pb::mvccpb::{Event, KeyValue};
 use serde_json::{Map, Value};
 
 /// An object whose zero fields are left out.

@@ -2,7 +2,7 @@
 
 use super::readable;
 use super::table::Table;
-use etcd::pb::etcdserverpb::{LeaseLeasesResponse, LeaseTimeToLiveResponse};
+use etcd_wire::pb::etcdserverpb::{LeaseLeasesResponse, LeaseTimeToLiveResponse};
 
 /// One row, each cell with its heading.
 pub(crate) fn lease_table(cells: &[(&str, String)]) -> String {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::cli::Cli;
 use clap::Parser;
-use etcd::pb::etcdserverpb::ResponseHeader;
+use etcd_wire::pb::etcdserverpb::ResponseHeader;
 
 fn kv(key: &str, value: &str) -> KeyValue {
     KeyValue {

@@ -1,8 +1,8 @@
 //! Formats transaction responses.
 
 use super::{del_simple, del_table, put_simple, put_table, range_table};
-use etcd::pb::etcdserverpb::response_op::Response;
-use etcd::pb::etcdserverpb::{RangeResponse, TxnResponse};
+use etcd_wire::pb::etcdserverpb::response_op::Response;
+use etcd_wire::pb::etcdserverpb::{RangeResponse, TxnResponse};
 
 pub(crate) fn txn_simple(answer: &TxnResponse) -> String {
     told(answer, |response| match response {

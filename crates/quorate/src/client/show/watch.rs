@@ -1,9 +1,9 @@
 //! Formats watch events.
 
 use super::readable;
-use etcd::pb::etcdserverpb::WatchResponse;
-use etcd::pb::mvccpb::event::EventType;
-use etcd::pb::mvccpb::{Event, KeyValue};
+use etcd_wire::pb::etcdserverpb::WatchResponse;
+use etcd_wire::pb::mvccpb::event::EventType;
+use etcd_wire::pb::mvccpb::{Event, KeyValue};
 
 /// Formats each event: its type, the previous key and value if the response has them, and the current key and value. One line each.
 pub(crate) fn watch_simple(response: &WatchResponse) -> String {

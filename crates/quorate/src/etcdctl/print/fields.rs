@@ -1,8 +1,8 @@
 //! `-w fields`: a line for each field.
 
 use super::super::go::quoted;
-use etcd::pb::etcdserverpb::ResponseHeader;
-use etcd::pb::mvccpb::KeyValue;
+use etcd_wire::pb::etcdserverpb::ResponseHeader;
+use etcd_wire::pb::mvccpb::KeyValue;
 use std::fmt::Display;
 
 /// A field that is printed as it is.

@@ -1,7 +1,7 @@
 //! Go's JSON of protobuf messages: fields by their names in the .proto files, numbers as numbers, bytes in base64, and nothing of what
 //! has its default value.
 
-use etcd::transcode::{JsonForm, MessageType, to_json};
+use etcd_wire::transcode::{JsonForm, MessageType, to_json};
 use prost::Message;
 
 /// A message as an object. `name` is the message's, in its package.
@@ -18,14 +18,14 @@ pub(in super::super) fn inlined<M: Message>(name: &str, message: &M) -> String {
 
 /// Text as Go writes it.
 pub(in super::super) fn text(text: &str) -> String {
-    etcd::json::to_string(&text)
+    etcd_wire::json::to_string(&text)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd::pb::etcdserverpb::response_op::Response;
-    use etcd::pb::etcdserverpb::{PutResponse, ResponseHeader, ResponseOp, TxnResponse};
+    use etcd_wire::pb::etcdserverpb::response_op::Response;
+    use etcd_wire::pb::etcdserverpb::{PutResponse, ResponseHeader, ResponseOp, TxnResponse};
 
     #[test]
     fn a_message_is_written_as_go_writes_it() {

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;
 use znodes::{Acl, CreateMode, EphemeralOwner, ErrorCode, OpResponse, QueryOp, Stat, WriteOp};
-use zookeeper::client::{ReplyBody, RequestWithHeader};
-use zookeeper::opcode;
+use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
+use zookeeper_wire::opcode;
 
 /// So much data is read at once, if it is not that of a single node.
 const BYTES_MAX: i64 = 8 << 20;

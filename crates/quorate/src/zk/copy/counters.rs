@@ -7,7 +7,7 @@ use super::{Copier, CounterPolicy};
 use crate::zk::actions::node;
 use bytes::Bytes;
 use znodes::{CreateMode, MultiOpResult, OpResponse, Stat, WriteOp};
-use zookeeper::client::{ReplyBody, RequestWithHeader};
+use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
 /// Of a request, so that any server takes it and soon answers.
 const BYTES_MAX: usize = 64 << 10;

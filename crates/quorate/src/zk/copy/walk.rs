@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
 use znodes::{ErrorCode, OpResponse, QueryOp, WriteOp};
-use zookeeper::client::{ReplyBody, RequestWithHeader};
+use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
 /// Nodes that are compared at once.
 const NODES: usize = 1000;

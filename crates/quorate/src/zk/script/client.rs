@@ -9,8 +9,8 @@ use crate::zk::options::{AuthCredentials, ConnectionArgs};
 use crate::zk::{SESSION, connect, connect_after};
 use std::future::pending;
 use std::time::Duration;
-use zookeeper::client::RequestBody;
-use zookeeper::opcode;
+use zookeeper_wire::client::RequestBody;
+use zookeeper_wire::opcode;
 
 /// How long to look for a server that serves.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -12,8 +12,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use std::path::Path;
 use znodes::{Acl, AddMode, CreateMode, ErrorCode, OpResponse, QueryOp, Stat, WatcherType, WriteOp};
-use zookeeper::client::{ReplyBody, RequestBody};
-use zookeeper::opcode;
+use zookeeper_wire::client::{ReplyBody, RequestBody};
+use zookeeper_wire::opcode;
 
 /// The output of a command. Java prints some of it on standard error, though nothing went wrong.
 #[derive(Default)]
@@ -236,7 +236,7 @@ fn which(command: &Command) -> WatcherType {
 }
 
 /// Java: `ReconfigCommand.parse`.
-fn change(command: &Command) -> Result<zookeeper::client::Reconfig, Failure> {
+fn change(command: &Command) -> Result<zookeeper_wire::client::Reconfig, Failure> {
     let value = |option| command.value(option).map(str::to_owned);
     let [add, remove, members, file] = ["add", "remove", "members", "file"].map(value);
     let why = match (add.is_some() || remove.is_some(), members.is_some(), file.is_some()) {

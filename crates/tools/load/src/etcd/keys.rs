@@ -2,8 +2,8 @@
 
 use super::connection::Connection;
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op};
 
 /// How they begin.
 pub const PREFIX: &str = "quorate-bench/";

@@ -2,8 +2,8 @@
 
 use super::Connection;
 use bytes::Bytes;
-use etcd::grpc::outgoing;
-use etcd::pb::etcdserverpb::RangeRequest;
+use etcd_wire::grpc::outgoing;
+use etcd_wire::pb::etcdserverpb::RangeRequest;
 use http_body_util::{BodyExt, Full};
 use std::future::poll_fn;
 use std::sync::Arc;

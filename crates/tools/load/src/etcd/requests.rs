@@ -4,9 +4,9 @@ use super::keys::{self, key};
 use super::{Connection, LoadClient, drive};
 use crate::{BoxedResultFuture, ProgressCallback, RequestStats};
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use etcd::pb::etcdserverpb::kv_client::KvClient;
-use etcd::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
+use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
+use etcd_wire::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
 use tonic::Status;
 
 /// The kind of request that clients send.
@@ -119,9 +119,9 @@ impl RequestClient {
     }
 }
 
-fn found(response: &etcd::pb::etcdserverpb::ResponseOp) -> Option<i64> {
+fn found(response: &etcd_wire::pb::etcdserverpb::ResponseOp) -> Option<i64> {
     match response.response.as_ref()? {
-        etcd::pb::etcdserverpb::response_op::Response::ResponseRange(range) => Some(range.kvs.first()?.mod_revision),
+        etcd_wire::pb::etcdserverpb::response_op::Response::ResponseRange(range) => Some(range.kvs.first()?.mod_revision),
         _ => None,
     }
 }

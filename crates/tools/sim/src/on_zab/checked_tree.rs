@@ -31,7 +31,7 @@ use znodes::{
     Change as Txn, ClientWriteRequest, EnsembleState, OpResponse as TreeAnswer, Query, QueryOp, Reconfig, Response, Settings,
     Tree, WriteOp,
 };
-use zookeeper::{Malformed, config, request, txn};
+use zookeeper_wire::{Malformed, config, request, txn};
 
 /// The ZooKeeper stack.
 pub(crate) struct ZooKeeperStack;

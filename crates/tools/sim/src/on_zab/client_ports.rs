@@ -102,7 +102,7 @@ impl ClientPort {
     /// incarnations.
     pub(super) fn new(member: usize, incarnation: u64, reconfigures: bool, has_threads: bool) -> ClientPort {
         let settings = Settings {
-            frame_bytes_max: zookeeper::client::FRAME_LIMIT,
+            frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
             reconfigures,
             outstanding_max: 1_000,
             // Every other process has a window that is smaller than a burst.

@@ -14,7 +14,7 @@ use bytes::BytesMut;
 use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::time::Duration;
-use zookeeper::client::FRAME_LIMIT;
+use zookeeper_wire::client::FRAME_LIMIT;
 use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit, WriteDecoder};
 
 /// The server's thread stalls only while fewer steps wait, so that it keeps up.

@@ -6,7 +6,7 @@ use super::lists::VOTERS_MIN;
 use crate::world::{Phase, World};
 use consensus::{Chance, Configuration, NodeId};
 use znodes::{ErrorCode, Reconfig};
-use zookeeper::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, servers};
+use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, servers};
 
 /// A change of the server list that a client requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

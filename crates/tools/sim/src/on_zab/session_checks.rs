@@ -18,7 +18,7 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::Position;
 use znodes::{ErrorCode, Event, MultiOpResult, OpResponse as TreeAnswer};
-use zookeeper::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
+use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
 
 /// A violation: the invariant and a description.
 type CheckError = (Invariant, String);

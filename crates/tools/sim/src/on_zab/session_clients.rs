@@ -15,8 +15,8 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, QueryOp, SetWatches, WriteOp};
-use zookeeper::client::{ConnectRequest, RequestBody, RequestWithHeader, xid};
-use zookeeper::{opcode, session};
+use zookeeper_wire::client::{ConnectRequest, RequestBody, RequestWithHeader, xid};
+use zookeeper_wire::{opcode, session};
 use zookeeper_member::ConnectionId;
 
 /// All session clients, and the ports of the servers.

@@ -2,7 +2,7 @@
 
 use super::*;
 use consensus::Chance;
-use zookeeper::opcode;
+use zookeeper_wire::opcode;
 
 #[test]
 fn arbitrary_bytes_end_at_most_their_own_connection() {
@@ -50,7 +50,7 @@ fn records_that_are_bent_a_little_are_survived() {
 fn a_client_that_lets_events_pile_up_holds_a_bounded_memory() {
     let mut world = World::new();
     let (watcher, writer) = (world.client(), world.client());
-    let add = zookeeper::client::RequestBody::AddWatch { path: "/".to_owned(), mode: znodes::AddMode::PersistentRecursive };
+    let add = zookeeper_wire::client::RequestBody::AddWatch { path: "/".to_owned(), mode: znodes::AddMode::PersistentRecursive };
     world.call(watcher, &RequestWithHeader { xid: 1, op: opcode::ADD_WATCH, request: add });
     world.call(writer, &RequestWithHeader::write(0, create("/a", "")));
     for xid in 1..1000 {

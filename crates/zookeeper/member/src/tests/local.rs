@@ -3,7 +3,7 @@
 use super::*;
 use consensus::SessionNote;
 use znodes::CreateMode;
-use zookeeper::session::password;
+use zookeeper_wire::session::password;
 
 fn world(upgrades: bool) -> World {
     World::with(|settings| {

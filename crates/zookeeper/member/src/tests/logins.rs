@@ -6,9 +6,9 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::string::String;
 use std::{borrow::ToOwned, vec};
-use zookeeper::client::{RequestBody, RequestWithHeader};
-use zookeeper::digest_md5::CLIENTS;
-use zookeeper::opcode;
+use zookeeper_wire::client::{RequestBody, RequestWithHeader};
+use zookeeper_wire::digest_md5::CLIENTS;
+use zookeeper_wire::opcode;
 
 fn sasl(xid: i32, token: &[u8]) -> RequestWithHeader {
     RequestWithHeader { xid, op: opcode::SASL, request: RequestBody::Sasl { token: Bytes::copy_from_slice(token) } }

@@ -4,8 +4,8 @@ use super::*;
 use crate::published::{NODES_MAX, PublishedNode, UpdateKind};
 use crate::{ConnectionRelay, DecodedWrites, PublishedNodes, WriteDecoder};
 use znodes::PublishableNode;
-use zookeeper::client::RequestBody;
-use zookeeper::opcode;
+use zookeeper_wire::client::RequestBody;
+use zookeeper_wire::opcode;
 
 pub(super) struct Relays {
     published: PublishedNodes,
@@ -86,7 +86,7 @@ impl World {
 
 fn log_in(proof: &'static str) -> RequestWithHeader {
     let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(proof.as_bytes())) };
-    RequestWithHeader { xid: zookeeper::client::xid::AUTH, op: opcode::AUTH, request }
+    RequestWithHeader { xid: zookeeper_wire::client::xid::AUTH, op: opcode::AUTH, request }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests of the order of requests, and of the errors for those that cannot be served.
 
 use super::*;
-use zookeeper::client::RequestBody;
+use zookeeper_wire::client::RequestBody;
 
 #[test]
 fn a_session_sees_its_own_earlier_writes_and_not_its_later_ones() {
@@ -28,7 +28,7 @@ fn writes_of_one_read_go_together_and_are_answered_in_order() {
     let id = world.client();
     let mut bytes = BytesMut::new();
     for xid in 1..=10 {
-        world.operations.entry(id).or_default().insert(xid, zookeeper::opcode::CREATE);
+        world.operations.entry(id).or_default().insert(xid, zookeeper_wire::opcode::CREATE);
         RequestWithHeader::write(xid, create(&format!("/{xid}"), "")).encode(&mut bytes);
     }
     world.send(id, &bytes);
@@ -91,7 +91,7 @@ fn a_record_without_sense_is_answered_and_the_connection_lives() {
     world.send(id, &[0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 0, 4, 0xff, 0xff]);
     world.operations.entry(id).or_default().insert(1, 4);
     assert_eq!(world.heard(id), ["1 error -5"]);
-    world.call(id, &RequestWithHeader { xid: -2, op: zookeeper::opcode::PING, request: RequestBody::Ping });
+    world.call(id, &RequestWithHeader { xid: -2, op: zookeeper_wire::opcode::PING, request: RequestBody::Ping });
     assert_eq!(world.heard(id), ["-2 ok"]);
 }
 
@@ -235,7 +235,7 @@ fn answers_that_were_too_long_are_made_one_at_a_time() {
     assert_eq!(world.heard(id), ["1 ok"]);
     let mut bytes = BytesMut::new();
     for xid in 2..=5 {
-        world.operations.entry(id).or_default().insert(xid, zookeeper::opcode::MULTI_READ);
+        world.operations.entry(id).or_default().insert(xid, zookeeper_wire::opcode::MULTI_READ);
         RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get("/big"); 100]), false).encode(&mut bytes);
     }
     let half = bytes.split_off(bytes.len() - 1);
@@ -268,7 +268,7 @@ fn proofs_are_looked_at_and_failures_end_the_connection() {
     let mut world = World::with(|settings| settings.tree.super_digest = Some("super:g9oN2HttPfn8MMWJZ2r45Np/LIA=".to_owned()));
     let auth = |scheme: &str, proof: &'static str| RequestWithHeader {
         xid: -4,
-        op: zookeeper::opcode::AUTH,
+        op: zookeeper_wire::opcode::AUTH,
         request: RequestBody::Auth { scheme: scheme.to_owned(), auth: Some(Bytes::from_static(proof.as_bytes())) },
     };
     let id = world.client();
@@ -285,7 +285,7 @@ fn proofs_are_looked_at_and_failures_end_the_connection() {
 fn a_client_cannot_be_everybody() {
     let auth = |proof: String| RequestWithHeader {
         xid: -4,
-        op: zookeeper::opcode::AUTH,
+        op: zookeeper_wire::opcode::AUTH,
         request: RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(proof)) },
     };
     let mut world = World::new();

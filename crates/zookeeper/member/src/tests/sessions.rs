@@ -3,7 +3,7 @@
 use super::*;
 use crate::SessionTouch;
 use consensus::{Role, SessionNote};
-use zookeeper::session::password;
+use zookeeper_wire::session::password;
 
 /// An input to a replica.
 type ReplicaInput = replica::Event<Tree, ClientWriteRequest, znodes::Query>;

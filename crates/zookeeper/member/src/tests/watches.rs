@@ -2,8 +2,8 @@
 
 use super::*;
 use znodes::{AddMode, SetWatches, WatcherType};
-use zookeeper::client::RequestBody;
-use zookeeper::opcode;
+use zookeeper_wire::client::RequestBody;
+use zookeeper_wire::opcode;
 
 #[test]
 fn an_event_comes_before_any_read_that_could_show_it() {

@@ -12,7 +12,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
-use server::task::spawn_local;
+use runtime::task::spawn_local;
 use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;

@@ -8,10 +8,10 @@ use super::backup;
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
 use hyper::StatusCode;
-use server::clock::wall;
+use runtime::clock::wall;
 use std::fs::read_dir;
 use std::time::UNIX_EPOCH;
-use zookeeper::config::{HostPort, QuorumAndElectionAddress};
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress};
 use zookeeper_member::{ConnectionSummary, PacketSizes};
 
 /// The HTTP method of the request.

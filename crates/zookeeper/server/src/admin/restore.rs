@@ -9,7 +9,7 @@ use consensus::{Position, SmallSet};
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
-use server::page::LinkState;
+use runtime::page::LinkState;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;

@@ -5,7 +5,7 @@ use super::{Clients, page};
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use server::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, vote_in, wall_ms};
+use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, vote_in, wall_ms};
 use std::rc::Rc;
 
 /// The answer to a request, if it is for the page.

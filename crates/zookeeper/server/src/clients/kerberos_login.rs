@@ -3,7 +3,7 @@
 use super::super::blocking_pool::BlockingPool;
 use super::Clients;
 use kerberos::{Acceptor, HandshakeStep, NameRules, Principal, ServerHandshake};
-use server::task::spawn_local;
+use runtime::task::spawn_local;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;

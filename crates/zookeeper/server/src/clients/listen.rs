@@ -9,8 +9,8 @@ use super::super::member::ReplicaThreadState;
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use server::second_loop::loops_have_own_threads;
-use server::task::spawn_local;
+use runtime::second_loop::loops_have_own_threads;
+use runtime::task::spawn_local;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -241,7 +241,7 @@ async fn watch_over(clients: Rc<Clients>) {
 mod tests {
     use super::*;
     use std::net::{Ipv4Addr, TcpListener as Listener};
-    use zookeeper::config::Server;
+    use zookeeper_wire::config::Server;
 
     #[test]
     fn only_a_server_that_stands_alone_needs_its_admin_port() {

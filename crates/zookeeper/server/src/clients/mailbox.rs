@@ -1,7 +1,7 @@
 //! The state shared by the two threads of a connection: its [`ConnectionRelay`], each side's progress in closing, and the wakers.
 
 use bytes::BytesMut;
-use server::clock::Clock;
+use runtime::clock::Clock;
 use std::io::{self, ErrorKind};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker};

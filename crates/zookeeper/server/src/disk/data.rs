@@ -4,15 +4,15 @@ use super::super::engine::Tree;
 use super::super::error::FatalError;
 use super::{DiskEvent, LogCommand, ReceivedSnapshot, failed};
 use consensus::{DetachedSnapshot, Entry, Fetch, Position, StateMachine};
-use server::disk_thread::DiskThread;
-use server::journal_queue::{JournalNote, JournalWriter};
+use runtime::disk_thread::DiskThread;
+use runtime::journal_queue::{JournalNote, JournalWriter};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Instant;
 use storage::zookeeper::{LogReader, SnapshotWriter, Snapshots, merge};
 use storage::{Journal, pace, paced};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::info;
-use zookeeper::{Malformed, txn};
+use zookeeper_wire::{Malformed, txn};
 
 /// So many bytes of old entries are looked at together.
 const READ_BYTES: usize = 8 << 20;

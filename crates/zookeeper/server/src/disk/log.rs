@@ -4,7 +4,7 @@ use super::super::engine::Tree;
 use super::super::error::FatalError;
 use super::{DiskEvent, failed};
 use consensus::{Persist, Position};
-use server::disk_thread::{DiskThread, LogWriter, write_log};
+use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use storage::zookeeper::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};

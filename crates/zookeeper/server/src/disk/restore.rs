@@ -5,7 +5,7 @@ use super::super::engine::Tree;
 use super::super::error::FatalError;
 use bytes::Bytes;
 use consensus::{RestoreError, StateMachine};
-use server::clock::wall;
+use runtime::clock::wall;
 use std::sync::Arc;
 use storage::zookeeper::SnapshotReader;
 use znodes::Settings;

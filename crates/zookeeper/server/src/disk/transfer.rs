@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use storage::zookeeper::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
-use zookeeper::quorum::snapshot::signature;
+use zookeeper_wire::quorum::snapshot::signature;
 
 /// How many pieces wait between the network and the disk.
 const PIECES: usize = 4;

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use zab::{Message, State};
-use zookeeper::election::{ReceivedNotification, frame, notification};
+use zookeeper_wire::election::{ReceivedNotification, frame, notification};
 
 /// Reads and writes until the connection ends.
 pub(crate) async fn converse(

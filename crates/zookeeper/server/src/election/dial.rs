@@ -5,15 +5,15 @@ use super::super::socket::ClientOrPeerSocket;
 use super::ElectionTransport;
 use bytes::BytesMut;
 use consensus::LinkLoss;
-use server::cuts;
+use runtime::cuts;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::warn;
-use zookeeper::config::HostPort;
-use zookeeper::election::InitialMessage;
+use zookeeper_wire::config::HostPort;
+use zookeeper_wire::election::InitialMessage;
 
 /// Greets a server. The connection stays if this server has the larger id; else the other one opens its own.
 pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, places: Vec<HostPort>) {

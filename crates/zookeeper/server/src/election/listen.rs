@@ -4,7 +4,7 @@ use super::super::address::accept;
 use super::super::socket::ClientOrPeerSocket;
 use super::{ElectionTransport, UNGREETED_MAX};
 use bytes::BytesMut;
-use server::task::spawn_local;
+use runtime::task::spawn_local;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -14,8 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::{debug, warn};
-use zookeeper::config::HostPort;
-use zookeeper::election::InitialMessage;
+use zookeeper_wire::config::HostPort;
+use zookeeper_wire::election::InitialMessage;
 
 /// The observers' common id (`QuorumPeer.OBSERVER_ID`): the receiver gives each a number of its own.
 const NOBODY: i64 = -1;

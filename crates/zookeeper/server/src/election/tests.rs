@@ -7,7 +7,7 @@ use super::super::lists::ServerLists;
 use super::ElectionTransport;
 use bytes::BytesMut;
 use consensus::{LinkKind, LinkLoss, NodeId};
-use server::panic_watch::PanicWatch;
+use runtime::panic_watch::PanicWatch;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -19,8 +19,8 @@ use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use zab::{Message, Notification, State, Vote};
-use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server};
-use zookeeper::election::{InitialMessage, encode, frame, notification};
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
+use zookeeper_wire::election::{InitialMessage, encode, frame, notification};
 
 /// What nothing in these tests takes.
 const PATIENCE: Duration = Duration::from_secs(10);

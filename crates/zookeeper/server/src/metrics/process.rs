@@ -1,6 +1,6 @@
 //! Process metrics, as Java's Prometheus provider reports them (io.prometheus.client.hotspot.StandardExports).
 
-use server::process_usage::{ProcessUsage, open_files, open_files_max};
+use runtime::process_usage::{ProcessUsage, open_files, open_files_max};
 
 /// The lines for Prometheus.
 pub(crate) fn process() -> String {

@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 use zab::{Message, Notification, State, Vote};
-use zookeeper::config::Ensemble;
+use zookeeper_wire::config::Ensemble;
 
 /// An operator's snapshot that is ready to be installed.
 pub(crate) struct PreparedRestore {

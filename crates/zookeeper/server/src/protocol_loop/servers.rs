@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tracing::warn;
 use zab::{Message, Packet, ReconfigInfo};
-use zookeeper::config::{Ensemble, list_of, membership};
-use zookeeper::quorum::PacketExtras;
+use zookeeper_wire::config::{Ensemble, list_of, membership};
+use zookeeper_wire::quorum::PacketExtras;
 
 impl ProtocolLoop {
     /// What goes with a message says which servers there are, or who leads next.

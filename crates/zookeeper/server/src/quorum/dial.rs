@@ -10,7 +10,7 @@ use std::rc::Rc;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::warn;
-use zookeeper::config::HostPort;
+use zookeeper_wire::config::HostPort;
 
 /// Connects to the leader, or says that it cannot. Whether to try again is for the protocol to say.
 pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, places: Vec<HostPort>) {

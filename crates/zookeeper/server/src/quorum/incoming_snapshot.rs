@@ -11,7 +11,7 @@ use std::time::Duration;
 use storage::zookeeper::ReceiveProgress;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
-use zookeeper::quorum::snapshot::signature;
+use zookeeper_wire::quorum::snapshot::signature;
 
 /// How often the member is notified that a snapshot is still arriving. The leader sends nothing else meanwhile.
 const TELL: Duration = Duration::from_secs(1);

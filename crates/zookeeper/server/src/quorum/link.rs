@@ -14,9 +14,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet};
-use zookeeper::config::list_in;
-use zookeeper::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
-use zookeeper::txn;
+use zookeeper_wire::config::list_in;
+use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
+use zookeeper_wire::txn;
 
 /// Room for what is read at a time.
 const READ_BYTES: usize = 64 << 10;

@@ -7,7 +7,7 @@ use super::wire::SocketWithCutSwitch;
 use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
 use bytes::BytesMut;
 use consensus::NodeId;
-use server::task::spawn_local;
+use runtime::task::spawn_local;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::{debug, warn};
-use zookeeper::quorum::{PROTOCOL_VERSION, PacketExtras, decode};
+use zookeeper_wire::quorum::{PROTOCOL_VERSION, PacketExtras, decode};
 
 /// The longest data of a first packet: a LearnerInfo has 20 bytes.
 const FIRST_LENGTH_MAX: usize = 1 << 10;

@@ -8,7 +8,7 @@ use super::super::config::Config;
 use super::QuorumTransport;
 use super::listen::{self as learners, PortKind};
 use consensus::NodeId;
-use server::task::spawn_local;
+use runtime::task::spawn_local;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
 use zab::Packet;
-use zookeeper::config::HostPort;
+use zookeeper_wire::config::HostPort;
 
 /// Between two attempts to take the port.
 const TAKE_AGAIN: Duration = Duration::from_secs(1);

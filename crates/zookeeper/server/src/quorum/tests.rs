@@ -7,7 +7,7 @@ use super::super::lists::ServerLists;
 use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
-use server::panic_watch::PanicWatch;
+use runtime::panic_watch::PanicWatch;
 use std::cell::RefCell;
 use std::future::Future;
 use std::rc::Rc;
@@ -20,9 +20,9 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 use zab::{Message, Packet};
 use znodes::{Change, Header, Txn, TxnOpCode};
-use zookeeper::config::{HostPort, QuorumAndElectionAddress, Server};
-use zookeeper::quorum::snapshot::signature;
-use zookeeper::quorum::{SenderInfo, decode};
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
+use zookeeper_wire::quorum::snapshot::signature;
+use zookeeper_wire::quorum::{SenderInfo, decode};
 
 /// What nothing in these tests takes.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -133,7 +133,7 @@ fn entry(index: u64, size: usize) -> Entry {
     let position = Position::new(1, index);
     let header = Header { session: 7, cxid: 1, position, time: 0, kind: TxnOpCode::SET_DATA };
     let change = Change::SetData { path: "/a".to_owned(), data: Some(Bytes::from(vec![1; size])), version: 1 };
-    let data = zookeeper::txn::encode(&Txn { header, change, digest: None });
+    let data = zookeeper_wire::txn::encode(&Txn { header, change, digest: None });
     Entry { position, kind: EntryKind::Command, data }
 }
 

@@ -1,8 +1,8 @@
-//! The socket of a link. `quorate dev` can cut a connection that this server opened (see [`server::cuts`]). Then no bytes pass over it.
+//! The socket of a link. `quorate dev` can cut a connection that this server opened (see [`runtime::cuts`]). Then no bytes pass over it.
 
 use super::super::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
-use server::cuts::{CutSwitch, way};
+use runtime::cuts::{CutSwitch, way};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;

@@ -5,7 +5,7 @@ use super::super::member::Mode;
 use super::date::date;
 use super::list_cursor::{ListSink, PathListCursor, SessionOrPath};
 use consensus::Instant;
-use server::clock::wall;
+use runtime::clock::wall;
 use std::collections::BTreeMap;
 use zookeeper_member::ConnectionSummary;
 

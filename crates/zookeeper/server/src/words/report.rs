@@ -5,7 +5,7 @@ use super::super::clients::Clients;
 use super::super::status::LoggedDecision;
 use super::{VERSION, mode_name};
 use consensus::{Instant, NodeId, Role};
-use server::clock::moment;
+use runtime::clock::moment;
 use std::cmp::Reverse;
 use std::time::Duration;
 use zab::LearnerStatus;

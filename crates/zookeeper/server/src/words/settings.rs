@@ -42,7 +42,7 @@ pub(super) fn conf(clients: &Clients) -> String {
     );
     let servers = clients.core().servers();
     if let Some(me) = servers.servers.get(&config.me()) {
-        let ports = |of: fn(&zookeeper::config::QuorumAndElectionAddress) -> u16| {
+        let ports = |of: fn(&zookeeper_wire::config::QuorumAndElectionAddress) -> u16| {
             me.addresses.iter().map(|address| of(address).to_string()).collect::<Vec<_>>().join("|")
         };
         text += &format!(

@@ -2,7 +2,7 @@
 
 pub(crate) mod standalone;
 
-#[path = "../../../../tests/support/ports.rs"]
+#[path = "../../../../../tests/support/ports.rs"]
 #[allow(unreachable_pub, reason = "it is theirs as well")]
 mod ports;
 

@@ -7,8 +7,8 @@ use super::methods;
 use crate::listen::context::ClientServiceContext;
 use crate::listen::long_range::{ResponseInPieces, ResponsePart, UnreadKeys};
 use bytes::Bytes;
-use etcd::pb::etcdserverpb::RangeResponse;
-use etcd::transcode::{self, JsonForm};
+use etcd_wire::pb::etcdserverpb::RangeResponse;
+use etcd_wire::transcode::{self, JsonForm};
 use futures_util::stream;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
@@ -55,7 +55,7 @@ pub(super) fn in_pieces(text: &str, mut rest: UnreadKeys) -> ResponseInPieces {
 pub(super) fn body(mut pieces: ResponseInPieces, port: Arc<ClientServiceContext>) -> Body {
     let (sender, mut receiver) = mpsc::channel(1);
     // The body is not polled while the client does not read. So a separate task produces the pieces: it can still release the view.
-    server::task::spawn(async move {
+    runtime::task::spawn(async move {
         while let Ok(room) = pieces.wait_for_client(sender.reserve()).await {
             match pieces.next(&port).await {
                 Ok(Some(piece)) => room.send(Ok(Frame::data(port.meter.text(piece)))),

@@ -1,7 +1,7 @@
 //! Maps HTTP paths to RPCs, following the options in etcd's .proto files.
 
 use consensus::SmallMap;
-use etcd::transcode::{MessageType, MethodDescriptor};
+use etcd_wire::transcode::{MessageType, MethodDescriptor};
 use hyper::Uri;
 use std::sync::LazyLock;
 

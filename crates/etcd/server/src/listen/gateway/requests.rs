@@ -5,7 +5,7 @@ use super::super::request_buffer::{RequestBudget, RequestBuffer};
 use super::MUCH_BYTES;
 use crate::workers::make;
 use bytes::{BufMut, Bytes, BytesMut};
-use etcd::transcode::{MessageType, from_json};
+use etcd_wire::transcode::{MessageType, from_json};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use http_body_util::{Full, StreamBody};
 use hyper::body::Frame;

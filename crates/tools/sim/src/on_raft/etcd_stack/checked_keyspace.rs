@@ -6,7 +6,7 @@ use crate::member_change::MemberChange;
 use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterAnswer, RegisterMachine, mix};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, StateMachine, WallTime};
-use etcd::request_id::RequestIdGenerator;
+use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
     Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Member, MembersAnswer,
     Op, PutRequest, Query, RangeRequest, ReadValues, Revision, TxnRequest,

@@ -3,7 +3,7 @@
 use super::checked_keyspace::{CheckedKeyspace, KeyspaceRequest, op_of};
 use bytes::Bytes;
 use consensus::{Entry, EntryKind};
-use etcd::codec;
+use etcd_wire::codec;
 use replica::{Codec, DecodedEntry, RequestId, Undecodable};
 
 /// Converts between commands and etcd's bytes.
