@@ -6,7 +6,9 @@ use bytes::Bytes;
 use consensus::{Chance, EntryKind, Position, StateMachine};
 use etcd_wire::codec::{encode, kind};
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd_wire::pb::etcdserverpb::{LeaseKeepAliveRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest};
+use etcd_wire::pb::etcdserverpb::{
+    LeaseKeepAliveRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
+};
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use keyspace::row::encode_mark;
 use keyspace::{

@@ -1,24 +1,10 @@
 //! `quorate check`: reads a configuration and says what a server would do with it, without starting one.
 
-pub(crate) mod folders;
-pub(crate) mod ports;
-
-use crate::{cli, member, text, zookeeper};
+use crate::args;
+use cli::check::{ConfigFactsAndWarnings, StartupRefusal};
+use cli::text;
 use std::path::Path;
 use std::process::ExitCode;
-
-/// The result of a check: named facts about what a server would do, and warnings.
-pub(crate) struct ConfigFactsAndWarnings {
-    pub(crate) facts: Vec<(&'static str, String)>,
-    /// What the operator should know; the server says the same in its log.
-    pub(crate) warnings: Vec<String>,
-}
-
-/// Why a server would not start, and with which exit code it would end.
-pub(crate) struct StartupRefusal {
-    pub(crate) why: String,
-    pub(crate) code: u8,
-}
 
 /// The format of a configuration file, detected from its contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,14 +18,14 @@ enum ConfigFormat {
 }
 
 /// Says it.
-pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
+pub(crate) fn run(options: &args::CheckArgs) -> ExitCode {
     match look(options) {
         Ok(ConfigFactsAndWarnings { facts, warnings }) => {
             let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
             let facts = facts.iter().map(|(name, fact)| format!("{name:width$}  {fact}\n"));
             let told: String = facts.chain(warnings.iter().map(|warning| format!("warning: {warning}\n"))).collect();
             // Ignore write errors: the reader may close the pipe early.
-            let _ = crate::text::write_stdout(told.as_bytes());
+            let _ = cli::text::write_stdout(told.as_bytes());
             ExitCode::SUCCESS
         }
         Err(StartupRefusal { why, code }) => {
@@ -49,7 +35,7 @@ pub(crate) fn run(options: &cli::CheckArgs) -> ExitCode {
     }
 }
 
-fn look(options: &cli::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
+fn look(options: &args::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let Some(path) = &options.file else {
         let environment: Vec<(String, String)> = environment.filter(|(name, _)| name.starts_with("ETCD_")).collect();
@@ -58,27 +44,31 @@ fn look(options: &cli::CheckArgs) -> Result<ConfigFactsAndWarnings, StartupRefus
                        etcd's flags behind --";
             return Err(StartupRefusal { why: why.to_owned(), code: 2 });
         }
-        return member::dry_run(&options.flags, environment);
+        return etcd_server::command::dry_run(&options.flags, environment);
     };
     let bytes =
         text::read(path).map_err(|error| StartupRefusal { why: format!("cannot read {}: {error}", path.display()), code: 2 })?;
     let content = String::from_utf8_lossy(&bytes);
     match form(path, &content) {
         // Flags count for nothing beside it, which is said.
-        ConfigFormat::Yaml => {
-            member::dry_run(&[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(), Vec::new())
-        }
+        ConfigFormat::Yaml => etcd_server::command::dry_run(
+            &[&["--config-file".to_owned(), path.display().to_string()], &options.flags[..]].concat(),
+            Vec::new(),
+        ),
         ConfigFormat::Variables => {
             let variables = variables(&content);
             // Debian's service passes them on.
             let passed = variables.iter().filter(|(name, _)| name == ARGUMENTS).flat_map(|(_, value)| value.split_whitespace());
-            member::dry_run(&passed.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(), variables.clone())
+            etcd_server::command::dry_run(
+                &passed.map(str::to_owned).chain(options.flags.clone()).collect::<Vec<_>>(),
+                variables.clone(),
+            )
         }
         ConfigFormat::ZooCfg if !options.flags.is_empty() => {
             let why = format!("{} is ZooKeeper's, and etcd's flags stand behind --", path.display());
             Err(StartupRefusal { why, code: 2 })
         }
-        ConfigFormat::ZooCfg => zookeeper::dry_run(path),
+        ConfigFormat::ZooCfg => zookeeper_server::command::dry_run(path),
     }
 }
 

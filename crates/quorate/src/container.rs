@@ -9,7 +9,6 @@
 //!   /docker-entrypoint.sh                              etcd if there are ETCD_* variables, else ZooKeeper
 //! ```
 
-use crate::zookeeper::{EntrypointFiles, container_files};
 use rustix::process::{WaitOptions, getuid, wait};
 use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -17,6 +16,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use tokio::signal::unix::{SignalKind, signal};
+use zookeeper_server::command::{EntrypointFiles, container_files};
 
 /// The user `zookeeper` of ZooKeeper's own image, and of ours: folders that the one has written belong to the other's, too.
 const ZOOKEEPER: u32 = 1000;

@@ -19,55 +19,29 @@
 
 #![forbid(unsafe_code)]
 
-/// As Rust's own, which panics if nobody reads any more: `etcd --help | head` wants no more than the first lines.
-macro_rules! print {
-    ($($text:tt)*) => { $crate::text::print(format_args!($($text)*)) };
-}
+#[macro_use]
+extern crate cli;
 
-/// The same with a line's end.
-macro_rules! println {
-    ($($text:tt)*) => { $crate::text::print(format_args!("{}\n", format_args!($($text)*))) };
-}
-
-/// Like Rust's own, but escapes control characters: errors quote text from servers and other clients.
-macro_rules! eprintln {
-    () => { eprintln!("") };
-    ($($text:tt)*) => { $crate::text::print_error(format_args!($($text)*)) };
-}
-
-mod bench;
-mod certificates;
+mod args;
 mod check;
-mod cli;
-mod client;
 mod container;
-mod dev;
-mod ending;
-mod etcdctl;
-mod lab;
-mod logging;
 mod manual;
-mod member;
-mod processes;
-mod recover;
-mod reference;
-mod restore;
-mod signals;
-mod simulate;
-mod snapshot;
-mod text;
 mod version;
-mod web;
-mod why;
-mod zk;
-mod zookeeper;
 
+use args::{Cli, Command};
+use bench::args::BenchCommand;
 use clap::Parser;
-use cli::{Cli, Command};
+use cli::processes;
+use etcd_client::args::SnapshotCommand;
+use etcd_client::{client, etcdctl, recover, restore, snapshot};
+use lab::simulate;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
-use version::{ZOOKEEPER, version};
+
+/// Messages are small and short-lived; glibc's allocator retains their memory and contends on locks.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     tls::ignore_system_configuration();
@@ -76,15 +50,15 @@ fn main() -> ExitCode {
     let called = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());
     match (called, arguments.get(1).map(String::as_str)) {
         // A drop-in: linked under etcd's name, the binary takes etcd's flags and nothing else.
-        (Some("etcd"), _) => serve(|| member::run(&arguments[1..])),
+        (Some("etcd"), _) => serve(|| etcd_server::command::run(&arguments[1..])),
         (Some("etcdctl"), _) => etcdctl::run(&arguments[1..]),
         (Some("etcdutl"), _) => etcdctl::run_utl(&arguments[1..]),
-        (_, Some("etcd")) => serve(|| member::run(&arguments[2..])),
-        (Some("zookeeper"), _) => serve(|| zookeeper::run(&arguments[1..])),
-        (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper::run_script(&arguments[0], &arguments[1..])),
-        (Some("zkCli" | "zkCli.sh"), _) => zk::run_script(&arguments[1..]),
+        (_, Some("etcd")) => serve(|| etcd_server::command::run(&arguments[2..])),
+        (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
+        (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
+        (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[1..]),
         (Some("docker-entrypoint.sh"), _) => container::enter(&arguments[1..]),
-        (_, Some("zookeeper")) => serve(|| zookeeper::run(&arguments[2..])),
+        (_, Some("zookeeper")) => serve(|| zookeeper_server::command::run(&arguments[2..])),
         (_, Some(processes::LEASHED)) => processes::become_leashed(&arguments[2..]),
         _ if version::is_asked(&arguments[1..]) => version::tell(),
         _ => command(Cli::parse().command),
@@ -110,19 +84,15 @@ fn command(command: Command) -> ExitCode {
         Command::Watch(options) => client::run(client::EtcdClientCommand::Watch(options)),
         Command::Lease { action } => client::run(client::EtcdClientCommand::Lease(action)),
         Command::Compact(options) => client::run(client::EtcdClientCommand::Compact(options)),
-        Command::Zk { reach, action } => zk::run(&reach, &action),
+        Command::Zk { reach, action } => zookeeper_client::run(&reach, &action),
         Command::Status(options) => client::run(client::EtcdClientCommand::Status(options)),
         Command::Member { action } => client::run(client::EtcdClientCommand::Member(action)),
         Command::Auth { action } => client::run(client::EtcdClientCommand::Auth(action)),
         Command::User { action } => client::run(client::EtcdClientCommand::User(action)),
         Command::Role { action } => client::run(client::EtcdClientCommand::Role(action)),
-        Command::Snapshot { action: cli::SnapshotCommand::Save(options) } => {
-            client::run(client::EtcdClientCommand::Save(options))
-        }
-        Command::Snapshot { action: cli::SnapshotCommand::Status(options) } => snapshot::status(&options),
-        Command::Snapshot { action: cli::SnapshotCommand::Restore(options) } | Command::Restore(options) => {
-            restore::run(&options)
-        }
+        Command::Snapshot { action: SnapshotCommand::Save(options) } => client::run(client::EtcdClientCommand::Save(options)),
+        Command::Snapshot { action: SnapshotCommand::Status(options) } => snapshot::status(&options),
+        Command::Snapshot { action: SnapshotCommand::Restore(options) } | Command::Restore(options) => restore::run(&options),
         Command::Completion { shell } => {
             // Without a reader nobody misses it.
             let _ = std::io::stdout().write_all(&Cli::completion(shell));
@@ -132,15 +102,15 @@ fn command(command: Command) -> ExitCode {
         Command::ToEtcd(options) => recover::to_etcd(&options),
         Command::Why(options) => why::run(&options),
         Command::Sim(options) => simulate::run(&options),
-        Command::Bench { action: cli::BenchCommand::Failover(options) } => bench::failover(&options),
-        Command::Bench { action: cli::BenchCommand::Zookeeper(options) } => bench::zookeeper(&options),
-        Command::Bench { action: cli::BenchCommand::Etcd { load } } => bench::etcd(&load),
+        Command::Bench { action: BenchCommand::Failover(options) } => bench::failover(&options),
+        Command::Bench { action: BenchCommand::Zookeeper(options) } => bench::zookeeper(&options),
+        Command::Bench { action: BenchCommand::Etcd { load } } => bench::etcd(&load),
         Command::FlagTable => {
-            print!("{}", member::flag_table());
+            print!("{}", etcd_server::command::flag_table());
             ExitCode::SUCCESS
         }
         Command::KeyTable => {
-            print!("{}", zookeeper::key_table());
+            print!("{}", zookeeper_server::command::key_table());
             ExitCode::SUCCESS
         }
         Command::Manual { folder } => {

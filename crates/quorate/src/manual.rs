@@ -1,7 +1,7 @@
 //! The manual pages, for packages. They say what `--help` says.
 
-use crate::cli::Cli;
-use crate::{member, zookeeper};
+use crate::args::Cli;
+
 use clap::CommandFactory;
 use clap_mangen::roff::{Roff, roman};
 use std::io;
@@ -11,8 +11,8 @@ use std::path::Path;
 pub(crate) fn write(folder: &Path) -> io::Result<()> {
     clap_mangen::generate_to(Cli::command(), folder)?;
     // These two read their arguments by themselves.
-    page(folder, "quorate-etcd", "one etcd member", &member::help())?;
-    page(folder, "quorate-zookeeper", "one ZooKeeper server", &zookeeper::help())
+    page(folder, "quorate-etcd", "one etcd member", &etcd_server::command::help())?;
+    page(folder, "quorate-zookeeper", "one ZooKeeper server", &zookeeper_server::command::help())
 }
 
 fn page(folder: &Path, name: &str, about: &str, text: &str) -> io::Result<()> {

@@ -1,14 +1,7 @@
 //! Version and build information.
 
+use cli::version::ZOOKEEPER;
 use std::process::ExitCode;
-
-/// The ZooKeeper that its servers answer for, as `srvr` says it.
-pub(crate) const ZOOKEEPER: &str = "3.9.3";
-
-/// Which version this is, and which originals' it speaks for.
-pub(crate) fn version() -> String {
-    format!("{} (answers for etcd {} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"), etcd_wire::version::SERVER)
-}
 
 /// Whether the arguments are `--version --verbose`.
 pub(crate) fn is_asked(arguments: &[String]) -> bool {
@@ -34,4 +27,12 @@ pub(crate) fn tell() -> ExitCode {
         println!("  {name:<22}{fact}");
     }
     ExitCode::SUCCESS
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn version_line_names_the_etcd_version_that_the_server_reports() {
+        assert_eq!(cli::version::ETCD, etcd_wire::version::SERVER);
+    }
 }

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 const VARIABLE: &str = "QUORATE_FATAL_EXIT_CODE";
 
 /// The exit code when the operator must first change the server's settings or folder. `original` is the code of etcd or ZooKeeper.
-pub(crate) fn for_good(original: u8) -> ExitCode {
+pub fn for_good(original: u8) -> ExitCode {
     let Some(wanted) = std::env::var_os(VARIABLE) else { return ExitCode::from(original) };
     match wanted.to_str().and_then(|code| code.parse::<u8>().ok()) {
         Some(code) if code > 0 => ExitCode::from(code),

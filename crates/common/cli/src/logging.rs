@@ -27,24 +27,24 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter}
 use tracing_subscriber::registry::LookupSpan;
 
 /// Logging settings.
-pub(crate) struct Settings {
+pub struct Settings {
     /// debug, info, warn or error.
-    pub(crate) level: String,
-    pub(crate) form: LogFormat,
+    pub level: String,
+    pub form: LogFormat,
     /// Files, or stdout and stderr.
-    pub(crate) outputs: Vec<String>,
+    pub outputs: Vec<String>,
 }
 
 impl Settings {
     /// Whether anything goes to a file.
-    pub(crate) fn writes_files(&self) -> bool {
+    pub fn writes_files(&self) -> bool {
         self.outputs.iter().any(|output| !["default", "stderr", "stdout"].contains(&output.as_str()))
     }
 }
 
 /// The format of a log line.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     /// etcd's.
     Json,
     /// etcd's with --log-format=console.
@@ -54,7 +54,7 @@ pub(crate) enum LogFormat {
 }
 
 /// Begins to log, for the rest of the process.
-pub(crate) fn start(settings: &Settings) -> Result<(), String> {
+pub fn start(settings: &Settings) -> Result<(), String> {
     let level = match settings.level.as_str() {
         "debug" => LevelFilter::DEBUG,
         "info" => LevelFilter::INFO,

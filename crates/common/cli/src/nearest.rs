@@ -1,7 +1,7 @@
 //! Finds the known name that is closest to a mistyped one.
 
 /// The known name nearest to `given`, if one is near enough to be worth a guess.
-pub(crate) fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let worth_a_guess = (given.len() / 3).max(2);
     known.map(|name| (distance(given, name), name)).min().filter(|(far, _)| *far <= worth_a_guess).map(|(_, name)| name)
 }

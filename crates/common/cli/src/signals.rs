@@ -12,11 +12,11 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 /// Listeners for SIGTERM and SIGINT. A signal that arrives before the caller waits is not lost. `None`: they cannot be caught.
-pub(crate) struct Signals(Option<[Signal; 2]>);
+pub struct Signals(Option<[Signal; 2]>);
 
 impl Signals {
     /// Begins to listen. To be called within a runtime.
-    pub(crate) fn listen() -> Signals {
+    pub fn listen() -> Signals {
         // SIGUSR1 and SIGUSR2 mean nothing here, but generic log rotation rules send them. Once a handler is set, they do not end the process.
         for ignored in [SignalKind::user_defined1(), SignalKind::user_defined2()] {
             let _ = signal(ignored);
@@ -31,7 +31,7 @@ impl Signals {
     }
 
     /// Ends with SIGTERM or SIGINT.
-    pub(crate) async fn asked_to_end(&mut self) {
+    pub async fn asked_to_end(&mut self) {
         let Some([terminate, interrupt]) = &mut self.0 else { return pending().await };
         tokio::select! {
             _ = terminate.recv() => info!("asked to end by SIGTERM"),
@@ -42,13 +42,13 @@ impl Signals {
 
 /// A server that has not started yet has nothing to hand over, and whatever it was doing to its folder may end anywhere: a power failure
 /// would end it there, too.
-pub(crate) fn give_up_starting() {
+pub fn give_up_starting() {
     info!("it has not started yet: the start is given up");
 }
 
 /// Ends with SIGTERM or SIGINT, for a server that starts on the thread that waits for this: it cannot look at its signals before it has
 /// started, which it says by waiting for the first time. If one comes sooner, the process ends.
-pub(crate) fn asked_to_end_once_started() -> impl Future<Output = ()> {
+pub fn asked_to_end_once_started() -> impl Future<Output = ()> {
     let (tell, told) = oneshot::channel();
     let is_starting = Arc::new(AtomicBool::new(true));
     if let Err(error) = watch(is_starting.clone(), tell) {

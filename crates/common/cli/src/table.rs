@@ -1,21 +1,21 @@
 //! Text tables with aligned columns.
 
 /// Rows under headings, each column as wide as its widest cell.
-pub(crate) struct Table {
+pub struct Table {
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    pub(crate) fn new(headings: &[&str]) -> Table {
+    pub fn new(headings: &[&str]) -> Table {
         Table { rows: vec![headings.iter().map(|heading| heading.to_uppercase()).collect()] }
     }
 
     /// Adds a row; cells that are missing stay empty.
-    pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().map(|cell| storage::escape_controls(&cell, &[])).collect());
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let width = |column: usize| self.rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
         let widths: Vec<usize> = (0..self.rows[0].len()).map(|column| width(column).unwrap_or(0)).collect();
         let mut text = String::new();

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::{fmt, fs, io};
 
 /// The bytes of a text file as UTF-8 without a byte order mark, whichever way it was saved. What is neither marked nor UTF-16 stays as it is.
-pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     fs::read(path).map(|bytes| utf8(&bytes))
 }
 
 /// Prints text to stdout. A closed pipe is not an error.
-pub(crate) fn print(text: fmt::Arguments<'_>) {
+pub fn print(text: fmt::Arguments<'_>) {
     match write_stdout(text.to_string().as_bytes()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => eprintln!("cannot print: {error}"),
         _ => {}
@@ -18,7 +18,7 @@ pub(crate) fn print(text: fmt::Arguments<'_>) {
 }
 
 /// Writes and flushes. A terminal gets control characters escaped; pipes and files get the exact bytes.
-pub(crate) fn write_stdout(bytes: &[u8]) -> io::Result<()> {
+pub fn write_stdout(bytes: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     if stdout.is_terminal() {
         stdout.write_all(printable(bytes).as_bytes())?;
@@ -29,12 +29,12 @@ pub(crate) fn write_stdout(bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Prints a line to stderr, with control characters escaped. A closed pipe is not an error.
-pub(crate) fn print_error(text: fmt::Arguments<'_>) {
+pub fn print_error(text: fmt::Arguments<'_>) {
     let _ = io::stderr().write_all(printable(format!("{text}\n").as_bytes()).as_bytes());
 }
 
 /// Escapes invalid UTF-8, and control characters other than newline and tab.
-pub(crate) fn printable(bytes: &[u8]) -> String {
+pub fn printable(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         text += &storage::escape_controls(chunk.valid(), &['\n', '\t']);

@@ -19,8 +19,4 @@ pub mod second_loop;
 pub mod task;
 pub mod threads;
 pub mod timer;
-
-/// Messages from many clients are small and die young; glibc's allocator keeps their memory and its locks. It is chosen here and not in the
-/// binary, whose code is not optimized: the functions that call it are compiled where it is chosen.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+pub mod web;

@@ -1,7 +1,7 @@
 //! HTTP code shared by this binary's web pages. Each page has its own local address, and takes nothing from elsewhere.
 
+use crate::page::HEADERS;
 use bytes::Bytes;
-use etcd_server::page::HEADERS;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -21,19 +21,19 @@ const CONNECTIONS_MAX: usize = 64;
 /// How long to wait before the next connection if one cannot be taken.
 const PAUSE: Duration = Duration::from_millis(50);
 /// What a module is sent as.
-pub(crate) const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
+pub const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The body of an HTTP response.
-pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
+pub type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Answers requests.
-pub(crate) trait HttpHandler: Send + Sync + 'static {
+pub trait HttpHandler: Send + Sync + 'static {
     /// Answers one.
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<Body>> + Send;
 }
 
 /// Accepts connections and serves the page on each.
-pub(crate) async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
+pub async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let place = places.clone().acquire_owned().await.expect("never closed");
@@ -54,12 +54,12 @@ pub(crate) async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
 }
 
 /// Whether a request means the page at `port`. A stranger's page can make a browser come here under the stranger's name.
-pub(crate) fn is_addressed(port: u16, headers: &HeaderMap) -> bool {
+pub fn is_addressed(port: u16, headers: &HeaderMap) -> bool {
     headers.get(HOST).and_then(|host| host.to_str().ok()).is_some_and(|host| is_here(port, host))
 }
 
 /// Whether a request comes from the page at `port`, or from a program, which has no origin.
-pub(crate) fn is_own_origin(port: u16, headers: &HeaderMap) -> bool {
+pub fn is_own_origin(port: u16, headers: &HeaderMap) -> bool {
     let origin = headers.get(ORIGIN).map(|origin| origin.to_str().unwrap_or_default().trim_start_matches("http://"));
     origin.is_none_or(|origin| is_here(port, origin))
 }
@@ -69,17 +69,17 @@ fn is_here(port: u16, host: &str) -> bool {
 }
 
 /// An answer in words.
-pub(crate) fn said(status: StatusCode, text: &str) -> Response<Body> {
+pub fn said(status: StatusCode, text: &str) -> Response<Body> {
     whole(status, "text/plain; charset=utf-8", text)
 }
 
 /// An answer that is a text of some kind.
-pub(crate) fn whole(status: StatusCode, kind: &'static str, text: &str) -> Response<Body> {
+pub fn whole(status: StatusCode, kind: &'static str, text: &str) -> Response<Body> {
     answer(status, kind, Full::new(Bytes::copy_from_slice(text.as_bytes())).boxed_unsync())
 }
 
 /// An answer of any kind.
-pub(crate) fn answer(status: StatusCode, kind: &'static str, body: Body) -> Response<Body> {
+pub fn answer(status: StatusCode, kind: &'static str, body: Body) -> Response<Body> {
     let mut answer = Response::new(body);
     *answer.status_mut() = status;
     let headers = answer.headers_mut();

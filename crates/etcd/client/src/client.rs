@@ -19,18 +19,16 @@ mod txn;
 mod watch;
 mod writes;
 
-pub(crate) use actions::EtcdClientCommand;
-pub(crate) use endpoints::{DevEndpointsFile, DevTlsFiles, Product, forget_dev, remember_dev, select_dev};
-pub(crate) use member::{MemberUrlAndTls, http_connector};
-pub(crate) use members::{add_member, remove_member};
-pub(crate) use reach::{channel, reach, status_of};
-pub(crate) use show::Table;
-pub(crate) use writes::write_key;
+pub use actions::EtcdClientCommand;
+pub use member::{MemberUrlAndTls, http_connector};
+pub use members::{add_member, remove_member};
+pub use reach::{channel, reach, status_of};
+pub use writes::write_key;
 
 use std::process::ExitCode;
 
 /// Does one thing, prints its result, and says on standard error what went wrong.
-pub(crate) fn run(action: EtcdClientCommand) -> ExitCode {
+pub fn run(action: EtcdClientCommand) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -29,12 +29,12 @@ use print::Printer;
 use std::process::ExitCode;
 
 /// Does what the words after the program's name ask for.
-pub(crate) fn run(arguments: &[String]) -> ExitCode {
+pub fn run(arguments: &[String]) -> ExitCode {
     run_as(arguments, |_| true)
 }
 
 /// The same for `etcdutl`, which looks at files and asks no member.
-pub(crate) fn run_utl(arguments: &[String]) -> ExitCode {
+pub fn run_utl(arguments: &[String]) -> ExitCode {
     run_as(arguments, |verb| matches!(verb, CommandKind::SnapshotStatus | CommandKind::SnapshotRestore | CommandKind::Version))
 }
 
@@ -58,7 +58,11 @@ fn run_as(arguments: &[String], is_known: fn(CommandKind) -> bool) -> ExitCode {
 fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     match given.verb {
         CommandKind::Version => {
-            let text = format!("etcdctl version: {}\nAPI version: 3.5\nquorate {}\n", etcd_wire::version::SERVER, crate::version());
+            let text = format!(
+                "etcdctl version: {}\nAPI version: 3.5\nquorate {}\n",
+                etcd_wire::version::SERVER,
+                cli::version::version()
+            );
             return print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS);
         }
         CommandKind::NotHere(instead) => return Err(Fault::bad_feature(instead)),

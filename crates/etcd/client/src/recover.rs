@@ -1,21 +1,21 @@
 //! Commands for the folder of one stopped member: `quorate recover` lets it go on without the others, `quorate to-etcd` converts it for Go etcd.
 
-use crate::cli;
-use crate::member::log_folder;
-use etcd_wire::json::rfc3339;
+use crate::args;
+use etcd_server::command::log_folder;
 use etcd_server::{StoppedMemberSummary, give_to_etcd, look_at_last_member, recover_last_member};
+use etcd_wire::json::rfc3339;
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Says what there is and what may be lost; with `--yes` acts, too.
-pub(crate) fn run(options: &cli::RecoverArgs) -> ExitCode {
+pub fn run(options: &args::RecoverArgs) -> ExitCode {
     end("recover", recover(options))
 }
 
 /// Makes a Go member's folder of ours.
-pub(crate) fn to_etcd(options: &cli::ToEtcdArgs) -> ExitCode {
+pub fn to_etcd(options: &args::ToEtcdArgs) -> ExitCode {
     end("to-etcd", give(options))
 }
 
@@ -32,8 +32,8 @@ fn end(command: &str, done: Result<String, String>) -> ExitCode {
     }
 }
 
-fn give(options: &cli::ToEtcdArgs) -> Result<String, String> {
-    let cli::ToEtcdArgs { data_dir, wal_dir } = options;
+fn give(options: &args::ToEtcdArgs) -> Result<String, String> {
+    let args::ToEtcdArgs { data_dir, wal_dir } = options;
     let wal_dir = wal_dir.as_deref().map_or(Ok(None), |folder| log_folder(data_dir, folder))?;
     let aside = give_to_etcd(data_dir, wal_dir.as_deref()).map_err(|why| why.to_string())?;
     let folder = data_dir.display();
@@ -58,8 +58,8 @@ fn quota_for(data_dir: &Path) -> Option<u64> {
     (size >= DEFAULT / 2).then(|| (size * 2).max(8 << 30))
 }
 
-fn recover(options: &cli::RecoverArgs) -> Result<String, String> {
-    let cli::RecoverArgs { data_dir, wal_dir, yes } = options;
+fn recover(options: &args::RecoverArgs) -> Result<String, String> {
+    let args::RecoverArgs { data_dir, wal_dir, yes } = options;
     let wal_dir = wal_dir.as_deref().map_or(Ok(None), |folder| log_folder(data_dir, folder))?;
     let act = if *yes { recover_last_member } else { look_at_last_member };
     let found = act(data_dir, wal_dir.as_deref()).map_err(|why| why.to_string())?;

@@ -1,15 +1,15 @@
 //! `quorate restore`: creates a new cluster from an old cluster's folders, or from a snapshot.
 
-use crate::cli;
-use crate::member::log_folder;
+use crate::args;
+use etcd_server::command::log_folder;
+use etcd_server::{Config, RestoreOptions, RestoreReport, RestoredFrom, restore};
 use etcd_wire::bootstrap::parse_initial_cluster;
 use etcd_wire::url::Url;
-use etcd_server::{Config, RestoreOptions, RestoreReport, RestoredFrom, restore};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Restores one member, and says of what.
-pub(crate) fn run(options: &cli::RestoreFromCopiesArgs) -> ExitCode {
+pub fn run(options: &args::RestoreFromCopiesArgs) -> ExitCode {
     match order(options).and_then(|order| restore(&order).map(|restored| tell(&order, &restored)).map_err(|why| why.to_string()))
     {
         Ok(()) => ExitCode::SUCCESS,
@@ -20,7 +20,7 @@ pub(crate) fn run(options: &cli::RestoreFromCopiesArgs) -> ExitCode {
     }
 }
 
-fn order(options: &cli::RestoreFromCopiesArgs) -> Result<RestoreOptions, String> {
+fn order(options: &args::RestoreFromCopiesArgs) -> Result<RestoreOptions, String> {
     let initial_cluster =
         parse_initial_cluster(&options.initial_cluster).map_err(|error| format!("--initial-cluster {error}"))?;
     let urls: Result<Vec<Url>, _> = options.initial_advertise_peer_urls.iter().map(|url| Url::parse(url)).collect();

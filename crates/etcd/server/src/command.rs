@@ -8,30 +8,29 @@ mod file;
 mod flags;
 mod folder;
 mod help;
-mod nearest;
 mod sources;
 mod systemd;
 mod value;
 
-use crate::signals::{self, Signals};
-use crate::{ending, logging};
-use etcd_server::{Config, FatalError, MemberHandle, StartOrFatalError};
+use crate::{Config, FatalError, MemberHandle, StartOrFatalError};
+use cli::signals;
+use cli::signals::Signals;
+use cli::{exit_code, logging};
 use fault::ConfigFault;
 use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
 
-pub(crate) use compatibility::flag_table;
-pub(crate) use dry_run::dry_run;
-pub(crate) use folder::{FolderContents, contents, log_folder, resolved};
-pub(crate) use nearest::nearest;
+pub use compatibility::flag_table;
+pub use dry_run::dry_run;
+pub use folder::{FolderContents, contents, log_folder};
 
 /// What `--help` says.
-pub(crate) fn help() -> String {
+pub fn help() -> String {
     help::text()
 }
 
 /// Runs a member until a signal stops it. `arguments` are those after the program's name (or after `etcd`).
-pub(crate) fn run(arguments: &[String]) -> ExitCode {
+pub fn run(arguments: &[String]) -> ExitCode {
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     if let Some(proxy) = arguments.first().filter(|word| matches!(word.as_str(), "gateway" | "grpc-proxy")) {
         eprintln!("quorate: {proxy} is not built here; etcd's own `etcd {proxy}` works in front of Quorate's members, unchanged");
@@ -44,7 +43,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         }
         Ok(CommandLine::Version) => {
             // What images and start scripts read comes first.
-            println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, crate::version());
+            println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, cli::version::version());
             ExitCode::SUCCESS
         }
         Ok(CommandLine::Member(given)) => start(given).unwrap_or_else(|fault| refuse(&fault)),
@@ -55,7 +54,11 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 fn refuse(fault: &ConfigFault) -> ExitCode {
     eprintln!("quorate: {fault}");
     // Names may be known a moment later.
-    if matches!(fault, ConfigFault::Unknown(_)) { ExitCode::from(fault.exit_code()) } else { ending::for_good(fault.exit_code()) }
+    if matches!(fault, ConfigFault::Unknown(_)) {
+        ExitCode::from(fault.exit_code())
+    } else {
+        exit_code::for_good(fault.exit_code())
+    }
 }
 
 fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
@@ -93,7 +96,7 @@ fn serve(config: Config) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(StartOrFatalError::Start(error)) => {
             tracing::error!("cannot start: {error}");
-            if error.is_lasting() { ending::for_good(1) } else { ExitCode::FAILURE }
+            if error.is_lasting() { exit_code::for_good(1) } else { ExitCode::FAILURE }
         }
         // Nobody is to start it again: as in etcd, this is no failure.
         Err(StartOrFatalError::Stop(error @ FatalError::Removed)) => {

@@ -2,6 +2,9 @@
 
 #![forbid(unsafe_code)]
 
+#[macro_use]
+extern crate cli;
+
 mod address;
 mod announce;
 mod assemble;
@@ -9,6 +12,7 @@ mod auth;
 mod birth;
 mod budget;
 mod codec;
+pub mod command;
 mod compactor;
 mod config;
 mod corruption;
@@ -61,8 +65,8 @@ pub use restore::{
     GoFileError, InputFolderSummary, RestoreFault, RestoreOptions, RestoreReport, RestoredFrom, SnapshotStatus, restore,
     snapshot_status,
 };
-pub use same_urls::{are_same, unknown_host};
 pub use runtime::{cuts, page};
+pub use same_urls::{are_same, unknown_host};
 pub use stopped::OpenStoppedMemberError;
 pub use to_etcd::{FolderConversionError, give_to_etcd};
 pub use versions::check_versions;

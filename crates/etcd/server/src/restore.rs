@@ -373,7 +373,8 @@ fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &P
         assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
         for entry in entries {
             let position = entry.position;
-            let unclear = |why: etcd_wire::Malformed| RestoreFault::Entry { copy: copy.to_owned(), position, why: why.to_string() };
+            let unclear =
+                |why: etcd_wire::Malformed| RestoreFault::Entry { copy: copy.to_owned(), position, why: why.to_string() };
             match codec::decode(&entry).map_err(unclear)?.command {
                 Some(mut command) => {
                     command.unshare_minor_values(entry.data.len());

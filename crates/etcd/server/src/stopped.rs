@@ -1,8 +1,8 @@
 //! Opens the folder of a stopped member for `quorate recover` and `quorate to-etcd`.
 
 use super::error::StartError;
-use rustix::process::geteuid;
 use runtime::clock::unforeseen;
+use rustix::process::geteuid;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;

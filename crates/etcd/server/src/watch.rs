@@ -16,8 +16,8 @@ pub(crate) use metrics::WatchMetrics;
 pub(crate) use streams::Streams;
 
 use super::budget::BudgetShare;
-use etcd_wire::error::KnownError;
 use etcd_member::WatchStreamRequest;
+use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchResponse};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,10 +1,10 @@
 //! Members in this process, over real sockets and a real disk: what a cluster survives.
 
 use crate::support::{Client, Cluster, local};
+use etcd_server::{Config, FatalError};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest};
-use etcd_server::{Config, FatalError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 

@@ -1,6 +1,7 @@
 //! Members that come and go while a cluster serves.
 
 use crate::support::{Client, Cluster, free_port, local};
+use etcd_server::{ClusterState, Config, FatalError, StartError};
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
 use etcd_wire::pb::etcdserverpb::{
@@ -9,7 +10,6 @@ use etcd_wire::pb::etcdserverpb::{
 use etcd_wire::pb::health::HealthCheckRequest;
 use etcd_wire::pb::health::health_client::HealthClient;
 use etcd_wire::url::Url;
-use etcd_server::{ClusterState, Config, FatalError, StartError};
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 

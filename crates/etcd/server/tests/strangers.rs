@@ -1,9 +1,9 @@
 //! Two histories of one cluster, and copies of it: neither is mixed with what runs.
 
 use crate::support::{Cluster, free_port, local};
+use etcd_server::{Config, MemberHandle};
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use etcd_server::{Config, MemberHandle};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

@@ -1,12 +1,12 @@
 //! The arguments of `quorate bench`.
 
-pub(crate) mod etcd;
+pub mod etcd;
 
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
 #[derive(Subcommand)]
-pub(crate) enum BenchCommand {
+pub enum BenchCommand {
     /// How long the cluster takes no writes when its leader dies
     Failover(FailoverArgs),
     /// How much ZooKeeper servers can do, and what it costs them
@@ -20,7 +20,7 @@ pub(crate) enum BenchCommand {
 
 /// What a load of ZooKeeper servers consists of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum ZooKeeperWorkload {
+pub enum ZooKeeperWorkload {
     /// getData: every connection of its own node
     Get,
     /// setData: every connection of its own node
@@ -33,7 +33,7 @@ pub(crate) enum ZooKeeperWorkload {
 
 /// Whose servers are started to be measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum ZooKeeperServerKind {
+pub enum ZooKeeperServerKind {
     /// This binary's
     #[value(alias = "quorate-zookeeper")]
     Quorate,
@@ -43,7 +43,7 @@ pub(crate) enum ZooKeeperServerKind {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ZooKeeperBenchArgs {
+pub struct ZooKeeperBenchArgs {
     /// What to do
     pub(crate) load: ZooKeeperWorkload,
     /// Servers that run already, apart by commas [default: three are started for it]
@@ -85,7 +85,7 @@ pub(crate) struct ZooKeeperBenchArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct FailoverArgs {
+pub struct FailoverArgs {
     /// Whose members: this binary's, or the originals that `cargo xtask peers` fetched
     #[arg(long, default_value = "quorate")]
     pub(crate) peer: FailoverServerKind,
@@ -122,7 +122,7 @@ pub(crate) struct FailoverArgs {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum FailoverServerKind {
+pub enum FailoverServerKind {
     /// This binary's etcd members
     Quorate,
     /// The Go etcd that `cargo xtask peers` fetched

@@ -1,10 +1,11 @@
 //! A cluster of processes on free ports of loopback, in a folder of its own, that ends with this process.
 
 use super::member::{Member, peer};
-use crate::certificates::CertificateFolder;
-use crate::cli::TlsArgs;
-use crate::client::{self, reach, status_of};
-use crate::processes::{free_ports, this_program};
+use cli::processes::{free_ports, this_program};
+use dev::certificates::CertificateFolder;
+use etcd_client::args::TlsArgs;
+use etcd_client::client;
+use etcd_client::client::{reach, status_of};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
 use rustix::process::Signal;
 use std::fs;

@@ -12,7 +12,7 @@ mod streams;
 mod unread;
 mod watch;
 
-use crate::cli::etcd::{Consistency, WorkloadCommand};
+use crate::args::etcd::{Consistency, WorkloadCommand};
 use load::etcd::Kind;
 
 pub(super) async fn measure(load: &WorkloadCommand) -> Result<String, String> {

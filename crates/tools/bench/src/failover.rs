@@ -10,7 +10,8 @@
 
 use super::figures::{FailoverResults, FailoverRound, FailureDetectionTimeouts};
 use super::target::FailoverTestCluster;
-use crate::cli::{self, FailoverServerKind};
+use crate::args;
+use crate::args::FailoverServerKind;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -39,7 +40,7 @@ pub(super) struct WriteOutcome {
     pub(super) error: Option<String>,
 }
 
-pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResults, String> {
+pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResults, String> {
     let mut cluster = FailoverTestCluster::start(options).await?;
     let measured = rounds(options, &mut cluster).await;
     cluster.end().await;
@@ -65,7 +66,7 @@ pub(super) async fn measure(options: &cli::FailoverArgs) -> Result<FailoverResul
     })
 }
 
-async fn rounds(options: &cli::FailoverArgs, cluster: &mut FailoverTestCluster) -> Result<Vec<FailoverRound>, String> {
+async fn rounds(options: &args::FailoverArgs, cluster: &mut FailoverTestCluster) -> Result<Vec<FailoverRound>, String> {
     let mut rounds = Vec::new();
     for number in 1..=options.kills {
         tokio::time::sleep(PEACE).await;

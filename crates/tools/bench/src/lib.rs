@@ -1,5 +1,11 @@
 //! `quorate bench`: measurements of real clusters, ours or theirs, made in the same way.
 
+#![forbid(unsafe_code)]
+
+#[macro_use]
+extern crate cli;
+
+pub mod args;
 mod cluster;
 mod etcd;
 mod failover;
@@ -12,13 +18,12 @@ mod target;
 mod usage;
 mod zookeeper;
 
-use crate::cli;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
 /// Kills leaders and says how long writes stood still.
-pub(crate) fn failover(options: &cli::FailoverArgs) -> ExitCode {
+pub fn failover(options: &args::FailoverArgs) -> ExitCode {
     report(async {
         let measured = failover::measure(options).await?;
         Ok(if options.json { measured.json() } else { measured.text() })
@@ -26,12 +31,12 @@ pub(crate) fn failover(options: &cli::FailoverArgs) -> ExitCode {
 }
 
 /// Loads ZooKeeper servers and says what they could do.
-pub(crate) fn zookeeper(options: &cli::ZooKeeperBenchArgs) -> ExitCode {
+pub fn zookeeper(options: &args::ZooKeeperBenchArgs) -> ExitCode {
     report(zookeeper::measure(options))
 }
 
 /// Loads etcd members and says what they could do.
-pub(crate) fn etcd(load: &cli::etcd::WorkloadCommand) -> ExitCode {
+pub fn etcd(load: &args::etcd::WorkloadCommand) -> ExitCode {
     report(etcd::measure(load))
 }
 

@@ -1,6 +1,6 @@
 //! One server process under test: Quorate, etcd or ZooKeeper.
 
-use crate::processes::{leashed, send, this_program};
+use cli::processes::{leashed, send, this_program};
 use rustix::process::Signal;
 use std::fs::File;
 use std::path::{Path, PathBuf};

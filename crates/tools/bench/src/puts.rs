@@ -1,7 +1,7 @@
 //! Puts to one etcd member, one every few milliseconds, none waiting for another.
 
 use super::failover::{GIVE_UP, WRITE_EVERY, WriteOutcome};
-use crate::client::channel;
+use etcd_client::client::channel;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::time::{Duration, Instant};

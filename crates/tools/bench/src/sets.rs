@@ -2,13 +2,13 @@
 //! servers do while there is no leader) the client comes back with its session as soon as it is let in.
 
 use super::failover::{WRITE_EVERY, WriteOutcome};
-use crate::zk::{ClientError, Connection, Session};
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use znodes::{Acl, CreateMode, Id, Permissions, WriteOp};
+use zookeeper_client::{ClientError, Connection, Session};
 use zookeeper_wire::client::RequestWithHeader;
 use zookeeper_wire::opcode;
 

@@ -4,7 +4,8 @@ use super::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use super::failover::WriteOutcome;
 use super::zookeeper::Ensemble;
 use super::{puts, sets};
-use crate::cli::{self, FailoverServerKind, ZooKeeperServerKind};
+use crate::args;
+use crate::args::{FailoverServerKind, ZooKeeperServerKind};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -17,7 +18,7 @@ pub(super) enum FailoverTestCluster {
 
 impl FailoverTestCluster {
     /// Starts the cluster that the options describe, and waits until it has a leader.
-    pub(super) async fn start(options: &cli::FailoverArgs) -> Result<FailoverTestCluster, String> {
+    pub(super) async fn start(options: &args::FailoverArgs) -> Result<FailoverTestCluster, String> {
         let binary = options.binary.as_deref();
         let whose = match options.peer {
             FailoverServerKind::Quorate => return FailoverTestCluster::etcd(EtcdServerProgram::quorate(binary), options).await,
@@ -31,7 +32,7 @@ impl FailoverTestCluster {
             .map(FailoverTestCluster::ZooKeeper)
     }
 
-    async fn etcd(program: EtcdServerProgram, options: &cli::FailoverArgs) -> Result<FailoverTestCluster, String> {
+    async fn etcd(program: EtcdServerProgram, options: &args::FailoverArgs) -> Result<FailoverTestCluster, String> {
         let timing = [
             format!("--heartbeat-interval={}", options.heartbeat_interval),
             format!("--election-timeout={}", options.election_timeout),

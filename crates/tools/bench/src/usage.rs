@@ -1,6 +1,6 @@
 //! The resource usage of a process so far, read from `/proc`.
 
-use crate::processes::listener;
+use cli::processes::listener;
 use std::fs;
 use std::time::Duration;
 

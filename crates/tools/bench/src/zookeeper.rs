@@ -9,9 +9,9 @@ pub(crate) use ensemble::Ensemble;
 use super::measured::UsageMeter;
 use super::progress;
 use super::usage::processes;
-use crate::cli::ZooKeeperBenchArgs;
-use crate::zk::ZkTlsArgs;
+use crate::args::ZooKeeperBenchArgs;
 use bytes::Bytes;
+use zookeeper_client::ZkTlsArgs;
 
 /// The tick, in milliseconds, of servers that are started here, and how many of them they may be silent: ZooKeeper's own sample's.
 const TICK: u64 = 2000;

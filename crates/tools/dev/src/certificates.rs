@@ -7,7 +7,7 @@
 //!     client.pem      client-key.pem    what clients show
 //! ```
 
-use crate::client::DevTlsFiles;
+use cli::dev_endpoints::DevTlsFiles;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tls::{CertificateAndKeyPaths, CertificateParams, Connector, Issuer, Settings, TlsSetupError};
@@ -17,16 +17,16 @@ const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// The folder that holds the certificates.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct CertificateFolder(PathBuf);
+pub struct CertificateFolder(PathBuf);
 
 impl CertificateFolder {
     /// Those of the cluster in this folder.
-    pub(crate) fn of(dir: &Path) -> CertificateFolder {
+    pub fn of(dir: &Path) -> CertificateFolder {
         CertificateFolder(dir.join("tls"))
     }
 
     /// Makes them, if they are not there.
-    pub(crate) fn prepare(&self) -> Result<(), String> {
+    pub fn prepare(&self) -> Result<(), String> {
         let there = ["ca.pem", "member.pem", "member-key.pem", "client.pem", "client-key.pem"];
         if there.iter().all(|name| self.0.join(name).is_file()) {
             return Ok(());
@@ -49,13 +49,13 @@ impl CertificateFolder {
     }
 
     /// For clients, which may be started elsewhere.
-    pub(crate) fn files(&self) -> DevTlsFiles {
+    pub fn files(&self) -> DevTlsFiles {
         let here = CertificateFolder(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
         DevTlsFiles { cacert: here.path("ca.pem"), cert: here.path("client.pem"), key: here.path("client-key.pem") }
     }
 
     /// What etcdctl has to be given.
-    pub(crate) fn flags(&self) -> String {
+    pub fn flags(&self) -> String {
         format!("--cacert {} --cert {} --key {}", self.path("ca.pem"), self.path("client.pem"), self.path("client-key.pem"))
     }
 
@@ -70,7 +70,7 @@ impl CertificateFolder {
     }
 
     /// The TLS flags to pass to a member.
-    pub(crate) fn member_flags(&self) -> Vec<String> {
+    pub fn member_flags(&self) -> Vec<String> {
         let of = |prefix: &str| {
             [("cert-file", "member.pem"), ("key-file", "member-key.pem"), ("trusted-ca-file", "ca.pem")]
                 .map(|(flag, file)| format!("--{prefix}{flag}={}", self.path(file)))
@@ -80,7 +80,7 @@ impl CertificateFolder {
     }
 
     /// A ZooKeeper server's lines of zoo.cfg. It wants key and certificate in one file, which is written here.
-    pub(crate) fn zoo_cfg(&self) -> std::io::Result<String> {
+    pub fn zoo_cfg(&self) -> std::io::Result<String> {
         let (store, authority) = (self.path("member-store.pem"), self.path("ca.pem"));
         std::fs::write(&store, [std::fs::read(self.path("member-key.pem"))?, std::fs::read(self.path("member.pem"))?].concat())?;
         let keys =
@@ -89,7 +89,7 @@ impl CertificateFolder {
     }
 
     /// A member's lines of its configuration file.
-    pub(crate) fn configuration(&self) -> String {
+    pub fn configuration(&self) -> String {
         let section = |name: &str| {
             let (authority, own, key) = (self.path("ca.pem"), self.path("member.pem"), self.path("member-key.pem"));
             format!(

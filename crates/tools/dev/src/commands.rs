@@ -3,7 +3,7 @@
 use super::board::ProcessState;
 use super::supervisor::Supervisor;
 use super::writer;
-use crate::processes::send;
+use cli::processes::send;
 use rustix::process::Signal;
 use serde::Deserialize;
 

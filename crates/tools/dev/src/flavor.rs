@@ -1,8 +1,8 @@
 //! The differences between an etcd cluster and a ZooKeeper ensemble.
 
 use super::plan::{MemberPlan, write};
+use crate::args;
 use crate::certificates::CertificateFolder;
-use crate::cli;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::fs;
@@ -19,7 +19,7 @@ pub(super) enum ClusterKind {
 }
 
 impl ClusterKind {
-    pub(super) fn of(options: &cli::DevArgs) -> ClusterKind {
+    pub(super) fn of(options: &args::DevArgs) -> ClusterKind {
         if options.zookeeper { ClusterKind::Zookeeper } else { ClusterKind::Etcd }
     }
 

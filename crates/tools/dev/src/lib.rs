@@ -13,7 +13,14 @@
 //!   screen      a live table, on a terminal    │  lines  plain lines or JSON, in a pipe
 //! ```
 
+#![forbid(unsafe_code)]
+
+#[macro_use]
+extern crate cli;
+
+pub mod args;
 mod board;
+pub mod certificates;
 mod commands;
 mod flavor;
 mod lines;
@@ -27,12 +34,11 @@ mod supervisor;
 mod terminal;
 mod writer;
 
-pub(crate) use report::{Decision, MemberReport, StatusClient};
+pub use report::{Decision, MemberReport, StatusClient};
 
 use crate::certificates::CertificateFolder;
-use crate::cli;
-use crate::client::{DevEndpointsFile, Product, forget_dev, remember_dev};
-use crate::processes::this_program;
+use cli::dev_endpoints::{DevEndpointsFile, Product, forget_dev, remember_dev};
+use cli::processes::this_program;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -46,7 +52,7 @@ const LEADER_WITHIN: Duration = Duration::from_secs(30);
 const OTHERS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Runs until the user stops it. An invalid request is reported in one line.
-pub(crate) fn run(options: &cli::DevArgs) -> ExitCode {
+pub fn run(options: &args::DevArgs) -> ExitCode {
     let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
         Ok(members) => members,
@@ -66,7 +72,7 @@ pub(crate) fn run(options: &cli::DevArgs) -> ExitCode {
 }
 
 /// For which clients it leaves a note.
-fn kind(options: &cli::DevArgs) -> Product {
+fn kind(options: &args::DevArgs) -> Product {
     if options.zookeeper { Product::Zookeeper } else { Product::Etcd }
 }
 
@@ -75,7 +81,7 @@ fn fail(why: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-async fn supervise(options: &cli::DevArgs, members: Vec<plan::MemberPlan>) -> Result<(), String> {
+async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> Result<(), String> {
     let endpoints = members.iter().map(plan::MemberPlan::client).collect();
     let tls = members.first().and_then(|member| member.tls.as_ref()).map(CertificateFolder::files);
     let mut supervisor = Supervisor::start(members, !options.no_restart)?;

@@ -4,7 +4,7 @@ use super::board::{ClusterView, MemberEventToShow, ProcessState, TimestampedEven
 use super::supervisor::{Supervisor, SupervisorEvent};
 use super::{lines_of, suggestions};
 use crate::certificates::CertificateFolder;
-use crate::client::DevTlsFiles;
+use cli::dev_endpoints::DevTlsFiles;
 use serde::Serialize;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
@@ -56,7 +56,7 @@ pub(super) async fn show(
 
 /// False if nobody reads any more.
 fn print(lines: Vec<String>) -> bool {
-    lines.iter().try_for_each(|line| crate::text::write_stdout(format!("{line}\n").as_bytes())).is_ok()
+    lines.iter().try_for_each(|line| cli::text::write_stdout(format!("{line}\n").as_bytes())).is_ok()
 }
 
 /// Plain text, for people.

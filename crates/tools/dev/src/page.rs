@@ -14,14 +14,15 @@ mod guard;
 
 use super::commands::PageCommand;
 use super::supervisor::SupervisorInput;
-use crate::web::{self, Body, answer, said, whole};
 use bytes::Bytes;
-use etcd_server::page;
 pub(super) use feed::ClusterViewPublisher;
 use guard::PageAccess;
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
+use runtime::page;
+use runtime::web;
+use runtime::web::{Body, answer, said, whole};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,10 +10,10 @@
 //! ```
 
 use super::flavor::ClusterKind;
+use crate::args;
 use crate::certificates::CertificateFolder;
-use crate::cli;
-use crate::member::{FolderContents, contents};
-use crate::processes::{becomes_free, holder};
+use cli::processes::{becomes_free, holder};
+use etcd_server::command::{FolderContents, contents};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -96,7 +96,7 @@ struct ClusterLayout {
 }
 
 impl ClusterLayout {
-    fn of(options: &cli::DevArgs) -> ClusterLayout {
+    fn of(options: &args::DevArgs) -> ClusterLayout {
         let flavor = ClusterKind::of(options);
         let base_port = options.base_port.unwrap_or(flavor.base_port());
         let (added, removed) = (Vec::new(), Vec::new());
@@ -132,12 +132,12 @@ impl ClusterLayout {
 }
 
 /// Where the cluster keeps its data.
-pub(super) fn folder(options: &cli::DevArgs) -> PathBuf {
+pub(super) fn folder(options: &args::DevArgs) -> PathBuf {
     options.dir.clone().unwrap_or_else(|| PathBuf::from(ClusterKind::of(options).folder()))
 }
 
 /// The members that were asked for. A sentence says what is wrong with the request.
-pub(super) fn plan(options: &cli::DevArgs) -> Result<Vec<MemberPlan>, String> {
+pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
     let found = if options.fresh { None } else { found_shape(&folder(options)) };
     let ClusterLayout { flavor, members, observers, base_port, tls, added, removed } =
         ClusterLayout::of(options).with_changes_of(found);
@@ -209,7 +209,7 @@ fn note(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<
 }
 
 /// Makes the folder ready, or says in one sentence why the cluster cannot be started on it.
-pub(super) fn prepare(options: &cli::DevArgs, members: &[MemberPlan]) -> Result<(), String> {
+pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result<(), String> {
     for port in members.iter().flat_map(MemberPlan::ports) {
         if !becomes_free(port) {
             return Err(format!("port {port} is taken by {}; stop it, or choose other ports with --base-port", holder(port)));

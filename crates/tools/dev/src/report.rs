@@ -1,10 +1,10 @@
 //! The status that a member reports at `/quorate/status`.
 
-use etcd_server::page::LinkState;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
+use runtime::page::LinkState;
 use serde::Deserialize;
 use std::time::Duration;
 use tls::{Connector, HttpConnector};
@@ -14,91 +14,91 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A member's status report.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-pub(crate) struct MemberReport {
+pub struct MemberReport {
     /// What it is called. etcd only.
     #[serde(default)]
-    pub(crate) name: String,
+    pub name: String,
     /// Its id, in hex.
-    pub(crate) id: String,
+    pub id: String,
     /// Its process.
     #[serde(default)]
-    pub(crate) pid: u32,
+    pub pid: u32,
     /// leader, follower, candidate, pre-candidate; ZooKeeper: leader, follower, observer, looking.
     pub(crate) role: String,
     /// The term; ZooKeeper's epoch.
-    pub(crate) term: u64,
+    pub term: u64,
     /// The leader's id, in hex, if it knows of one.
-    pub(crate) leader: Option<String>,
+    pub leader: Option<String>,
     /// Where it serves clients. ZooKeeper only.
     #[serde(default)]
-    pub(crate) client: String,
+    pub client: String,
     /// The last entry of its log. etcd only.
     #[serde(default)]
-    pub(crate) log: u64,
+    pub log: u64,
     /// The last entry known to be committed. etcd only.
     #[serde(default)]
-    pub(crate) commit: u64,
+    pub commit: u64,
     /// The last entry applied. etcd only.
     #[serde(default)]
-    pub(crate) applied: u64,
+    pub applied: u64,
     /// The round of its last election. ZooKeeper only.
     #[serde(default)]
-    pub(crate) round: i64,
+    pub round: i64,
     /// The last transaction applied, as "0x100000003". ZooKeeper only.
     #[serde(default)]
-    pub(crate) zxid: String,
+    pub zxid: String,
     /// The last transaction of its log. ZooKeeper only.
     #[serde(default)]
     pub(crate) logged: String,
     /// The last one known to be committed. ZooKeeper only.
     #[serde(default)]
-    pub(crate) committed: String,
+    pub committed: String,
     /// What stands between it and the others.
     #[serde(default)]
-    pub(crate) links: Vec<LinkReport>,
+    pub links: Vec<LinkReport>,
     /// The latest decisions, oldest first.
     #[serde(default)]
-    pub(crate) decisions: Vec<Decision>,
+    pub decisions: Vec<Decision>,
 }
 
 /// A member's report on its link to another member.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-pub(crate) struct LinkReport {
+pub struct LinkReport {
     /// The other's id.
-    pub(crate) id: String,
+    pub id: String,
     /// What is known of it.
-    pub(crate) state: LinkState,
+    pub state: LinkState,
     /// Grows whenever something was heard over it.
-    pub(crate) heard: u64,
+    pub heard: u64,
 }
 
 /// A decision that a member made, with its reason.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
-pub(crate) struct Decision {
+pub struct Decision {
     /// Milliseconds since 1970.
-    pub(crate) wall_ms: u64,
+    pub wall_ms: u64,
     /// "stood for election in term 3: its link to 8e9e05c52164694d was refused".
-    pub(crate) text: String,
+    pub text: String,
 }
 
 /// Fetches members' status over persistent connections.
 #[derive(Clone)]
-pub(crate) struct StatusClient {
+pub struct StatusClient {
     client: Client<HttpConnector, Empty<Bytes>>,
 }
 
 impl StatusClient {
-    pub(crate) fn new(tls: Connector) -> StatusClient {
+    pub fn new(tls: Connector) -> StatusClient {
         StatusClient { client: Client::builder(TokioExecutor::new()).build(HttpConnector::new(tls, PATIENCE)) }
     }
 
     /// What the member at this client URL says, if it does so soon.
-    pub(crate) async fn ask(&self, client_url: &str, patience: Duration) -> Option<MemberReport> {
+    pub async fn ask(&self, client_url: &str, patience: Duration) -> Option<MemberReport> {
         serde_json::from_slice(&self.get(client_url, "/quorate/status", patience).await?).ok()
     }
 
     /// What it has written into its journal. Members of earlier versions do not say it.
-    pub(crate) async fn journal(&self, client_url: &str, patience: Duration) -> Option<String> {
+    pub async fn journal(&self, client_url: &str, patience: Duration) -> Option<String> {
         String::from_utf8(self.get(client_url, "/quorate/journal", patience).await?.to_vec()).ok()
     }
 

@@ -10,22 +10,29 @@
 //!
 //! The server remembers nothing: the page sends the whole script, and the same script always gives the same recording.
 
+#![forbid(unsafe_code)]
+
+#[macro_use]
+extern crate cli;
+
+pub mod args;
 mod browser;
 mod play;
 mod recording;
 mod save;
 mod seed;
+pub mod simulate;
 mod stories;
 
-pub(crate) use seed::write as film_seed;
+pub use seed::write as film_seed;
 
-use crate::cli;
-use crate::signals::Signals;
-use crate::web::{self, Body, JAVASCRIPT, said, whole};
+use cli::signals::Signals;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_DISPOSITION, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
+use runtime::web;
+use runtime::web::{Body, JAVASCRIPT, said, whole};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::Write as _;
@@ -46,7 +53,7 @@ const PLAYERS: usize = 2;
 type RequestError = (StatusCode, String);
 
 /// Serves the page until a signal stops it.
-pub(crate) fn run(options: &cli::LabArgs) -> ExitCode {
+pub fn run(options: &args::LabArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(PLAYERS).build();
     let served = runtime.map_err(|error| format!("cannot start: {error}")).and_then(|runtime| runtime.block_on(serve(options)));
     match served {
@@ -58,7 +65,7 @@ pub(crate) fn run(options: &cli::LabArgs) -> ExitCode {
     }
 }
 
-async fn serve(options: &cli::LabArgs) -> Result<(), String> {
+async fn serve(options: &args::LabArgs) -> Result<(), String> {
     let mut signals = Signals::listen();
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let listener = match options.port {

@@ -9,7 +9,7 @@ pub(crate) struct Recording {
     pub(crate) protocol: Protocol,
     /// What a time with one leader is called.
     pub(crate) era: String,
-    pub(crate) takes: Vec<RecordedRun>,
+    pub takes: Vec<RecordedRun>,
     pub(crate) fault: Option<PlaybackError>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct RecordedRun {
 /// A group of commands, with its explanation for the reader.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StoryStep {
-    pub(crate) commands: Vec<String>,
+    pub commands: Vec<String>,
     pub(crate) en: String,
     pub(crate) zh: String,
     pub(crate) moments: Vec<RecordedStep>,
@@ -55,8 +55,8 @@ pub(crate) struct StoryStep {
 pub(crate) struct PlaybackError {
     pub(crate) take: usize,
     /// The step that ended it. If a promise was broken it is there, else it is not.
-    pub(crate) step: usize,
+    pub step: usize,
     /// Whether a promise of the protocol was broken; else a command cannot be.
     pub(crate) broken: bool,
-    pub(crate) text: String,
+    pub text: String,
 }

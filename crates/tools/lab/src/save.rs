@@ -11,7 +11,7 @@ pub(crate) struct SavedRecording {
     pub(crate) title: BilingualRecordingTitle,
     pub(crate) take: usize,
     /// `None`: where the film ended early.
-    pub(crate) step: Option<usize>,
+    pub step: Option<usize>,
     #[serde(default)]
     pub(crate) moment: Option<usize>,
     pub(crate) lang: DisplayLanguage,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Runs a seed and writes its last moments into a file.
-pub(crate) fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String> {
+pub fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String> {
     let (outcome, scenes) = sim::film(options);
     let kept = kept(options, &outcome, scenes);
     std::fs::write(file, save::page(&kept)).map_err(|error| format!("cannot write {}: {error}", file.display()))?;

@@ -1,7 +1,7 @@
 //! `quorate sim`: simulated clusters by seed.
 
-use crate::cli;
-use crate::lab::film_seed;
+use crate::args;
+use crate::film_seed;
 use sim::{SimOptions, SimTarget};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ const SEEDS: RangeInclusive<u64> = 1..=100;
 const ENDLESS: RangeInclusive<u64> = 1..=1 << 60;
 
 /// Runs one seed or many. The exit code is 0 only if no invariant was violated.
-pub(crate) fn run(options: &cli::SimArgs) -> ExitCode {
+pub fn run(options: &args::SimArgs) -> ExitCode {
     let prepared = seeds(options).and_then(|seeds| settings(options, *seeds.start()).map(|settings| (seeds, settings)));
     match prepared {
         Ok((_, settings)) if options.seed.is_some() => match &options.film {
@@ -32,7 +32,7 @@ fn refuse(why: &str) -> ExitCode {
     ExitCode::from(2)
 }
 
-fn settings(options: &cli::SimArgs, seed: u64) -> Result<SimOptions, String> {
+fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
     let protocol = protocol(options)?;
     if options.observers > 0 && matches!(protocol, SimTarget::Raft | SimTarget::Etcd) {
         return Err("--observers: there are some in Zab only; with Raft all members vote here".into());
@@ -49,7 +49,7 @@ fn settings(options: &cli::SimArgs, seed: u64) -> Result<SimOptions, String> {
 }
 
 /// ZooKeeper's tree stands on Zab and etcd's keyspace on Raft: who names it need not name that.
-fn protocol(options: &cli::SimArgs) -> Result<SimTarget, String> {
+fn protocol(options: &args::SimArgs) -> Result<SimTarget, String> {
     let named = options.protocol.as_deref();
     let protocol = named.unwrap_or("raft").parse().map_err(|unknown| format!("--protocol: {unknown}"))?;
     match (options.stack.as_str(), protocol) {
@@ -62,7 +62,7 @@ fn protocol(options: &cli::SimArgs) -> Result<SimTarget, String> {
 }
 
 /// `1..2000` has both ends, as people mean it.
-fn seeds(options: &cli::SimArgs) -> Result<RangeInclusive<u64>, String> {
+fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
     }
@@ -78,14 +78,11 @@ fn seeds(options: &cli::SimArgs) -> Result<RangeInclusive<u64>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::{Cli, Command};
+    use crate::args::SimArgs;
     use clap::Parser;
 
-    fn options(line: &str) -> cli::SimArgs {
-        match Cli::parse_from(["quorate", "sim"].into_iter().chain(line.split_whitespace())).command {
-            Command::Sim(options) => options,
-            _ => unreachable!("it is a sim"),
-        }
+    fn options(line: &str) -> args::SimArgs {
+        SimArgs::parse_from(["sim"].into_iter().chain(line.split_whitespace()))
     }
 
     #[test]

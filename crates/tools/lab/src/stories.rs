@@ -30,7 +30,7 @@ macro_rules! story {
             id: $id,
             protocol: Protocol::$protocol,
             path: $path,
-            golden: include_str!(concat!("../../../tools/script/tests/scripts/", $path, ".txt")),
+            golden: include_str!(concat!("../../script/tests/scripts/", $path, ".txt")),
             words: include_str!(concat!("stories/", $id, ".txt")),
         }
     };

@@ -9,7 +9,6 @@ mod operations;
 mod table;
 mod zookeeper_metrics;
 
-use crate::{member, zookeeper};
 use std::fs;
 use std::path::Path;
 
@@ -43,18 +42,18 @@ An unknown key stops the start, and the message names the nearest one that exist
 /// Every page, by the name of its file.
 fn pages() -> [(&'static str, String); 7] {
     [
-        ("etcd-flags.md", format!("{FLAGS}{}", member::flag_table())),
+        ("etcd-flags.md", format!("{FLAGS}{}", etcd_server::command::flag_table())),
         ("etcd-metrics.md", etcd_metrics::page()),
         ("etcd-rpcs.md", methods::page()),
         ("zookeeper-commands.md", commands::page()),
-        ("zookeeper-keys.md", format!("{KEYS}{}", zookeeper::key_table())),
+        ("zookeeper-keys.md", format!("{KEYS}{}", zookeeper_server::command::key_table())),
         ("zookeeper-metrics.md", zookeeper_metrics::page()),
         ("zookeeper-operations.md", operations::page()),
     ]
 }
 
 /// Writes all pages into a folder.
-pub(crate) fn write(folder: &Path) -> Result<(), String> {
+pub fn write(folder: &Path) -> Result<(), String> {
     for (name, text) in pages() {
         let path = folder.join(name);
         fs::write(&path, format!("{WRITTEN}\n\n{text}")).map_err(|error| format!("cannot write {}: {error}", path.display()))?;

@@ -1,5 +1,11 @@
 //! `quorate why`: combines all members' journals to explain which member leads, since when, and why the previous leader no longer does.
 
+#![forbid(unsafe_code)]
+
+#[macro_use]
+extern crate cli;
+
+pub mod args;
 mod cause;
 mod clocks;
 mod journals;
@@ -7,7 +13,6 @@ mod leader_period;
 mod places;
 mod running;
 
-use crate::cli;
 use cause::LeadershipLossCause;
 use jiff::{SignedDuration, Timestamp};
 use journals::{Entry, Journals};
@@ -23,11 +28,11 @@ const LINES_MAX: usize = 40;
 const AFTER: SignedDuration = SignedDuration::from_millis(500);
 
 /// Tells it.
-pub(crate) fn run(options: &cli::WhyArgs) -> ExitCode {
+pub fn run(options: &args::WhyArgs) -> ExitCode {
     match tell(options) {
         Ok(story) => {
             // Ignore write errors: the reader may close the pipe early.
-            let _ = crate::text::write_stdout(story.as_bytes());
+            let _ = cli::text::write_stdout(story.as_bytes());
             ExitCode::SUCCESS
         }
         Err(why) => {
@@ -37,7 +42,7 @@ pub(crate) fn run(options: &cli::WhyArgs) -> ExitCode {
     }
 }
 
-fn tell(options: &cli::WhyArgs) -> Result<String, String> {
+fn tell(options: &args::WhyArgs) -> Result<String, String> {
     let given = if options.places.is_empty() { dev_folders()? } else { options.places.clone() };
     let clusters = places::read(&given, &options.tls)?;
     let several = clusters.len() > 1;

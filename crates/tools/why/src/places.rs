@@ -2,7 +2,7 @@
 
 use super::journals::{Entry, Journals, parse};
 use super::running;
-use crate::{cli, text};
+use cli::text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ enum ClusterIdentity {
 
 /// Reads files, members' folders, and folders of these, and asks the members whose URLs are given. Returns what belongs together, with a name for it
 /// if there is more than one cluster.
-pub(super) fn read(places: &[PathBuf], tls: &cli::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
+pub(super) fn read(places: &[PathBuf], tls: &etcd_client::args::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
     let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
     let mut sources = Vec::new();
     if !urls.is_empty() {
@@ -172,10 +172,10 @@ mod tests {
     use super::*;
     use clap::{Args, FromArgMatches};
 
-    fn tls() -> cli::TlsArgs {
+    fn tls() -> etcd_client::args::TlsArgs {
         let words = clap::Command::new("why").disable_help_flag(true);
-        let read = cli::TlsArgs::augment_args(words).get_matches_from(["why"]);
-        cli::TlsArgs::from_arg_matches(&read).expect("defaults")
+        let read = etcd_client::args::TlsArgs::augment_args(words).get_matches_from(["why"]);
+        etcd_client::args::TlsArgs::from_arg_matches(&read).expect("defaults")
     }
 
     #[test]

@@ -2,9 +2,8 @@
 
 use super::clocks::JUMPED;
 use super::journals::{Entry, parse};
-use crate::cli;
-use crate::client::http_connector;
-use crate::dev::{MemberReport, StatusClient};
+use dev::{MemberReport, StatusClient};
+use etcd_client::client::http_connector;
 use jiff::Timestamp;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Asks the members at these URLs, and returns what each says.
-pub(super) fn ask(urls: &[&str], tls: &cli::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
+pub(super) fn ask(urls: &[&str], tls: &etcd_client::args::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
     let asker = StatusClient::new(http_connector(tls)?);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start: {error}"))?;
@@ -43,7 +42,7 @@ fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> 
         named.fold(text.to_owned(), |text, other| text.replace(&other.id, &other.name))
     };
     let mut clock = 1;
-    let entry = |decision: &crate::dev::Decision| {
+    let entry = |decision: &dev::Decision| {
         let at = Timestamp::from_millisecond(i64::try_from(decision.wall_ms).ok()?).ok()?;
         clock += usize::from(decision.text.starts_with(JUMPED));
         // A member says only what it has decided since its start, and of that no more than the latest.

@@ -278,5 +278,5 @@ fn given(data: Option<&str>) -> Result<Bytes, Failure> {
 
 /// An error, in effect, if nobody reads any more.
 pub(super) fn print(text: &str) -> SuccessOrFailure {
-    crate::text::write_stdout(text.as_bytes()).map_err(|error| Failure::Told(format!("cannot print: {error}")))
+    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::Told(format!("cannot print: {error}")))
 }

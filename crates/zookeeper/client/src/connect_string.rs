@@ -7,7 +7,7 @@ const PORT: &str = "2181";
 
 /// A list of servers and a chroot path.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ConnectString {
+pub struct ConnectString {
     pub(super) servers: Vec<String>,
     /// Empty, or a path.
     pub(super) chroot: String,

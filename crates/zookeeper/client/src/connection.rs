@@ -19,7 +19,7 @@ const SILENT: &str = "the server does not answer";
 
 /// Why a request failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum ClientError {
+pub enum ClientError {
     /// The server refused, with an error's number: it was heard.
     Refused(i32),
     /// The connection did not come about or was lost: another server may do better. Whether a request was carried out is not known.
@@ -28,22 +28,22 @@ pub(crate) enum ClientError {
 
 /// A session, by which a client is known to any server. The default one is still to begin.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Session {
-    pub(crate) id: i64,
-    pub(crate) password: [u8; 16],
+pub struct Session {
+    pub id: i64,
+    pub password: [u8; 16],
 }
 
 /// A notification from a watch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct WatchNotification {
+pub struct WatchNotification {
     /// The transaction; −1 from servers before 3.9.
-    pub(crate) zxid: i64,
-    pub(crate) event: WatchEventKind,
-    pub(crate) path: String,
+    pub zxid: i64,
+    pub event: WatchEventKind,
+    pub path: String,
 }
 
 /// A session over one connection. When it is dropped without [`Connection::close`] the session lives on until it expires.
-pub(crate) struct Connection {
+pub struct Connection {
     stream: Stream,
     received: BytesMut,
     next_xid: i32,
@@ -56,17 +56,17 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Begins a session with the server at `address` ("host:port").
-    pub(crate) async fn open(address: &str, session_timeout: Duration) -> Result<Connection, ClientError> {
+    pub async fn open(address: &str, session_timeout: Duration) -> Result<Connection, ClientError> {
         Connection::greet(address, &ZkTlsArgs::default(), &Session::default(), session_timeout, 0).await
     }
 
     /// Goes on with a session, perhaps at another server.
-    pub(crate) async fn resume(address: &str, session: &Session, session_timeout: Duration) -> Result<Connection, ClientError> {
+    pub async fn resume(address: &str, session: &Session, session_timeout: Duration) -> Result<Connection, ClientError> {
         Connection::greet(address, &ZkTlsArgs::default(), session, session_timeout, 0).await
     }
 
     /// Begins a session, or goes on with one, with a server that has the transaction `seen`. Others close the connection.
-    pub(crate) async fn greet(
+    pub async fn greet(
         address: &str,
         encryption: &ZkTlsArgs,
         session: &Session,
@@ -110,30 +110,30 @@ impl Connection {
     }
 
     /// The session.
-    pub(crate) fn session(&self) -> Session {
+    pub fn session(&self) -> Session {
         self.session.clone()
     }
 
     /// Writes, and waits for the answer.
-    pub(crate) async fn write(&mut self, op: WriteOp) -> Result<ReplyBody, ClientError> {
+    pub async fn write(&mut self, op: WriteOp) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::write(self.xid(), op);
         self.ask(call).await
     }
 
     /// Reads, and waits for the answer.
-    pub(crate) async fn read(&mut self, op: QueryOp, watch: bool) -> Result<ReplyBody, ClientError> {
+    pub async fn read(&mut self, op: QueryOp, watch: bool) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader::read(self.xid(), op, watch);
         self.ask(call).await
     }
 
     /// Asks for something else, and waits for the answer. The operation's number is `op`.
-    pub(crate) async fn request(&mut self, op: i32, request: RequestBody) -> Result<ReplyBody, ClientError> {
+    pub async fn request(&mut self, op: i32, request: RequestBody) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader { xid: self.xid(), op, request };
         self.ask(call).await
     }
 
     /// Sends all calls at once, and returns the answer to each, in their order. It gives them their xids.
-    pub(crate) async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
+    pub async fn many(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
             call.xid = self.xid();
@@ -150,7 +150,7 @@ impl Connection {
     }
 
     /// The newest zxid that the server has reported.
-    pub(crate) fn seen(&self) -> i64 {
+    pub fn seen(&self) -> i64 {
         self.seen
     }
 
@@ -160,7 +160,7 @@ impl Connection {
     }
 
     /// The next event of a watch; pings go out as long as it takes. Cancelled while it waits it loses nothing.
-    pub(crate) async fn event(&mut self) -> Result<WatchNotification, ClientError> {
+    pub async fn event(&mut self) -> Result<WatchNotification, ClientError> {
         loop {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
@@ -169,8 +169,11 @@ impl Connection {
                 Ok(frame) => _ = self.take(&frame?, None)?,
                 Err(_) if self.pings > 1 => return Err(ClientError::Connection(SILENT.to_owned())),
                 Err(_) => {
-                    let ping =
-                        RequestWithHeader { xid: client::xid::PING, op: zookeeper_wire::opcode::PING, request: RequestBody::Ping };
+                    let ping = RequestWithHeader {
+                        xid: client::xid::PING,
+                        op: zookeeper_wire::opcode::PING,
+                        request: RequestBody::Ping,
+                    };
                     let mut out = BytesMut::new();
                     ping.encode(&mut out);
                     self.send(&out).await?;
@@ -181,25 +184,25 @@ impl Connection {
     }
 
     /// Ends the session.
-    pub(crate) async fn close(mut self) {
+    pub async fn close(mut self) {
         // If the close request fails, the session expires by itself.
         let _ = self.write(WriteOp::CloseSession).await;
     }
 
     /// The stream, and what was read from it and not used.
-    pub(crate) fn raw(&mut self) -> (&mut Stream, &mut BytesMut) {
+    pub fn raw(&mut self) -> (&mut Stream, &mut BytesMut) {
         (&mut self.stream, &mut self.received)
     }
 
     /// Sends what was encoded already.
-    pub(crate) async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
+    pub async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         let lost = |error: std::io::Error| ClientError::Connection(error.to_string());
         self.stream.write_all(bytes).await.map_err(lost)?;
         self.stream.flush().await.map_err(lost)
     }
 
     /// The next frame, whole. Cancelled while it waits it loses nothing.
-    pub(crate) async fn frame(&mut self) -> Result<Bytes, ClientError> {
+    pub async fn frame(&mut self) -> Result<Bytes, ClientError> {
         loop {
             if let Some(frame) = self.frame_at_hand()? {
                 return Ok(frame);
@@ -209,7 +212,7 @@ impl Connection {
     }
 
     /// A frame that was received already.
-    pub(crate) fn frame_at_hand(&mut self) -> Result<Option<Bytes>, ClientError> {
+    pub fn frame_at_hand(&mut self) -> Result<Option<Bytes>, ClientError> {
         client::frame(&mut self.received, ANSWER_BYTES_MAX).map_err(|what| {
             let length = what.found.unwrap_or_default();
             ClientError::Connection(format!("the answer has {length} bytes, and more than {ANSWER_BYTES_MAX} are not read"))
@@ -217,7 +220,7 @@ impl Connection {
     }
 
     /// Waits for more bytes.
-    pub(crate) async fn receive(&mut self) -> Result<(), ClientError> {
+    pub async fn receive(&mut self) -> Result<(), ClientError> {
         match self.stream.read_buf(&mut self.received).await {
             Ok(0) => Err(ClientError::Connection(CLOSED.to_owned())),
             Ok(_) => Ok(()),

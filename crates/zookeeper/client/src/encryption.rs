@@ -1,7 +1,7 @@
 //! Connects to a server in plaintext or with TLS.
 
-use crate::client::DevTlsFiles;
 use clap::Args;
+use cli::dev_endpoints::DevTlsFiles;
 use std::io;
 use std::path::PathBuf;
 use tls::{CertificateAndKeyPaths, Connector, Settings, Stream};
@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 /// Whether TLS is spoken, and with which certificates. Files are PEM.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct ZkTlsArgs {
+pub struct ZkTlsArgs {
     /// Speak TLS, as at a secureClientPort. --cacert and --cert imply it
     #[arg(long, global = true, help_heading = "TLS")]
     tls: bool,
@@ -26,7 +26,7 @@ pub(crate) struct ZkTlsArgs {
 
 impl ZkTlsArgs {
     /// With the certificates of a cluster that was started here.
-    pub(crate) fn with(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
+    pub fn with(DevTlsFiles { cacert, cert, key }: DevTlsFiles) -> ZkTlsArgs {
         ZkTlsArgs { tls: true, cacert: Some(cacert.into()), cert: Some(cert.into()), key: Some(key.into()) }
     }
 

@@ -1,5 +1,10 @@
 //! `quorate zk`: a small ZooKeeper client; and `zkCli.sh`, which is the same under Java's name and with its syntax.
 
+#![forbid(unsafe_code)]
+
+#[macro_use]
+extern crate cli;
+
 mod access;
 mod actions;
 mod calls;
@@ -17,16 +22,16 @@ mod tree;
 mod watch;
 mod writes;
 
-pub(crate) use encryption::ZkTlsArgs;
+pub use encryption::ZkTlsArgs;
 
-pub(crate) use connection::{ClientError, Connection, Session};
-pub(crate) use options::{ConnectionArgs, ZkSubcommand};
-pub(crate) use script::run as run_script;
-pub(crate) use status::srvr;
-pub(crate) use writes::write_node;
+pub use connection::{ClientError, Connection, Session};
+pub use options::{ConnectionArgs, ZkSubcommand};
+pub use script::run as run_script;
+pub use status::srvr;
+pub use writes::write_node;
 
-use crate::client::{Product, select_dev};
 use bytes::Bytes;
+use cli::dev_endpoints::{Product, select_dev};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -38,7 +43,7 @@ const SESSION: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Does it, and says plainly what went wrong.
-pub(crate) fn run(reach: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
+pub fn run(reach: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let outcome = match runtime {
         Ok(runtime) => runtime.block_on(attempt(reach, action)),

@@ -11,36 +11,36 @@ use std::time::Duration;
 
 /// How to reach the servers, and how to print.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ConnectionArgs {
+pub struct ConnectionArgs {
     /// Servers to ask, apart by commas [default: those of a running `quorate dev --zookeeper`, else 127.0.0.1:2181]
     #[arg(long, value_delimiter = ',', global = true)]
-    pub(crate) servers: Vec<String>,
+    pub servers: Vec<String>,
     /// Be somebody: "user:password", for nodes that ask for it
     #[arg(long, value_name = "USER:PASSWORD", global = true)]
-    pub(crate) digest: Option<String>,
+    pub digest: Option<String>,
     /// Be somebody in any scheme, such as "digest:user:password"; may be given several times
     #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, global = true)]
-    pub(crate) auth: Vec<AuthCredentials>,
+    pub auth: Vec<AuthCredentials>,
     /// Print JSON
     #[arg(long, global = true)]
-    pub(crate) json: bool,
+    pub json: bool,
     /// How long to try, in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = crate::cli::seconds, global = true)]
-    pub(crate) timeout: Duration,
+    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds, global = true)]
+    pub timeout: Duration,
     #[command(flatten)]
-    pub(crate) encryption: ZkTlsArgs,
+    pub encryption: ZkTlsArgs,
 }
 
 /// A client's auth scheme and credentials.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct AuthCredentials {
-    pub(crate) scheme: String,
+pub struct AuthCredentials {
+    pub scheme: String,
     pub(crate) credentials: String,
 }
 
 /// What to do.
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum ZkSubcommand {
+pub enum ZkSubcommand {
     /// List the names of a node's children
     Ls {
         /// The node
@@ -126,27 +126,27 @@ pub(crate) enum ZkSubcommand {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct CreateArgs {
+pub struct CreateArgs {
     /// The node
     #[arg(value_parser = path)]
-    pub(crate) path: String,
+    pub path: String,
     /// Its data
-    pub(crate) data: Option<String>,
+    pub data: Option<String>,
     /// Append a counter to its name
     #[arg(short, long, conflicts_with = "container")]
-    pub(crate) sequential: bool,
+    pub sequential: bool,
     /// Delete it when its last child is
     #[arg(short, long)]
-    pub(crate) container: bool,
+    pub container: bool,
     /// Delete it when it has no children and was not changed for so many milliseconds
     #[arg(short, long, value_name = "MILLISECONDS", conflicts_with = "container")]
-    pub(crate) ttl: Option<i64>,
+    pub ttl: Option<i64>,
     /// Who may do what with it [default: world:anyone:cdrwa]
     #[arg(long, value_name = "SCHEME:ID:PERMISSIONS,...", value_parser = subcommands::acl)]
-    pub(crate) acl: Option<subcommands::AccessList>,
+    pub acl: Option<subcommands::AccessList>,
     /// Create the nodes above it, too
     #[arg(short, long)]
-    pub(crate) parents: bool,
+    pub parents: bool,
 }
 
 /// A path as ZooKeeper takes it, or what it should have been.

@@ -37,7 +37,7 @@ impl ReconfigRequest<'_> {
 
 fn read(file: &Path) -> Result<String, String> {
     let wrong = |why: String| format!("{}: {why}", file.display());
-    let bytes = crate::text::read(file).map_err(|error| wrong(error.to_string()))?;
+    let bytes = cli::text::read(file).map_err(|error| wrong(error.to_string()))?;
     let text = String::from_utf8(bytes).map_err(|_| wrong("it is no text in UTF-8".to_owned()))?;
     let ensemble: Ensemble = text.parse().map_err(|line: zookeeper_wire::config::BadLine| wrong(line.to_string()))?;
     if ensemble.servers.is_empty() {

@@ -36,7 +36,7 @@ impl Failure {
 }
 
 /// Does what the words after the program's name ask for.
-pub(crate) fn run(arguments: &[String]) -> ExitCode {
+pub fn run(arguments: &[String]) -> ExitCode {
     let done = options(arguments).and_then(|(place, words)| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::new(format!("cannot start: {error}")))?;
@@ -99,7 +99,7 @@ async fn attend(place: ConnectString, words: &[String]) -> Result<ExitCode, Fail
 
 /// Prints at once.
 fn say(text: &str) -> Result<(), Failure> {
-    crate::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot print: {error}")))
+    cli::text::write_stdout(text.as_bytes()).map_err(|error| Failure::new(format!("cannot print: {error}")))
 }
 
 fn complain(sentence: &str) {

@@ -1,10 +1,10 @@
 //! The output of `quorate zk`.
 
 use super::access;
-use crate::client::Table;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use cli::table::Table;
 use serde_json::{Value, json};
 use znodes::{Acl, ClientInfo, ErrorCode, QuotaValues, Stat, WatchEventKind};
 

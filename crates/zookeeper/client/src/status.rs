@@ -2,16 +2,16 @@
 
 use super::encryption::ZkTlsArgs;
 use super::options::ConnectionArgs;
-use crate::client::Table;
+use cli::table::Table;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The parsed output of `srvr`.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct SrvrOutput {
+pub struct SrvrOutput {
     /// "leader", "follower", "observer", "standalone".
-    pub(crate) mode: String,
+    pub mode: String,
     version: String,
     zxid: String,
     connections: String,
@@ -42,7 +42,7 @@ pub(super) async fn status(servers: &[String], reach: &ConnectionArgs) -> Result
 }
 
 /// Asks one server, in the clear.
-pub(crate) async fn srvr(server: &str, patience: Duration) -> Result<SrvrOutput, String> {
+pub async fn srvr(server: &str, patience: Duration) -> Result<SrvrOutput, String> {
     ask(server, &ZkTlsArgs::default(), patience).await
 }
 

@@ -14,7 +14,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Sets a node's data, and creates the node if there is none, at whichever server serves. Blocks.
-pub(crate) fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<(), String> {
+pub fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| format!("cannot start: {error}"))?.block_on(async {
         let deadline = Instant::now() + LIMIT;

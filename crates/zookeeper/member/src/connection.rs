@@ -198,7 +198,9 @@ impl Connection {
 
     /// Whether a session's end is on its way, asked for by this very client: it waits for the answer, and must not be let go before.
     pub(crate) fn is_closing_session(&self) -> bool {
-        self.queue.iter().any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper_wire::opcode::CLOSE_SESSION, .. }))
+        self.queue
+            .iter()
+            .any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper_wire::opcode::CLOSE_SESSION, .. }))
     }
 
     /// Whether it can be known as these, too.

@@ -43,8 +43,8 @@ use threads::SocketThreads;
 use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info};
-use zookeeper_wire::words::FourLetterWord;
 use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
+use zookeeper_wire::words::FourLetterWord;
 
 /// Maximum bytes of this server's writes and syncs in flight.
 const WINDOW_BYTES: usize = 32 << 20;

@@ -21,8 +21,9 @@ mod stored_membership;
 mod system_properties;
 mod value;
 
-use crate::{ending, logging, signals, zk};
+use crate::{Config, FatalError, StartError, StartOrFatalError};
 use arguments::CommandLine;
+use cli::{exit_code, logging, signals};
 use fault::Fault;
 use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
@@ -30,27 +31,26 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
-use zookeeper_server::{Config, FatalError, StartError, StartOrFatalError};
 
-pub(crate) use compatibility::key_table;
-pub(crate) use container::EntrypointFiles;
-pub(crate) use dry_run::dry_run;
+pub use compatibility::key_table;
+pub use container::EntrypointFiles;
+pub use dry_run::dry_run;
 
 /// How long a server may take to say how it is.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What `--help` says.
-pub(crate) fn help() -> String {
+pub fn help() -> String {
     arguments::help()
 }
 
 /// Runs a server until a signal stops it. `arguments` are those after the program's name (or after `zookeeper`).
-pub(crate) fn run(arguments: &[String]) -> ExitCode {
+pub fn run(arguments: &[String]) -> ExitCode {
     answer(arguments::read(arguments))
 }
 
 /// The same, called as zkServer.sh is.
-pub(crate) fn run_script(program: &str, arguments: &[String]) -> ExitCode {
+pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
     answer(arguments::read_script(Path::new(program), arguments, variable))
 }
 
@@ -59,7 +59,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// What a container's variables say in the place of files, if this is an image like ZooKeeper's own.
-pub(crate) fn container_files() -> Option<EntrypointFiles> {
+pub fn container_files() -> Option<EntrypointFiles> {
     EntrypointFiles::of(&variable)
 }
 
@@ -79,7 +79,7 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Ok(CommandLine::Version) => {
-            println!("quorate {}\nApache ZooKeeper, version {}", crate::version(), crate::ZOOKEEPER);
+            println!("quorate {}\nApache ZooKeeper, version {}", cli::version::version(), cli::version::ZOOKEEPER);
             return ExitCode::SUCCESS;
         }
         Ok(CommandLine::File(path)) => {
@@ -95,7 +95,7 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
     };
     started.unwrap_or_else(|fault| {
         eprintln!("quorate: {fault}");
-        ending::for_good(fault.exit_code())
+        exit_code::for_good(fault.exit_code())
     })
 }
 
@@ -113,7 +113,7 @@ fn status(path: &Path, mut given: ConfiguredValues) -> Result<ExitCode, Fault> {
         ip => (ip.to_string(), address.to_string()),
     };
     println!("Client port found: {}. Client address: {host}. Client SSL: false.", address.port());
-    let asked = |runtime: Runtime| runtime.block_on(zk::srvr(&place, PATIENCE));
+    let asked = |runtime: Runtime| runtime.block_on(zookeeper_client::srvr(&place, PATIENCE));
     match Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string()).and_then(asked) {
         Ok(srvr) => {
             println!("Mode: {}", srvr.mode);
@@ -172,7 +172,7 @@ fn serve(config: Config) -> ExitCode {
     };
     let (admin, plain) = (config.admin_address, [config.client_address, config.secure_client_address, config.metrics_address]);
     let (stop, questions) = (signals::asked_to_end_once_started(), dump::listen());
-    match runtime.block_on(zookeeper_server::run_and_tell(config, stop, questions)) {
+    match runtime.block_on(crate::run_and_tell(config, stop, questions)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(StartOrFatalError::Start(error)) => {
             tracing::error!("cannot start: {error}");
@@ -185,7 +185,7 @@ fn serve(config: Config) -> ExitCode {
                 StartError::Data(_) | StartError::InUse(_) | StartError::Fault(_) => 3,
                 _ => 1,
             };
-            if is_lasting { ending::for_good(code) } else { ExitCode::from(code) }
+            if is_lasting { exit_code::for_good(code) } else { ExitCode::from(code) }
         }
         Err(StartOrFatalError::Stop(FatalError::Moved)) => {
             tracing::info!("starts again: the list of servers gives this one other addresses");
@@ -193,7 +193,7 @@ fn serve(config: Config) -> ExitCode {
         }
         Err(StartOrFatalError::Stop(error)) => {
             tracing::error!("stopped: {error}");
-            if matches!(error, FatalError::Setting(_)) { ending::for_good(2) } else { ExitCode::FAILURE }
+            if matches!(error, FatalError::Setting(_)) { exit_code::for_good(2) } else { ExitCode::FAILURE }
         }
     }
 }

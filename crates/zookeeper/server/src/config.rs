@@ -10,8 +10,8 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use zookeeper_wire::config::{Ensemble, Server};
 use zookeeper_member::LoginSettings;
+use zookeeper_wire::config::{Ensemble, Server};
 
 /// One server's settings, already validated. They are those of a zoo.cfg, whose keys are named with each.
 #[derive(Clone, Debug)]

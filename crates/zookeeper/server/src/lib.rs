@@ -9,12 +9,16 @@
 
 #![forbid(unsafe_code)]
 
+#[macro_use]
+extern crate cli;
+
 mod address;
 mod admin;
 mod assemble;
 mod blocking_pool;
 mod clients;
 mod codec;
+pub mod command;
 mod config;
 mod disk;
 mod election;

@@ -30,8 +30,8 @@ use std::rc::Rc;
 use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use tokio::sync::oneshot;
-use zookeeper_wire::config::Ensemble;
 use zookeeper_member::{Outcome, QueuedReplicaRequests};
+use zookeeper_wire::config::Ensemble;
 
 /// The state shared by the replica's loop and the clients' side.
 pub(crate) struct ReplicaThreadState {

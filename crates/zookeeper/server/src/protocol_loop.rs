@@ -38,9 +38,9 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
+use zookeeper_member::turn::pass_to_protocol;
 use zookeeper_wire::config::{Ensemble, servers};
 use zookeeper_wire::quorum::SenderInfo;
-use zookeeper_member::turn::pass_to_protocol;
 
 /// A message from the replica's loop to the protocol's.
 pub(crate) enum MessageFromReplica {

@@ -7,8 +7,8 @@ use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 use tempfile::tempdir;
-use zookeeper_wire::config::{QuorumAndElectionAddress, Server};
 use zookeeper_server::{Config, run_until};
+use zookeeper_wire::config::{QuorumAndElectionAddress, Server};
 
 const LENGTH: i32 = 2_000_000_000;
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 /// What is in the way in a folder whose users lock the file `lock` in it.
-pub(crate) fn warnings(folder: &Path, lock: &str) -> Vec<String> {
+pub fn warnings(folder: &Path, lock: &str) -> Vec<String> {
     let shown = folder.display();
     let who = user_of(&folder.join(lock));
     let in_use = who.map(|who| format!("{shown} is in use by {who}: this server can start when that is stopped"));

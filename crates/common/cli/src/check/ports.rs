@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use tokio::net::TcpSocket;
 
 /// A sentence for each of these addresses that cannot be had. Nobody who connects notices: nothing listens there meanwhile.
-pub(crate) fn warnings(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<String> {
+pub fn warnings(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<String> {
     let addresses: BTreeSet<SocketAddr> = addresses.into_iter().filter(|address| address.port() != 0).collect();
     addresses.into_iter().filter_map(warning).collect()
 }

@@ -14,7 +14,7 @@ fn is_free(port: u16) -> bool {
 }
 
 /// Whether a member can listen on this port within a moment: a cluster that was just killed takes a little to be gone.
-pub(crate) fn becomes_free(port: u16) -> bool {
+pub fn becomes_free(port: u16) -> bool {
     const MOMENT: Duration = Duration::from_secs(1);
     let begin = Instant::now();
     loop {
@@ -30,7 +30,7 @@ pub(crate) fn becomes_free(port: u16) -> bool {
 
 /// Ports that nobody listens on now, all different, and below those that Linux gives to connections as they leave: a member that is
 /// killed and started again would not get one of them back while such a connection has it.
-pub(crate) fn free_ports(count: usize) -> io::Result<Vec<u16>> {
+pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     // Below are those of tests that start members.
     const FIRST: u16 = 24_000;
     const COUNT: u16 = 8_000;
@@ -42,7 +42,7 @@ pub(crate) fn free_ports(count: usize) -> io::Result<Vec<u16>> {
 }
 
 /// Who listens on a port: "etcd (pid 4711)", as far as this user may see it.
-pub(crate) fn holder(port: u16) -> String {
+pub fn holder(port: u16) -> String {
     match listening_process(port) {
         Some((pid, name)) => format!("{name} (pid {pid})"),
         // Or nobody listens: connections leave from ports of their own, and one of them left from this one.
@@ -51,7 +51,7 @@ pub(crate) fn holder(port: u16) -> String {
 }
 
 /// The process that listens on a port, as far as this user may see it.
-pub(crate) fn listener(port: u16) -> Option<u32> {
+pub fn listener(port: u16) -> Option<u32> {
     listening_process(port).map(|(pid, _)| pid)
 }
 

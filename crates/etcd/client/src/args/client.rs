@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// How to reach a cluster and how to print.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ClientArgs {
+pub struct ClientArgs {
     /// Members to ask, apart by commas [default: those of a running `quorate dev`, else 127.0.0.1:2379]
     #[arg(long, value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub(crate) endpoints: Vec<String>,
@@ -14,7 +14,7 @@ pub(crate) struct ClientArgs {
     #[arg(short = 'w', long = "write-out")]
     pub(crate) output: Option<OutputForm>,
     /// How long to try, in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = super::seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds)]
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) tls: super::TlsArgs,
@@ -23,7 +23,7 @@ pub(crate) struct ClientArgs {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum OutputForm {
+pub enum OutputForm {
     /// As etcdctl's: bare keys and values
     Simple,
     /// For people
@@ -34,7 +34,7 @@ pub(crate) enum OutputForm {
 
 /// A key, or a range of keys.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct KeyRangeArgs {
+pub struct KeyRangeArgs {
     /// The key, or where the range begins
     pub(crate) key: String,
     /// Where the range ends (not part of it)
@@ -49,7 +49,7 @@ pub(crate) struct KeyRangeArgs {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate get --prefix users/ -w table")]
-pub(crate) struct GetArgs {
+pub struct GetArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
     /// At most so many keys; 0: all
@@ -81,7 +81,7 @@ pub(crate) struct GetArgs {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum Order {
+pub enum Order {
     #[value(alias = "ASCEND")]
     Ascend,
     #[value(alias = "DESCEND")]
@@ -89,7 +89,7 @@ pub(crate) enum Order {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum SortBy {
+pub enum SortBy {
     #[value(alias = "KEY")]
     Key,
     #[value(alias = "VERSION")]
@@ -104,7 +104,7 @@ pub(crate) enum SortBy {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate put lock/a holder-1 --lease 694d9f2a81c0b313")]
-pub(crate) struct PutArgs {
+pub struct PutArgs {
     /// The key
     pub(crate) key: String,
     /// Its value; read from standard input if absent
@@ -128,7 +128,7 @@ pub(crate) struct PutArgs {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate del --prefix users/")]
-pub(crate) struct DelArgs {
+pub struct DelArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
     /// Print what was deleted
@@ -143,7 +143,7 @@ pub(crate) struct DelArgs {
     after_help = "Three parts, with an empty line between them: what has to hold; what is then done; what is done otherwise.\n\n\
                         Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n' | quorate txn"
 )]
-pub(crate) struct TxnArgs {
+pub struct TxnArgs {
     #[command(flatten)]
     pub(crate) client: ClientArgs,
 }
@@ -155,7 +155,7 @@ pub(crate) struct TxnArgs {
     after_help = "When the member goes away, the watch goes on at another one, without losing or repeating an event.\n\n\
                   Example: quorate watch --prefix users/ --rev 1 -w table"
 )]
-pub(crate) struct WatchArgs {
+pub struct WatchArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
     /// From this revision on; 0: from now on
@@ -181,7 +181,7 @@ pub(crate) struct WatchArgs {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum LeaseCommand {
+pub enum LeaseCommand {
     /// Makes a lease, which ends if nobody keeps it alive, and prints its id
     #[command(after_help = "Example: quorate lease grant 30")]
     Grant {
@@ -227,7 +227,7 @@ pub(crate) enum LeaseCommand {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct LeaseIdArg {
+pub struct LeaseIdArg {
     /// The lease, in hexadecimal
     #[arg(value_name = "ID", value_parser = lease_id)]
     pub(crate) id: i64,
@@ -235,7 +235,7 @@ pub(crate) struct LeaseIdArg {
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example: quorate compact 1000")]
-pub(crate) struct CompactArgs {
+pub struct CompactArgs {
     /// What was current at this revision stays readable; what was replaced before it does not
     #[arg(value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) revision: i64,
@@ -247,7 +247,7 @@ pub(crate) struct CompactArgs {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum MemberCommand {
+pub enum MemberCommand {
     /// Lists the members
     List(ClientArgs),
     /// Adds a member, and prints how to start it
@@ -294,7 +294,7 @@ pub(crate) enum MemberCommand {
 }
 
 /// As etcdctl takes and prints them.
-pub(crate) fn lease_id(text: &str) -> Result<i64, String> {
+pub fn lease_id(text: &str) -> Result<i64, String> {
     i64::from_str_radix(text.trim_start_matches("0x"), 16)
         .map_err(|_| "a lease's id is a hexadecimal number, as `quorate lease list` prints it".to_owned())
 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 /// As whom to log in.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct LoginArgs {
+pub struct LoginArgs {
     /// Log in as this user
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ETCDCTL_USER", hide_env_values = true)]
     pub(crate) user: Option<Secret>,
@@ -17,7 +17,7 @@ pub(crate) struct LoginArgs {
 
 /// Text that may have a password in it. It is not shown when something that holds it is printed.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub(crate) struct Secret(pub(crate) String);
+pub struct Secret(pub(crate) String);
 
 impl From<String> for Secret {
     fn from(text: String) -> Secret {
@@ -32,7 +32,7 @@ impl fmt::Debug for Secret {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum AuthCommand {
+pub enum AuthCommand {
     /// From now on clients have to log in, and may do what their roles permit
     #[command(after_help = "First add the user root, who may do everything: quorate user add root")]
     Enable(ClientArgs),
@@ -43,7 +43,7 @@ pub(crate) enum AuthCommand {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum UserCommand {
+pub enum UserCommand {
     /// Adds a user
     #[command(after_help = "Example: quorate user add alice")]
     Add {
@@ -112,14 +112,14 @@ pub(crate) enum UserCommand {
 
 /// Where a new password comes from.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct PasswordPromptArgs {
+pub struct PasswordPromptArgs {
     /// false: read the password from standard input, without a question
     #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = clap::ArgAction::Set)]
     pub(crate) interactive: bool,
 }
 
 #[derive(Subcommand)]
-pub(crate) enum RoleCommand {
+pub enum RoleCommand {
     /// Adds a role, which permits nothing yet
     #[command(after_help = "Example: quorate role add reader")]
     Add {
@@ -170,7 +170,7 @@ pub(crate) enum RoleCommand {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum Permission {
+pub enum Permission {
     Read,
     Write,
     Readwrite,

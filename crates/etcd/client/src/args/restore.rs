@@ -9,7 +9,7 @@ use std::path::PathBuf;
   quorate restore backup/m1 backup/m2 backup/m3 --data-dir new/m1 --name m1 \\
     --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\
     --initial-advertise-peer-urls http://10.0.0.1:2380")]
-pub(crate) struct RestoreFromCopiesArgs {
+pub struct RestoreFromCopiesArgs {
     /// Folders of stopped members of one cluster, or copies of them: of a majority, so that nothing is missing. The one whose log goes
     /// furthest is taken. Of members that were started with --wal-dir, that folder, too, copied together with the other. Or one file that
     /// `snapshot save` wrote, here or in etcdctl

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// What to do with a snapshot.
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum SnapshotCommand {
+pub enum SnapshotCommand {
     /// Save all that a running member has into a file, from which `snapshot restore`, here and in etcdutl, makes new members
     Save(SnapshotSaveArgs),
     /// What a snapshot file holds; finds damage, too
@@ -16,7 +16,7 @@ pub(crate) enum SnapshotCommand {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct SnapshotSaveArgs {
+pub struct SnapshotSaveArgs {
     /// Where to put it. A file that is there is replaced once the new one is whole
     pub(crate) file: PathBuf,
     #[command(flatten)]
@@ -24,7 +24,7 @@ pub(crate) struct SnapshotSaveArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct SnapshotStatusArgs {
+pub struct SnapshotStatusArgs {
     /// The snapshot
     pub(crate) file: PathBuf,
     /// How to print

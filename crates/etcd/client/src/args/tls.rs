@@ -5,7 +5,7 @@ use clap::{ArgAction, Args};
 
 /// Certificates, and what is done without them.
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
-pub(crate) struct TlsArgs {
+pub struct TlsArgs {
     /// Authorities that the members' certificates come from [default: those that the system trusts]
     #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT", help_heading = "TLS")]
     pub(crate) cacert: Option<String>,

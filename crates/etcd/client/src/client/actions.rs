@@ -4,7 +4,8 @@ use super::keys::{range_end, start};
 use super::login::EndpointsWithCredentials;
 use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask, reach, status_at};
 use super::{auth, endpoints, lease, members, show, snapshot, txn, watch};
-use crate::cli::{self, OutputForm};
+use crate::args;
+use crate::args::OutputForm;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_wire::pb::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, StatusResponse};
@@ -13,20 +14,20 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// The command to run, with its arguments.
-pub(crate) enum EtcdClientCommand {
-    Get(cli::GetArgs),
-    Put(cli::PutArgs),
-    Del(cli::DelArgs),
-    Watch(cli::WatchArgs),
-    Lease(cli::LeaseCommand),
-    Compact(cli::CompactArgs),
-    Txn(cli::TxnArgs),
-    Save(cli::SnapshotSaveArgs),
-    Status(cli::ClientArgs),
-    Member(cli::MemberCommand),
-    Auth(cli::AuthCommand),
-    User(cli::UserCommand),
-    Role(cli::RoleCommand),
+pub enum EtcdClientCommand {
+    Get(args::GetArgs),
+    Put(args::PutArgs),
+    Del(args::DelArgs),
+    Watch(args::WatchArgs),
+    Lease(args::LeaseCommand),
+    Compact(args::CompactArgs),
+    Txn(args::TxnArgs),
+    Save(args::SnapshotSaveArgs),
+    Status(args::ClientArgs),
+    Member(args::MemberCommand),
+    Auth(args::AuthCommand),
+    User(args::UserCommand),
+    Role(args::RoleCommand),
 }
 
 /// The output and exit code of a command.
@@ -63,7 +64,7 @@ pub(super) async fn perform(action: EtcdClientCommand) -> Result<OutputAndExitCo
     }
 }
 
-async fn get(options: cli::GetArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn get(options: args::GetArgs) -> Result<OutputAndExitCode, ClientError> {
     let request = range_request(&options);
     let answer = ask(urls(&options.client)?, RetrySafety::Read, options.client.timeout, async |channel| {
         let mut client = KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
@@ -83,7 +84,7 @@ async fn get(options: cli::GetArgs) -> Result<OutputAndExitCode, ClientError> {
     Ok(OutputAndExitCode { note, ..OutputAndExitCode::new(text) })
 }
 
-async fn put(mut options: cli::PutArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn put(mut options: args::PutArgs) -> Result<OutputAndExitCode, ClientError> {
     let value = match options.value.take() {
         Some(value) => value.into_bytes(),
         None if options.ignore_value => Vec::new(),
@@ -107,7 +108,7 @@ async fn put(mut options: cli::PutArgs) -> Result<OutputAndExitCode, ClientError
     }))
 }
 
-async fn del(options: cli::DelArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn del(options: args::DelArgs) -> Result<OutputAndExitCode, ClientError> {
     let request = delete_request(&options);
     let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).delete_range(request.clone()).await
@@ -120,7 +121,7 @@ async fn del(options: cli::DelArgs) -> Result<OutputAndExitCode, ClientError> {
     }))
 }
 
-async fn compact(options: &cli::CompactArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn compact(options: &args::CompactArgs) -> Result<OutputAndExitCode, ClientError> {
     let request = CompactionRequest { revision: options.revision, physical: options.physical };
     let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
         KvClient::new(channel).compact(request).await
@@ -133,7 +134,7 @@ async fn compact(options: &cli::CompactArgs) -> Result<OutputAndExitCode, Client
 }
 
 /// Every member is asked, each by itself: one that is down does not hide how the others are.
-async fn status(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn status(options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let patience = options.timeout.min(Duration::from_secs(2));
     let mut statuses: Vec<(String, Result<StatusResponse, String>)> = Vec::new();
     let members = urls(options)?;
@@ -162,18 +163,18 @@ async fn status(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientEr
     Ok(OutputAndExitCode { text, note, code: if down > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS } })
 }
 
-pub(super) fn urls(options: &cli::ClientArgs) -> Result<EndpointsWithCredentials, ClientError> {
+pub(super) fn urls(options: &args::ClientArgs) -> Result<EndpointsWithCredentials, ClientError> {
     EndpointsWithCredentials::new(
         endpoints::choose(&options.endpoints, &options.tls).map_err(ClientError::Usage)?,
         &options.login,
     )
 }
 
-pub(super) fn form(options: &cli::ClientArgs, default: OutputForm) -> OutputForm {
+pub(super) fn form(options: &args::ClientArgs, default: OutputForm) -> OutputForm {
     options.output.unwrap_or(default)
 }
 
-pub(super) fn put_request(options: cli::PutArgs, value: Vec<u8>) -> PutRequest {
+pub(super) fn put_request(options: args::PutArgs, value: Vec<u8>) -> PutRequest {
     PutRequest {
         key: options.key.into(),
         value: value.into(),
@@ -184,23 +185,23 @@ pub(super) fn put_request(options: cli::PutArgs, value: Vec<u8>) -> PutRequest {
     }
 }
 
-pub(super) fn delete_request(options: &cli::DelArgs) -> DeleteRangeRequest {
+pub(super) fn delete_request(options: &args::DelArgs) -> DeleteRangeRequest {
     let (key, range_end) = (start(&options.keys).into(), range_end(&options.keys).into());
     DeleteRangeRequest { key, range_end, prev_kv: options.prev_kv }
 }
 
-pub(super) fn range_request(options: &cli::GetArgs) -> RangeRequest {
+pub(super) fn range_request(options: &args::GetArgs) -> RangeRequest {
     let target = match options.sort_by {
-        None | Some(cli::SortBy::Key) => SortTarget::Key,
-        Some(cli::SortBy::Version) => SortTarget::Version,
-        Some(cli::SortBy::Create) => SortTarget::Create,
-        Some(cli::SortBy::Modify) => SortTarget::Mod,
-        Some(cli::SortBy::Value) => SortTarget::Value,
+        None | Some(args::SortBy::Key) => SortTarget::Key,
+        Some(args::SortBy::Version) => SortTarget::Version,
+        Some(args::SortBy::Create) => SortTarget::Create,
+        Some(args::SortBy::Modify) => SortTarget::Mod,
+        Some(args::SortBy::Value) => SortTarget::Value,
     };
     let order = match options.order {
         None => SortOrder::None,
-        Some(cli::Order::Ascend) => SortOrder::Ascend,
-        Some(cli::Order::Descend) => SortOrder::Descend,
+        Some(args::Order::Ascend) => SortOrder::Ascend,
+        Some(args::Order::Descend) => SortOrder::Descend,
     };
     RangeRequest {
         range_end: range_end(&options.keys).into(),

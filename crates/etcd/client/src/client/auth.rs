@@ -5,7 +5,8 @@ use super::keys::{range_end, start};
 use super::login::{Channel, ask_new_password};
 use super::reach::{ClientError, RetrySafety, ask};
 use super::show::{AuthJson, auth_json, role_simple};
-use crate::cli::{self, AuthCommand, ClientArgs, OutputForm, RoleCommand, Secret, UserCommand};
+use crate::args;
+use crate::args::{AuthCommand, ClientArgs, OutputForm, RoleCommand, Secret, UserCommand};
 use etcd_wire::pb::authpb::{Permission, UserAddOptions};
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
@@ -161,9 +162,9 @@ pub(super) async fn role(action: RoleCommand) -> Result<OutputAndExitCode, Clien
         }
         RoleCommand::GrantPermission { role, permission, keys, client } => {
             let perm_type = match permission {
-                cli::Permission::Read => 0,
-                cli::Permission::Write => 1,
-                cli::Permission::Readwrite => 2,
+                args::Permission::Read => 0,
+                args::Permission::Write => 1,
+                args::Permission::Readwrite => 2,
             };
             let perm = Some(Permission { perm_type, key: start(&keys).into(), range_end: range_end(&keys).into() });
             let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm };

@@ -1,6 +1,6 @@
 //! Converts command-line arguments to the key range of an etcd request.
 
-use crate::cli::KeyRangeArgs;
+use crate::args::KeyRangeArgs;
 
 /// An empty key with --prefix or --from-key means every key, whose first is the byte 0.
 pub(super) fn start(keys: &KeyRangeArgs) -> Vec<u8> {

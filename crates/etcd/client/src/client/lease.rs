@@ -4,7 +4,8 @@ use super::actions::{OutputAndExitCode, form, urls};
 use super::login::Channel;
 use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, RetrySafety, ask};
 use super::show;
-use crate::cli::{self, LeaseCommand, LeaseIdArg, OutputForm};
+use crate::args;
+use crate::args::{LeaseCommand, LeaseIdArg, OutputForm};
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
@@ -34,7 +35,7 @@ pub(super) async fn perform(action: LeaseCommand) -> Result<OutputAndExitCode, C
     }
 }
 
-async fn grant(ttl: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn grant(ttl: i64, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
         LeaseClient::new(channel).lease_grant(LeaseGrantRequest { ttl, id: 0 }).await
     });
@@ -46,7 +47,7 @@ async fn grant(ttl: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode,
     }))
 }
 
-async fn revoke(id: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn revoke(id: i64, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
         LeaseClient::new(channel).lease_revoke(LeaseRevokeRequest { id }).await
     });
@@ -57,7 +58,7 @@ async fn revoke(id: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode,
     }))
 }
 
-async fn time_to_live(id: i64, keys: bool, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn time_to_live(id: i64, keys: bool, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys }).await
@@ -70,7 +71,7 @@ async fn time_to_live(id: i64, keys: bool, options: &cli::ClientArgs) -> Result<
     }))
 }
 
-async fn list(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn list(options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
         client.lease_leases(LeaseLeasesRequest {}).await
@@ -84,7 +85,7 @@ async fn list(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientErro
 }
 
 /// Renews every third of the lease's time, as etcd's own client does, at whichever member answers.
-async fn keep_alive(id: i64, options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn keep_alive(id: i64, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     // The lease is over for certain when it was not renewed for its whole time.
     let mut lives_until = Instant::now() + options.timeout;
     let mut first = true;
@@ -113,7 +114,7 @@ async fn keep_alive(id: i64, options: &cli::ClientArgs) -> Result<OutputAndExitC
     }
 }
 
-async fn renew(id: i64, options: &cli::ClientArgs, limit: Duration) -> Result<LeaseKeepAliveResponse, ClientError> {
+async fn renew(id: i64, options: &args::ClientArgs, limit: Duration) -> Result<LeaseKeepAliveResponse, ClientError> {
     ask(urls(options)?, RetrySafety::Read, limit, async |channel| renew_at(channel, id).await).await
 }
 
@@ -123,7 +124,7 @@ async fn renew_at(channel: Channel, id: i64) -> Result<LeaseKeepAliveResponse, S
     answers.message().await?.ok_or_else(|| Status::new(Code::Unavailable, "the member ended the stream without an answer"))
 }
 
-fn renewed(answer: &LeaseKeepAliveResponse, options: &cli::ClientArgs, first: bool) -> String {
+fn renewed(answer: &LeaseKeepAliveResponse, options: &args::ClientArgs, first: bool) -> String {
     match form(options, OutputForm::Simple) {
         OutputForm::Simple => format!("lease {:016x} keepalived with TTL({})\n", answer.id, answer.ttl),
         OutputForm::Table => {

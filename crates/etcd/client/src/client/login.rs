@@ -2,7 +2,7 @@
 
 use super::member::MemberUrlAndTls;
 use super::reach::{ClientError, said};
-use crate::cli;
+use crate::args;
 use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
 use etcd_wire::pb::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
@@ -57,8 +57,9 @@ impl Deref for EndpointsWithCredentials {
 
 impl EndpointsWithCredentials {
     /// Asks for the password, if there is a name without one.
-    pub(super) fn new(members: Vec<MemberUrlAndTls>, login: &cli::LoginArgs) -> Result<EndpointsWithCredentials, ClientError> {
-        let given = |secret: &Option<cli::Secret>| secret.as_ref().map(|secret| secret.0.clone()).filter(|text| !text.is_empty());
+    pub(super) fn new(members: Vec<MemberUrlAndTls>, login: &args::LoginArgs) -> Result<EndpointsWithCredentials, ClientError> {
+        let given =
+            |secret: &Option<args::Secret>| secret.as_ref().map(|secret| secret.0.clone()).filter(|text| !text.is_empty());
         let login = match (given(&login.user), given(&login.password)) {
             (None, _) => None,
             (Some(name), Some(password)) => Some((name, password)),

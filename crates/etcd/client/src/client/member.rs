@@ -1,6 +1,6 @@
 //! A member's endpoint as the client sees it: a URL and TLS settings.
 
-use crate::cli::TlsArgs;
+use crate::args::TlsArgs;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tonic::transport::{Channel, Endpoint, Error};
 
 /// The endpoint of one member.
 #[derive(Clone, Debug)]
-pub(crate) struct MemberUrlAndTls {
-    pub(crate) url: String,
+pub struct MemberUrlAndTls {
+    pub url: String,
     /// If it speaks it.
-    pub(crate) tls: Option<Connector>,
+    pub tls: Option<Connector>,
 }
 
 impl fmt::Display for MemberUrlAndTls {
@@ -23,12 +23,12 @@ impl fmt::Display for MemberUrlAndTls {
 
 impl MemberUrlAndTls {
     /// One that is spoken to in the clear.
-    pub(crate) fn plain(url: &str) -> MemberUrlAndTls {
+    pub fn plain(url: &str) -> MemberUrlAndTls {
         MemberUrlAndTls { url: url.to_owned(), tls: None }
     }
 
     /// The members at these URLs. TLS files are read once, and only if a URL uses https.
-    pub(crate) fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<MemberUrlAndTls>, String> {
+    pub fn all(urls: Vec<String>, options: &TlsArgs) -> Result<Vec<MemberUrlAndTls>, String> {
         let secure = |url: &String| url.starts_with("https://");
         let tls = urls.iter().any(secure).then(|| connector(options)).transpose()?;
         Ok(urls.into_iter().map(|url| MemberUrlAndTls { tls: tls.clone().filter(|_| secure(&url)), url }).collect())
@@ -58,7 +58,7 @@ fn connector(options: &TlsArgs) -> Result<Connector, String> {
 }
 
 /// How members are asked over plain HTTP.
-pub(crate) fn http_connector(options: &TlsArgs) -> Result<Connector, String> {
+pub fn http_connector(options: &TlsArgs) -> Result<Connector, String> {
     connector_for(options, &["http/1.1"])
 }
 

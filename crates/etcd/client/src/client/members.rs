@@ -4,7 +4,8 @@ use super::actions::{OutputAndExitCode, form, urls};
 use super::login::Channel;
 use super::reach::{ClientError, RetrySafety, ask};
 use super::show;
-use crate::cli::{self, OutputForm};
+use crate::args;
+use crate::args::OutputForm;
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
 use etcd_wire::pb::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberListResponse, MemberPromoteRequest, MemberRemoveRequest,
@@ -17,18 +18,18 @@ use tonic::Status;
 /// What a cluster answers that waits for a member already.
 const TOO_MANY: &str = "etcdserver: too many learner members in cluster";
 
-pub(super) async fn perform(action: cli::MemberCommand) -> Result<OutputAndExitCode, ClientError> {
+pub(super) async fn perform(action: args::MemberCommand) -> Result<OutputAndExitCode, ClientError> {
     match action {
-        cli::MemberCommand::List(options) => list(&options).await,
-        cli::MemberCommand::Add { name, peer_urls, learner, client } => add(&name, peer_urls, learner, &client).await,
-        cli::MemberCommand::Remove { member, client } => {
+        args::MemberCommand::List(options) => list(&options).await,
+        args::MemberCommand::Add { name, peer_urls, learner, client } => add(&name, peer_urls, learner, &client).await,
+        args::MemberCommand::Remove { member, client } => {
             let id = find(&member, &client).await?;
             let answer =
                 change(&client, async |channel| ClusterClient::new(channel).member_remove(MemberRemoveRequest { id }).await);
             let answer = answer.await?.into_inner();
             told(&client, format!("Member {id:x} removed from cluster"), answer.header, answer.members)
         }
-        cli::MemberCommand::Update { member, peer_urls, client } => {
+        args::MemberCommand::Update { member, peer_urls, client } => {
             let id = find(&member, &client).await?;
             let answer = change(&client, async |channel| {
                 let request = MemberUpdateRequest { id, peer_ur_ls: peer_urls.clone() };
@@ -37,7 +38,7 @@ pub(super) async fn perform(action: cli::MemberCommand) -> Result<OutputAndExitC
             let answer = answer.await?.into_inner();
             told(&client, format!("Member {id:x} updated in cluster"), answer.header, answer.members)
         }
-        cli::MemberCommand::Promote { member, client } => {
+        args::MemberCommand::Promote { member, client } => {
             let id = find(&member, &client).await?;
             let answer =
                 change(&client, async |channel| ClusterClient::new(channel).member_promote(MemberPromoteRequest { id }).await);
@@ -53,7 +54,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Asks for a change, again for as long as the cluster may become healthy by itself.
-async fn change<T>(options: &cli::ClientArgs, request: impl AsyncFn(Channel) -> Result<T, Status>) -> Result<T, ClientError> {
+async fn change<T>(options: &args::ClientArgs, request: impl AsyncFn(Channel) -> Result<T, Status>) -> Result<T, ClientError> {
     let begun = Instant::now();
     loop {
         // Nothing was done: this is no answer that leaves it open.
@@ -70,14 +71,14 @@ async fn change<T>(options: &cli::ClientArgs, request: impl AsyncFn(Channel) -> 
 }
 
 /// Adds a member with this peer URL to the cluster at `endpoints`. Blocks.
-pub(crate) fn add_member(endpoints: Vec<String>, tls: cli::TlsArgs, peer_url: String) -> Result<(), String> {
+pub fn add_member(endpoints: Vec<String>, tls: args::TlsArgs, peer_url: String) -> Result<(), String> {
     let options = quietly(endpoints, tls);
     let request = MemberAddRequest { peer_ur_ls: vec![peer_url], is_learner: false };
     block_on(change(&options, async |channel| ClusterClient::new(channel).member_add(request.clone()).await))
 }
 
 /// Removes the member of this name from the cluster at `endpoints`. Blocks.
-pub(crate) fn remove_member(endpoints: Vec<String>, tls: cli::TlsArgs, name: String) -> Result<(), String> {
+pub fn remove_member(endpoints: Vec<String>, tls: args::TlsArgs, name: String) -> Result<(), String> {
     let options = quietly(endpoints, tls);
     block_on(async {
         let id = find(&name, &options).await?;
@@ -91,11 +92,11 @@ pub(super) fn block_on<T>(asking: impl Future<Output = Result<T, ClientError>>) 
     runtime.block_on(asking).map(drop).map_err(|trouble| trouble.to_string())
 }
 
-pub(super) fn quietly(endpoints: Vec<String>, tls: cli::TlsArgs) -> cli::ClientArgs {
-    cli::ClientArgs { endpoints, output: None, timeout: PATIENCE, tls, login: cli::LoginArgs::default() }
+pub(super) fn quietly(endpoints: Vec<String>, tls: args::TlsArgs) -> args::ClientArgs {
+    args::ClientArgs { endpoints, output: None, timeout: PATIENCE, tls, login: args::LoginArgs::default() }
 }
 
-async fn list(options: &cli::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
+async fn list(options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
     let answer = listed(options).await?;
     Ok(OutputAndExitCode::new(match form(options, OutputForm::Table) {
         OutputForm::Simple => show::members_simple(&answer),
@@ -108,7 +109,7 @@ async fn add(
     name: &str,
     peer_urls: Vec<String>,
     learner: bool,
-    options: &cli::ClientArgs,
+    options: &args::ClientArgs,
 ) -> Result<OutputAndExitCode, ClientError> {
     if let Some(url) = peer_urls.iter().find(|url| !url.starts_with("http://") && !url.starts_with("https://")) {
         return Err(ClientError::Usage(format!("{url:?} is no peer URL; expected http://host:port or https://host:port")));
@@ -185,7 +186,7 @@ fn address(url: &str) -> Option<(String, u16)> {
     }
 }
 
-async fn listed(options: &cli::ClientArgs) -> Result<MemberListResponse, ClientError> {
+async fn listed(options: &args::ClientArgs) -> Result<MemberListResponse, ClientError> {
     let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
         ClusterClient::new(channel).member_list(MemberListRequest { linearizable: true }).await
     });
@@ -193,7 +194,7 @@ async fn listed(options: &cli::ClientArgs) -> Result<MemberListResponse, ClientE
 }
 
 /// The id of a member that was given by id or by name.
-async fn find(member: &str, options: &cli::ClientArgs) -> Result<u64, ClientError> {
+async fn find(member: &str, options: &args::ClientArgs) -> Result<u64, ClientError> {
     let members = listed(options).await?.members;
     let id = u64::from_str_radix(member, 16).ok();
     let named: Vec<&Member> = members.iter().filter(|known| known.name == member).collect();
@@ -216,7 +217,7 @@ async fn find(member: &str, options: &cli::ClientArgs) -> Result<u64, ClientErro
 }
 
 fn told(
-    options: &cli::ClientArgs,
+    options: &args::ClientArgs,
     what: String,
     header: Option<ResponseHeader>,
     members: Vec<Member>,

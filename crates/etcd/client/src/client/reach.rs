@@ -86,12 +86,12 @@ const REFUSED: &str = "nobody listens there";
 const NOBODY: &str = "etcdserver: user name is empty";
 
 /// A connection to a member in the clear.
-pub(crate) async fn channel(url: &str, patience: Duration) -> Result<Channel, String> {
+pub async fn channel(url: &str, patience: Duration) -> Result<Channel, String> {
     reach(&MemberUrlAndTls::plain(url), patience).await
 }
 
 /// A connection to a member.
-pub(crate) async fn reach(member: &MemberUrlAndTls, patience: Duration) -> Result<Channel, String> {
+pub async fn reach(member: &MemberUrlAndTls, patience: Duration) -> Result<Channel, String> {
     connect(member, Endpoint::from_shared(member.url.clone()).map_err(|error| error.to_string())?, patience).await
 }
 
@@ -116,7 +116,7 @@ async fn connect(member: &MemberUrlAndTls, endpoint: Endpoint, patience: Duratio
 }
 
 /// How a member is: asks nobody else.
-pub(crate) async fn status_of(channel: &Channel, patience: Duration) -> Result<StatusResponse, String> {
+pub async fn status_of(channel: &Channel, patience: Duration) -> Result<StatusResponse, String> {
     status(MaintenanceClient::new(channel.clone()).status(StatusRequest::default()), patience).await
 }
 

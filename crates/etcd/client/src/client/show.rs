@@ -3,22 +3,21 @@
 mod auth;
 mod json;
 mod lease;
-mod table;
 mod txn;
 mod watch;
 
 pub(super) use auth::{AuthJson, auth_json, role_simple};
+use cli::table::Table;
 pub(super) use json::{
     compact_json, del_json, grant_json, keep_alive_json, leases_json, members_json, put_json, range_json, revoke_json,
     status_json, ttl_json, txn_json, watch_json,
 };
 pub(super) use lease::{lease_table, leases_simple, leases_table, ttl_simple, ttl_table};
-pub(crate) use table::Table;
 pub(super) use txn::{txn_simple, txn_table};
 pub(super) use watch::{watch_lines, watch_simple};
 
 use super::reach::ClientError;
-use crate::cli;
+use crate::args;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, Member, MemberListResponse, PutResponse, RangeResponse, StatusResponse};
 use etcd_wire::pb::mvccpb::KeyValue;
 
@@ -26,11 +25,11 @@ type EndpointStatuses = [(String, Result<StatusResponse, String>)];
 
 /// Prints at once.
 pub(super) fn print(text: &str) -> Result<(), ClientError> {
-    crate::text::write_stdout(text.as_bytes()).map_err(|error| ClientError::Ended(format!("cannot print: {error}")))
+    cli::text::write_stdout(text.as_bytes()).map_err(|error| ClientError::Ended(format!("cannot print: {error}")))
 }
 
 /// Keys and values, a line each.
-pub(super) fn range_simple(answer: &RangeResponse, options: &cli::GetArgs) -> String {
+pub(super) fn range_simple(answer: &RangeResponse, options: &args::GetArgs) -> String {
     if options.count_only {
         return format!("{}\n", answer.count);
     }

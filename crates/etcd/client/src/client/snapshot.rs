@@ -4,7 +4,7 @@ use super::actions::OutputAndExitCode;
 use super::endpoints::choose_for_backup;
 use super::login::{Channel, EndpointsWithCredentials};
 use super::reach::{ClientError, lasting_channel, said, status_at};
-use crate::cli;
+use crate::args;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::SnapshotRequest;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 const CHECKSUM_BYTES: usize = 32;
 
 /// Asks the first member that answers. Saving may take as long as it needs.
-pub(super) async fn save(options: &cli::SnapshotSaveArgs) -> Result<OutputAndExitCode, ClientError> {
+pub(super) async fn save(options: &args::SnapshotSaveArgs) -> Result<OutputAndExitCode, ClientError> {
     let patience = options.client.timeout;
     let mut attempts = Vec::new();
     let endpoints = choose_for_backup(&options.client.endpoints, &options.client.tls).map_err(ClientError::Usage)?;

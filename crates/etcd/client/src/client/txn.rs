@@ -12,7 +12,8 @@
 use super::actions::{OutputAndExitCode, delete_request, form, put_request, range_request, urls};
 use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask};
 use super::show;
-use crate::cli::{self, Cli, Command, OutputForm};
+use crate::args;
+use crate::args::OutputForm;
 use clap::Parser;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -20,7 +21,7 @@ use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use std::io::Read;
 
-pub(super) async fn txn(options: &cli::TxnArgs) -> Result<OutputAndExitCode, ClientError> {
+pub(super) async fn txn(options: &args::TxnArgs) -> Result<OutputAndExitCode, ClientError> {
     let mut typed = String::new();
     let read = std::io::stdin().read_to_string(&mut typed);
     read.map_err(|error| ClientError::Usage(format!("cannot read the transaction from standard input: {error}")))?;
@@ -75,7 +76,7 @@ fn comparison(line: &str) -> Result<Compare, String> {
         "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
         "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
         "val" | "value" => (CompareTarget::Value, TargetUnion::Value(value.clone().into())),
-        "lease" => (CompareTarget::Lease, TargetUnion::Lease(cli::lease_id(&value)?)),
+        "lease" => (CompareTarget::Lease, TargetUnion::Lease(args::lease_id(&value)?)),
         _ => return Err(wrong()),
     };
     if !rest.trim().is_empty() {
@@ -84,21 +85,27 @@ fn comparison(line: &str) -> Result<Compare, String> {
     Ok(Compare { result: result.into(), target: target.into(), key: key.into(), target_union: Some(union), ..Default::default() })
 }
 
+#[derive(Parser)]
+pub(super) enum Operation {
+    Put(args::PutArgs),
+    Get(args::GetArgs),
+    Del(args::DelArgs),
+}
+
 /// A line such as `put k v`: the same words as on the command line.
 fn operation(line: &str) -> Result<RequestOp, String> {
     let words = words(line).ok_or_else(|| format!("{line:?} has a quotation mark without its other"))?;
-    let parsed = Cli::try_parse_from(std::iter::once("quorate".to_owned()).chain(words));
-    let request = match parsed.map(|cli| cli.command) {
-        Ok(Command::Put(cli::PutArgs { value: None, ignore_value: false, .. })) => {
+    let parsed = Operation::try_parse_from(std::iter::once("quorate".to_owned()).chain(words));
+    let request = match parsed {
+        Ok(Operation::Put(args::PutArgs { value: None, ignore_value: false, .. })) => {
             return Err(format!("{line:?} lacks the value"));
         }
-        Ok(Command::Put(options)) => {
+        Ok(Operation::Put(options)) => {
             let value = options.value.clone().unwrap_or_default().into_bytes();
             Request::RequestPut(put_request(options, value))
         }
-        Ok(Command::Get(options)) => Request::RequestRange(range_request(&options)),
-        Ok(Command::Del(options)) => Request::RequestDeleteRange(delete_request(&options)),
-        Ok(_) => return Err(format!("{line:?} has no place in a transaction; expected put, get or del")),
+        Ok(Operation::Get(options)) => Request::RequestRange(range_request(&options)),
+        Ok(Operation::Del(options)) => Request::RequestDeleteRange(delete_request(&options)),
         Err(error) => {
             let told = error.to_string();
             let first = told.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();

@@ -14,7 +14,8 @@ use super::login::EndpointsWithCredentials;
 use super::member::MemberUrlAndTls;
 use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, PATIENCE, final_refusal, lasting_channel, said, status_at};
 use super::show;
-use crate::cli::{self, OutputForm};
+use crate::args;
+use crate::args::OutputForm;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
@@ -27,7 +28,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Request, Status};
 
 /// Watches until the user stops it, the requested events are printed, or a member reports that the watch cannot continue.
-pub(super) async fn watch(options: &cli::WatchArgs) -> Result<OutputAndExitCode, ClientError> {
+pub(super) async fn watch(options: &args::WatchArgs) -> Result<OutputAndExitCode, ClientError> {
     let members = urls(&options.client)?;
     let deadline = Instant::now() + options.client.timeout;
     let mut watch = Watch { options, next: options.rev, begun: false, printed: 0 };
@@ -76,7 +77,7 @@ enum WatchEnd {
 }
 
 struct Watch<'a> {
-    options: &'a cli::WatchArgs,
+    options: &'a args::WatchArgs,
     /// The first revision that has not been printed; 0: whatever comes next.
     next: i64,
     /// Whether a member has taken it.

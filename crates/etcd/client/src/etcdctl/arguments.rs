@@ -2,7 +2,7 @@
 
 use super::commands::{COMMANDS, CommandDefinition, CommandKind, Flag, FlagKind, GLOBAL};
 use super::fault::Fault;
-use crate::member::nearest;
+use cli::nearest::nearest;
 use jiff::SignedDuration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -198,7 +198,7 @@ fn span(text: &str) -> Option<Duration> {
 fn help(path: &[&str]) -> String {
     let below: Vec<&CommandDefinition> =
         COMMANDS.iter().filter(|command| command.words.split(' ').collect::<Vec<_>>().starts_with(path)).collect();
-    let mut text = format!("etcdctl of quorate {}\n", crate::version());
+    let mut text = format!("etcdctl of quorate {}\n", cli::version::version());
     match &below[..] {
         [one] if one.words.split(' ').count() == path.len() => {
             text += &format!("\nUSAGE:\n  etcdctl {} {}\n\n{}\n", one.words, one.arguments, one.help);

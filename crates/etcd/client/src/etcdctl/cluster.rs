@@ -3,7 +3,7 @@
 use super::arguments::ParsedCommand;
 use super::fault::Fault;
 use super::password;
-use crate::cli::TlsArgs;
+use crate::args::TlsArgs;
 use crate::client::{MemberUrlAndTls, reach};
 use etcd_wire::pb::etcdserverpb::AuthenticateRequest;
 use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;

@@ -73,5 +73,5 @@ impl Printer {
 
 /// Prints at once.
 pub(super) fn out(text: &[u8]) -> Result<(), Fault> {
-    crate::text::write_stdout(text).map_err(|error| Fault::new(format!("cannot print: {error}")))
+    cli::text::write_stdout(text).map_err(|error| Fault::new(format!("cannot print: {error}")))
 }

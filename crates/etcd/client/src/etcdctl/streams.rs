@@ -5,8 +5,10 @@ use super::cluster::{endpoints, tls};
 use super::commands::CommandKind;
 use super::fault::Fault;
 use super::keys::lease_id;
-use crate::cli::{self, OutputForm, Secret};
-use crate::client::{self, EtcdClientCommand};
+use crate::args;
+use crate::args::{OutputForm, Secret};
+use crate::client;
+use crate::client::EtcdClientCommand;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -18,15 +20,15 @@ pub(super) fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
     let client = settings(given)?;
     let action = match given.verb {
         CommandKind::Watch => EtcdClientCommand::Watch(watch(given, client)?),
-        CommandKind::Txn if given.words.is_empty() => EtcdClientCommand::Txn(cli::TxnArgs { client }),
+        CommandKind::Txn if given.words.is_empty() => EtcdClientCommand::Txn(args::TxnArgs { client }),
         CommandKind::Txn => return Err(Fault::bad_arguments("txn command does not accept argument")),
         CommandKind::KeepAlive => {
             let id = lease_id(only(given, "lease keep-alive command needs lease ID as argument")?)?;
-            EtcdClientCommand::Lease(cli::LeaseCommand::KeepAlive { lease: cli::LeaseIdArg { id }, once: false, client })
+            EtcdClientCommand::Lease(args::LeaseCommand::KeepAlive { lease: args::LeaseIdArg { id }, once: false, client })
         }
         _ => {
             let file = PathBuf::from(only(given, "snapshot save expects one argument")?);
-            EtcdClientCommand::Save(cli::SnapshotSaveArgs { file, client })
+            EtcdClientCommand::Save(args::SnapshotSaveArgs { file, client })
         }
     };
     Ok(client::run(action))
@@ -39,14 +41,14 @@ fn only<'a>(given: &'a ParsedCommand, otherwise: &str) -> Result<&'a str, Fault>
     }
 }
 
-fn settings(given: &ParsedCommand) -> Result<cli::ClientArgs, Fault> {
+fn settings(given: &ParsedCommand) -> Result<args::ClientArgs, Fault> {
     let secret = |name: &str| given.has(name).then(|| Secret(given.text(name).to_owned()));
-    Ok(cli::ClientArgs {
+    Ok(args::ClientArgs {
         endpoints: endpoints(given),
         output: Some(form(given)?),
         timeout: if given.has("command-timeout") { given.span("command-timeout") } else { PATIENCE },
         tls: tls(given)?,
-        login: cli::LoginArgs { user: secret("user"), password: secret("password") },
+        login: args::LoginArgs { user: secret("user"), password: secret("password") },
     })
 }
 
@@ -60,7 +62,7 @@ fn form(given: &ParsedCommand) -> Result<OutputForm, Fault> {
     }
 }
 
-fn watch(given: &ParsedCommand, client: cli::ClientArgs) -> Result<cli::WatchArgs, Fault> {
+fn watch(given: &ParsedCommand, client: args::ClientArgs) -> Result<args::WatchArgs, Fault> {
     if given.is("interactive") {
         return Err(Fault::bad_feature("watch -i is not built; start a watch for each key or prefix"));
     }
@@ -80,8 +82,8 @@ fn watch(given: &ParsedCommand, client: cli::ClientArgs) -> Result<cli::WatchArg
             return Err(Fault::bad_arguments(sentence));
         }
     };
-    Ok(cli::WatchArgs {
-        keys: cli::KeyRangeArgs { key, range_end, prefix: given.is("prefix"), from_key: false },
+    Ok(args::WatchArgs {
+        keys: args::KeyRangeArgs { key, range_end, prefix: given.is("prefix"), from_key: false },
         rev: given.number("rev"),
         prev_kv: given.is("prev-kv"),
         progress_notify: given.is("progress-notify"),
@@ -100,11 +102,11 @@ pub(super) fn snapshot(given: &ParsedCommand) -> Result<ExitCode, Fault> {
             "table" => OutputForm::Table,
             _ => form(given)?,
         };
-        return Ok(crate::snapshot::status(&cli::SnapshotStatusArgs { file, output }));
+        return Ok(crate::snapshot::status(&args::SnapshotStatusArgs { file, output }));
     }
     let path = |name: &str| given.has(name).then(|| PathBuf::from(given.text(name)));
     let text = |name: &str| given.text(name).to_owned();
-    Ok(crate::restore::run(&cli::RestoreFromCopiesArgs {
+    Ok(crate::restore::run(&args::RestoreFromCopiesArgs {
         copies: vec![file],
         without_logs: false,
         skip_hash_check: given.is("skip-hash-check"),

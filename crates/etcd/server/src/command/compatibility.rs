@@ -4,7 +4,7 @@ use super::flags::{EtcdVersions, FlagSupport, SECTIONS};
 use std::fmt::Write;
 
 /// One Markdown table a section.
-pub(crate) fn flag_table() -> String {
+pub fn flag_table() -> String {
     let mut text = String::new();
     for (heading, flags) in SECTIONS {
         write!(text, "\n## {heading}\n\n| flag | etcd | default | here |\n|---|---|---|---|\n")

@@ -9,9 +9,9 @@ use super::flags::{self, FlagKind};
 use super::folder::{FolderContents, contents, log_folder};
 use super::sources::FlagValues;
 use super::value::ParsedFlagValue;
+use crate::{ClusterState, Config, Retention};
 use etcd_wire::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
 use etcd_wire::url::{Address, Url};
-use etcd_server::{ClusterState, Config, Retention};
 use gates::FeatureGates;
 use std::net::{IpAddr, UdpSocket};
 use std::num::NonZeroUsize;
@@ -29,7 +29,7 @@ const LOOKUP_PATIENCE: Duration = Duration::from_secs(30);
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 
 /// The server's configuration, or the first rule that is broken. What the operator should know besides is added to `warnings`.
-pub(crate) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Config, ConfigFault> {
+pub(super) fn config(given: &FlagValues, warnings: &mut Vec<String>) -> Result<Config, ConfigFault> {
     check_listeners(given)?;
     check_advertised(given)?;
     check_timing(given)?;
@@ -270,8 +270,8 @@ fn check_founders(name: &str, advertised: &[Url], cluster: &[MemberSpec]) -> Res
         ));
     };
     let (begun, mut is_told) = (Instant::now(), false);
-    while !etcd_server::are_same(own, advertised) {
-        let unknown = etcd_server::unknown_host(own.iter().chain(advertised)).filter(|_| own.len() == advertised.len());
+    while !crate::are_same(own, advertised) {
+        let unknown = crate::unknown_host(own.iter().chain(advertised)).filter(|_| own.len() == advertised.len());
         if unknown.is_none() || begun.elapsed() > LOOKUP_PATIENCE {
             let show = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
             let differ = format!(

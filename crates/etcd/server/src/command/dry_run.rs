@@ -3,9 +3,9 @@
 use super::fault::ConfigFault;
 use super::folder::{self, FolderContents, contents};
 use super::sources::{self, CommandLine, FlagValues};
-use crate::check::{ConfigFactsAndWarnings, StartupRefusal, folders, ports};
+use crate::{ClusterState, Config};
+use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
 use etcd_wire::url::{Address, Url};
-use etcd_server::{ClusterState, Config};
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -13,10 +13,7 @@ use storage::layout::{Contents, Layout};
 use tls::{Acceptor, HandshakeThread, Settings};
 
 /// Looks at flags and variables, and at the data folder that they name.
-pub(crate) fn dry_run(
-    arguments: &[String],
-    environment: Vec<(String, String)>,
-) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
+pub fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     let refusal = |fault: ConfigFault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() };
     match sources::read(arguments, environment.into_iter()).map_err(refusal)? {
         CommandLine::Member(given) => of_member(given).map_err(refusal),
@@ -41,13 +38,13 @@ fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFaul
         }
         check_certificates(settings).map_err(|why| ConfigFault::Rule(format!("TLS for {whose}: {why}")))?;
     }
-    etcd_server::check_versions(&config).map_err(|error| ConfigFault::Rule(error.to_string()))?;
+    crate::check_versions(&config).map_err(|error| ConfigFault::Rule(error.to_string()))?;
     let is_first = matches!(contents(&config.data_dir), FolderContents::Nothing | FolderContents::Others(_));
     let mut facts = vec![("etcd member", config.name.clone()), ("data", data(&config, is_first))];
-    warnings.extend(folders::warnings(Layout::of(&config.data_dir).root(), LOCK));
+    warnings.extend(directories::warnings(Layout::of(&config.data_dir).root(), LOCK));
     if let Some(log) = &config.wal_dir {
         facts.push(("log", log.display().to_string()));
-        warnings.extend(folders::warnings(log, LOCK));
+        warnings.extend(directories::warnings(log, LOCK));
     }
     if let Some(other) = last_name(&config.data_dir).filter(|name| *name != config.name) {
         let (folder, name) = (config.data_dir.display(), &config.name);

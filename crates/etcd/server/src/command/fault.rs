@@ -6,7 +6,7 @@ use std::fmt;
 
 /// Where a value came from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Source {
+pub(super) enum Source {
     /// The command line.
     Flag,
     /// An `ETCD_*` variable.
@@ -17,7 +17,7 @@ pub(crate) enum Source {
 
 impl Source {
     /// What the operator wrote: `--name`, `ETCD_NAME` or the file's key.
-    pub(crate) fn name_of(self, flag: &Flag) -> String {
+    pub(super) fn name_of(self, flag: &Flag) -> String {
         match self {
             Source::Flag => format!("--{}", flag.name),
             Source::Environment => flag.variable(),
@@ -28,7 +28,7 @@ impl Source {
 
 /// A configuration error that keeps a member from starting.
 #[derive(Debug)]
-pub(crate) enum ConfigFault {
+pub(super) enum ConfigFault {
     /// A word where a flag should stand.
     NotAFlag {
         /// The word.
@@ -90,7 +90,7 @@ pub(crate) enum ConfigFault {
 
 impl ConfigFault {
     /// As etcd's: 2 for what its flag parser refuses, 1 for everything else.
-    pub(crate) fn exit_code(&self) -> u8 {
+    pub(super) fn exit_code(&self) -> u8 {
         match self {
             ConfigFault::UnknownFlag { .. }
             | ConfigFault::NoValue { .. }

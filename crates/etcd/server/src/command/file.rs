@@ -2,9 +2,9 @@
 
 use super::fault::{ConfigFault, Source};
 use super::flags::{self, Flag, FlagKind};
-use super::nearest::nearest;
 use super::value::{ExpectedValue, ParsedFlagValue};
-use crate::text;
+use cli::nearest::nearest;
+use cli::text;
 use saphyr::{Scalar, ScanError, Yaml, YamlLoader};
 use saphyr_parser::Parser;
 use std::collections::BTreeMap;

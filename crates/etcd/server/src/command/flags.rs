@@ -16,26 +16,26 @@ use super::value::ParsedFlagValue;
 
 /// One flag.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Flag {
+pub(super) struct Flag {
     /// As on etcd's command line, without dashes.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// What its values look like.
-    pub(crate) kind: FlagKind,
+    pub kind: FlagKind,
     /// etcd's default, as text.
-    pub(crate) default: &'static str,
+    pub default: &'static str,
     /// What becomes of it here.
-    pub(crate) state: FlagSupport,
+    pub state: FlagSupport,
     /// Its key in the YAML file; a dot leads into a section. `None`: it cannot stand there.
-    pub(crate) key: Option<&'static str>,
+    pub key: Option<&'static str>,
     /// Which etcd knows it.
-    pub(crate) era: EtcdVersions,
+    pub era: EtcdVersions,
     /// What it is for.
-    pub(crate) help: &'static str,
+    pub help: &'static str,
 }
 
 /// The type of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FlagKind {
+pub(super) enum FlagKind {
     /// Any text.
     Text,
     /// True or false; alone it means true.
@@ -56,7 +56,7 @@ pub(crate) enum FlagKind {
 
 /// How far Quorate supports a flag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FlagSupport {
+pub(super) enum FlagSupport {
     /// It does what etcd's does.
     Built,
     /// Not built; why ignoring it does no harm.
@@ -67,7 +67,7 @@ pub(crate) enum FlagSupport {
 
 /// The etcd versions that have a flag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum EtcdVersions {
+pub(super) enum EtcdVersions {
     /// 3.5 and 3.6.
     Both,
     /// 3.6 and not 3.5.
@@ -80,12 +80,12 @@ pub(crate) enum EtcdVersions {
 
 impl Flag {
     /// Its variable in the environment.
-    pub(crate) fn variable(&self) -> String {
+    pub(super) fn variable(&self) -> String {
         format!("ETCD_{}", self.name.to_uppercase().replace('-', "_"))
     }
 
     /// Its default, parsed.
-    pub(crate) fn default_value(&self) -> ParsedFlagValue {
+    pub(super) fn default_value(&self) -> ParsedFlagValue {
         ParsedFlagValue::parse(self.kind, self.default).expect("the table's defaults are values of their kinds")
     }
 
@@ -130,7 +130,7 @@ const fn flag(name: &'static str, kind: FlagKind, default: &'static str, help: &
 }
 
 /// The table's sections, each with its heading.
-pub(crate) const SECTIONS: [(&str, &[Flag]); 6] = [
+pub(super) const SECTIONS: [(&str, &[Flag]); 6] = [
     ("Member", basics::FLAGS),
     ("Clustering", cluster::FLAGS),
     ("Security", security::FLAGS),
@@ -140,12 +140,12 @@ pub(crate) const SECTIONS: [(&str, &[Flag]); 6] = [
 ];
 
 /// Every flag.
-pub(crate) fn all() -> impl Iterator<Item = &'static Flag> {
+pub(super) fn all() -> impl Iterator<Item = &'static Flag> {
     SECTIONS.iter().flat_map(|(_, flags)| flags.iter())
 }
 
 /// The flag of this name.
-pub(crate) fn find(name: &str) -> Option<&'static Flag> {
+pub(super) fn find(name: &str) -> Option<&'static Flag> {
     all().find(|flag| flag.name == name)
 }
 

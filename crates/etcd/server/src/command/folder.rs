@@ -1,14 +1,15 @@
 //! Detects which program's data a folder holds, before anything in it is touched.
 
 use super::fault::ConfigFault;
+use cli::paths::resolved;
 use std::fs;
 use std::io;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use storage::layout::{Contents, MEMBER};
 
 /// What a data folder holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum FolderContents {
+pub enum FolderContents {
     /// Nothing, or it is not there.
     Nothing,
     /// A Quorate member's data, or the beginnings of one.
@@ -34,7 +35,7 @@ const OTHERS: [(&str, &str); 5] = [
 const OURS: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
 
 /// Looks into a folder.
-pub(crate) fn contents(folder: &Path) -> FolderContents {
+pub fn contents(folder: &Path) -> FolderContents {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return FolderContents::Nothing,
@@ -48,7 +49,7 @@ pub(crate) fn contents(folder: &Path) -> FolderContents {
     if let Some((name, whose)) = OTHERS.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
         return FolderContents::Foreign(format!("{whose} data ({name})"));
     }
-    match etcd_server::inspect_data_dir(folder) {
+    match crate::inspect_data_dir(folder) {
         Ok(Contents::Empty) => {}
         Ok(Contents::GoEtcd) => return FolderContents::Foreign("a Go etcd's data (member)".to_owned()),
         Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return FolderContents::Ours,
@@ -62,7 +63,7 @@ pub(crate) fn contents(folder: &Path) -> FolderContents {
 
 /// Where a member's log goes that was given a folder: `None` if that is where it would be without. Go etcd's own place counts as such, too, since
 /// tools write it out.
-pub(crate) fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
+pub fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
     let wal_dir = std::path::absolute(wal_dir).map_err(|error| format!("--wal-dir={}: {error}", wal_dir.display()))?;
     let data = resolved(data_dir);
     let Ok(within) = resolved(&wal_dir).strip_prefix(&data).map(Path::to_owned) else { return Ok(Some(wal_dir)) };
@@ -79,20 +80,11 @@ pub(crate) fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathB
     Ok(Some(wal_dir))
 }
 
-/// Where a path leads, as far as it exists; from there on as it is written.
-pub(crate) fn resolved(path: &Path) -> PathBuf {
-    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    path.components().fold(PathBuf::new(), |above, part| {
-        let next = if part == Component::ParentDir { above.parent().unwrap_or(&above).to_owned() } else { above.join(part) };
-        fs::canonicalize(&next).unwrap_or(next)
-    })
-}
-
 /// Refuses to start a member on another system's data: it would begin as a stranger under an old name. What a Go member left is taken over.
 pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
     // A WAL directory would count as an incomplete data directory.
     if !storage::is_log_folder(folder)
-        && etcd_server::inspect_data_dir(folder).map_err(|error| ConfigFault::Rule(error.to_string()))? == Contents::GoEtcd
+        && crate::inspect_data_dir(folder).map_err(|error| ConfigFault::Rule(error.to_string()))? == Contents::GoEtcd
     {
         return Ok(());
     }

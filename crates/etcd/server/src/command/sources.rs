@@ -8,23 +8,23 @@
 use super::fault::{ConfigFault, Source};
 use super::file;
 use super::flags::{self, Flag, FlagKind, FlagSupport};
-use super::nearest::nearest;
 use super::value::ParsedFlagValue;
+use cli::nearest::nearest;
 use etcd_wire::url::Url;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Values by flag; what is absent has its default.
 #[derive(Debug, Default)]
-pub(crate) struct FlagValues {
+pub(super) struct FlagValues {
     values: BTreeMap<&'static str, (ParsedFlagValue, Source)>,
     /// What the operator should know: sentences for the log.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// What the command line asks for.
 #[derive(Debug)]
-pub(crate) enum CommandLine {
+pub(super) enum CommandLine {
     /// A member.
     Member(FlagValues),
     /// `--help`.
@@ -34,7 +34,7 @@ pub(crate) enum CommandLine {
 }
 
 /// Reads the arguments after the program's name, and the environment.
-pub(crate) fn read(
+pub(super) fn read(
     arguments: &[String],
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<CommandLine, ConfigFault> {
@@ -154,7 +154,7 @@ impl FlagValues {
     }
 
     /// Whether the operator gave this flag.
-    pub(crate) fn is_given(&self, name: &str) -> bool {
+    pub(super) fn is_given(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
 
@@ -166,7 +166,7 @@ impl FlagValues {
     }
 
     /// A text's value.
-    pub(crate) fn text(&self, name: &'static str) -> &str {
+    pub(super) fn text(&self, name: &'static str) -> &str {
         match self.values.get(name) {
             Some((ParsedFlagValue::Text(text), _)) => text,
             _ => flags::find(name).expect("a flag of the table").default,
@@ -174,7 +174,7 @@ impl FlagValues {
     }
 
     /// A number's value.
-    pub(crate) fn number(&self, name: &str) -> u64 {
+    pub(super) fn number(&self, name: &str) -> u64 {
         match self.value(name) {
             ParsedFlagValue::Number(number) => number,
             other => unreachable!("--{name} is a number, not {other:?}"),
@@ -182,7 +182,7 @@ impl FlagValues {
     }
 
     /// A bool's value.
-    pub(crate) fn bool(&self, name: &str) -> bool {
+    pub(super) fn bool(&self, name: &str) -> bool {
         self.value(name) == ParsedFlagValue::Bool(true)
     }
 
@@ -195,7 +195,7 @@ impl FlagValues {
     }
 
     /// A span's value; below zero counts as zero.
-    pub(crate) fn span(&self, name: &str) -> Duration {
+    pub(super) fn span(&self, name: &str) -> Duration {
         match self.value(name) {
             ParsedFlagValue::Span(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
             other => unreachable!("--{name} is a span, not {other:?}"),
@@ -208,7 +208,7 @@ impl FlagValues {
     }
 
     /// A list of URLs.
-    pub(crate) fn urls(&self, name: &str) -> Vec<Url> {
+    pub(super) fn urls(&self, name: &str) -> Vec<Url> {
         match self.value(name) {
             ParsedFlagValue::Urls(urls) => urls,
             other => unreachable!("--{name} is a list of URLs, not {other:?}"),
@@ -216,7 +216,7 @@ impl FlagValues {
     }
 
     /// A list of words.
-    pub(crate) fn words(&self, name: &str) -> Vec<String> {
+    pub(super) fn words(&self, name: &str) -> Vec<String> {
         match self.value(name) {
             ParsedFlagValue::Words(words) => words,
             other => unreachable!("--{name} is a list of words, not {other:?}"),

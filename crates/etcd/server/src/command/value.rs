@@ -5,7 +5,7 @@ use etcd_wire::url::Url;
 
 /// A flag's value.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum ParsedFlagValue {
+pub(super) enum ParsedFlagValue {
     /// [`FlagKind::Text`] and [`FlagKind::OneOf`].
     Text(String),
     /// [`FlagKind::Bool`].
@@ -24,11 +24,11 @@ pub(crate) enum ParsedFlagValue {
 
 /// A description of the expected value, for error messages.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ExpectedValue(pub(crate) String);
+pub(super) struct ExpectedValue(pub String);
 
 impl ParsedFlagValue {
     /// Reads `text` as a value of `kind`.
-    pub(crate) fn parse(kind: FlagKind, text: &str) -> Result<ParsedFlagValue, ExpectedValue> {
+    pub(super) fn parse(kind: FlagKind, text: &str) -> Result<ParsedFlagValue, ExpectedValue> {
         match kind {
             FlagKind::Text => Ok(ParsedFlagValue::Text(text.to_owned())),
             FlagKind::Bool => bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| wanted("true or false")),
@@ -58,7 +58,7 @@ impl ParsedFlagValue {
 }
 
 /// A list of URLs: in order and each once, as etcd keeps them. Empty text is an empty list.
-pub(crate) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
+pub(super) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
     if text.is_empty() {
         return Ok(Vec::new());
     }

@@ -19,10 +19,10 @@ use super::caller::{CallerIdentity, ContextWithCredentials};
 use super::context::mixed_up;
 use super::long_write::write_txn;
 use bytes::Bytes;
+use etcd_member::WatchStreamRequest;
 use etcd_wire::codec;
 use etcd_wire::error::KnownError;
 use etcd_wire::request_id::RequestIdGenerator;
-use etcd_member::WatchStreamRequest;
 use keyspace::{
     Answer, Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
     LeaseGrantRequest, Op, OpAnswer, PermissionQuery, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget, StreamId,

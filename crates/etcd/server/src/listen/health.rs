@@ -4,9 +4,9 @@ use super::context::ClientServiceContext;
 use super::maintenance::name;
 use bytes::Bytes;
 use consensus::Role;
+use etcd_member::StartupState;
 use etcd_wire::health::{DATA_CORRUPTION, LINEARIZABLE_READ, NON_LEARNER, SERIALIZABLE_READ};
 use etcd_wire::json::Health;
-use etcd_member::StartupState;
 use keyspace::{AlarmKind, Answer, Query, RangeRequest};
 use tonic::Status;
 

@@ -2,8 +2,8 @@
 
 use super::super::status::{Leadership, StatusBoard};
 use super::context::{ClientServiceContext, known};
-use etcd_wire::error::KnownError;
 use etcd_member::Options;
+use etcd_wire::error::KnownError;
 use futures_util::stream::{self, Stream, StreamExt};
 use std::future::Future;
 use std::time::{Duration, Instant};

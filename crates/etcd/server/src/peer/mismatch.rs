@@ -4,7 +4,9 @@
 use super::super::rejected_peers::RejectionKind;
 use super::TransportState;
 use consensus::NodeId;
-use etcd_wire::peer::http::{CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, Refusal, SERVER_FROM, SERVER_VERSION, parse_id};
+use etcd_wire::peer::http::{
+    CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, Refusal, SERVER_FROM, SERVER_VERSION, parse_id,
+};
 use etcd_wire::url::Url;
 use etcd_wire::version::{MIN_CLUSTER, SERVER};
 use hyper::header::HeaderMap;

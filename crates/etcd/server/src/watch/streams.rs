@@ -2,8 +2,8 @@
 
 use super::super::metrics::Metrics;
 use super::{MessageToWatchStream, WatchCommand};
-use etcd_wire::error::KnownError;
 use etcd_member::{Housekeeping, WatchStreamRequest};
+use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchPayload, WatchResponse};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -5,12 +5,12 @@
 mod ports;
 pub(crate) mod transports;
 
+use etcd_server::{Config, MemberHandle};
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse};
 use etcd_wire::url::Url;
-use etcd_server::{Config, MemberHandle};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client as HttpClient;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// What to do to the members.
 #[derive(Subcommand)]
-pub(crate) enum WorkloadCommand {
+pub enum WorkloadCommand {
     /// Write keys
     #[command(after_help = "Example: quorate bench etcd put --clients 1000 --peer go")]
     Put(KeyWorkloadArgs),
@@ -47,7 +47,7 @@ pub(crate) enum WorkloadCommand {
 
 /// Whose members.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ServerArgs {
+pub struct ServerArgs {
     /// Members that run already, apart by commas [default: some are started for it]
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["peer", "members", "dir", "binary"])]
     pub(crate) endpoints: Vec<String>,
@@ -72,7 +72,7 @@ pub(crate) struct ServerArgs {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum EtcdServerKind {
+pub enum EtcdServerKind {
     /// This binary's
     Quorate,
     /// The Go etcd 3.5.16 that `cargo xtask peers` fetched
@@ -81,7 +81,7 @@ pub(crate) enum EtcdServerKind {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub(crate) enum Consistency {
+pub enum Consistency {
     /// As of now, confirmed by a quorum
     #[value(alias = "l")]
     Linearizable,
@@ -92,7 +92,7 @@ pub(crate) enum Consistency {
 
 /// Who asks, and what the keys are.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ClientArgs {
+pub struct ClientArgs {
     /// How many clients, each with one request under way
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) clients: u32,
@@ -111,7 +111,7 @@ pub(crate) struct ClientArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct KeyWorkloadArgs {
+pub struct KeyWorkloadArgs {
     #[command(flatten)]
     pub(crate) clients: ClientArgs,
     /// How many requests in all
@@ -125,7 +125,7 @@ pub(crate) struct KeyWorkloadArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct WatchArgs {
+pub struct WatchArgs {
     /// How many watchers, each of one key
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) watchers: u32,
@@ -148,7 +148,7 @@ pub(crate) struct WatchArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ListArgs {
+pub struct ListArgs {
     /// How many clients list, spread over the members
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) lists: u16,
@@ -165,7 +165,7 @@ pub(crate) struct ListArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct LeaseArgs {
+pub struct LeaseArgs {
     /// How many leases to grant
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(crate) leases: u32,
@@ -183,7 +183,7 @@ pub(crate) struct LeaseArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct KubernetesArgs {
+pub struct KubernetesArgs {
     /// How many apiservers, each with one connection and a watch of all objects
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) apiservers: u32,
@@ -210,7 +210,7 @@ pub(crate) struct KubernetesArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct IdleArgs {
+pub struct IdleArgs {
     /// How long to look, in seconds
     #[arg(long, default_value_t = 10)]
     pub(crate) seconds: u64,
@@ -228,7 +228,7 @@ pub(crate) struct IdleArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct FillArgs {
+pub struct FillArgs {
     /// How many keys
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,

@@ -2,10 +2,10 @@
 
 use super::requests::connect;
 use super::servers::{Servers, whose};
-use crate::bench::measured::line;
-use crate::bench::usage::Usage;
-use crate::bench::{moving, progress};
-use crate::cli::etcd::FillArgs;
+use crate::args::etcd::FillArgs;
+use crate::measured::line;
+use crate::usage::Usage;
+use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;

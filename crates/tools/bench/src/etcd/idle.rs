@@ -2,9 +2,9 @@
 
 use super::servers::{Servers, connect_all, whose};
 use super::streams::{ClientWatchStream, dealt};
-use crate::bench::measured::line;
-use crate::bench::usage::Usage;
-use crate::cli::etcd::IdleArgs;
+use crate::args::etcd::IdleArgs;
+use crate::measured::line;
+use crate::usage::Usage;
 use bytes::Bytes;
 use load::etcd::keys::key;
 use serde_json::{Value, json};

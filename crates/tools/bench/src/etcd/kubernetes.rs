@@ -10,9 +10,9 @@
 
 use super::servers::{Servers, connect_all, whose};
 use super::streams::ClientWatchStream;
-use crate::bench::measured::{LoadResult, UsageMeter};
-use crate::bench::{moving, progress};
-use crate::cli::etcd::KubernetesArgs;
+use crate::args::etcd::KubernetesArgs;
+use crate::measured::{LoadResult, UsageMeter};
+use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;

@@ -2,9 +2,9 @@
 
 use super::requests::connect;
 use super::servers::{Servers, whose};
-use crate::bench::measured::UsageMeter;
-use crate::bench::{moving, progress};
-use crate::cli::etcd::LeaseArgs;
+use crate::args::etcd::LeaseArgs;
+use crate::measured::UsageMeter;
+use crate::{moving, progress};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{

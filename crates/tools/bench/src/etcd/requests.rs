@@ -2,11 +2,11 @@
 
 use super::fill::fill;
 use super::servers::{Servers, connect_all, whose};
-use crate::bench::measured::{LoadResult, UsageMeter};
-use crate::bench::{moving, progress};
-use crate::cli::etcd::{ClientArgs, KeyWorkloadArgs};
-use crate::client::MemberUrlAndTls;
+use crate::args::etcd::{ClientArgs, KeyWorkloadArgs};
+use crate::measured::{LoadResult, UsageMeter};
+use crate::{moving, progress};
 use bytes::Bytes;
+use etcd_client::client::MemberUrlAndTls;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
 use load::etcd::Kind;

@@ -1,9 +1,9 @@
 //! The members that are measured: started for it, or running already.
 
-use crate::bench::cluster::{EtcdServerProgram, LocalEtcdCluster};
-use crate::bench::usage::processes;
-use crate::cli::etcd::{EtcdServerKind, ServerArgs as Options};
-use crate::client::MemberUrlAndTls;
+use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
+use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
+use crate::usage::processes;
+use etcd_client::client::MemberUrlAndTls;
 use load::etcd::Connection;
 
 /// The members under test.

@@ -2,10 +2,10 @@
 
 use super::fill::{keyspace_bytes, started, write};
 use super::servers::{Servers, whose};
-use crate::bench::measured::line;
-use crate::bench::usage::{Usage, processes};
-use crate::cli::etcd::FillArgs;
-use crate::client::MemberUrlAndTls;
+use crate::args::etcd::FillArgs;
+use crate::measured::line;
+use crate::usage::{Usage, processes};
+use etcd_client::client::MemberUrlAndTls;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use load::etcd::Connection;
 use load::etcd::keys::{self, key};

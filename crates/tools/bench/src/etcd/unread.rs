@@ -5,9 +5,9 @@
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
 use super::streams::ClientWatchStream;
-use crate::bench::measured::{LoadResult, UsageMeter, line};
-use crate::bench::{moving, progress};
-use crate::cli::etcd::WatchArgs;
+use crate::args::etcd::WatchArgs;
+use crate::measured::{LoadResult, UsageMeter, line};
+use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;

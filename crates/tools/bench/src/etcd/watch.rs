@@ -3,9 +3,9 @@
 use super::requests::{connect, told_clients};
 use super::servers::{Servers, connect_all, whose};
 use super::streams::{ClientWatchStream, dealt};
-use crate::bench::measured::{LoadResult, UsageMeter};
-use crate::bench::{moving, progress};
-use crate::cli::etcd::WatchArgs;
+use crate::args::etcd::WatchArgs;
+use crate::measured::{LoadResult, UsageMeter};
+use crate::{moving, progress};
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -167,8 +167,8 @@ fn told_json(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::{self, Cli, Command};
-    use clap::Parser;
+
+    use clap::{Args, FromArgMatches};
 
     #[test]
     fn as_many_events_are_expected_as_watchers_are_told() {
@@ -178,12 +178,9 @@ mod tests {
             ("--watchers 3 --keys 10 --total 25", 9),
             ("--watchers 5 --keys 3 --total 4", 2 * 2 + 2 + 1),
         ] {
-            let words = format!("quorate bench etcd watch {line}");
-            let Command::Bench { action: cli::BenchCommand::Etcd { load: cli::etcd::WorkloadCommand::Watch(options) } } =
-                Cli::parse_from(words.split(' ')).command
-            else {
-                panic!("{line} is a watch");
-            };
+            let matches =
+                WatchArgs::augment_args(clap::Command::new("watch").no_binary_name(true)).get_matches_from(line.split(' '));
+            let options = WatchArgs::from_arg_matches(&matches).unwrap();
             assert_eq!(expected(&options), count, "{line}");
         }
     }

@@ -1,8 +1,7 @@
 //! Runs many clients, each with a given number of requests in flight.
 
-use crate::bench::moving;
-use crate::cli::{ZooKeeperBenchArgs, ZooKeeperWorkload};
-use crate::zk::{ClientError, Connection, ZkTlsArgs};
+use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
+use crate::moving;
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use load::RequestStats;
@@ -11,6 +10,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 use znodes::{QueryOp, WriteOp};
+use zookeeper_client::{ClientError, Connection, ZkTlsArgs};
 
 /// Long enough for a server that is kept busy.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,14 +1,14 @@
 //! ZooKeeper servers on free ports of loopback, in a folder of their own, that end with this process.
 
 use super::super::member::{Member, peer};
-use crate::certificates::CertificateFolder;
-use crate::cli::ZooKeeperServerKind;
-use crate::processes::{free_ports, this_program};
-use crate::zk::{ZkTlsArgs, srvr};
+use crate::args::ZooKeeperServerKind;
+use cli::processes::{free_ports, this_program};
+use dev::certificates::CertificateFolder;
 use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use zookeeper_client::{ZkTlsArgs, srvr};
 
 /// How long an ensemble may take to serve: a JVM on a busy machine starts slowly.
 const SERVES_WITHIN: Duration = Duration::from_secs(60);

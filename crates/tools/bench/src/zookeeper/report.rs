@@ -1,7 +1,7 @@
 //! Benchmark results, formatted for people and for programs.
 
-use crate::bench::measured::LoadResult;
-use crate::cli::{ZooKeeperBenchArgs, ZooKeeperWorkload};
+use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
+use crate::measured::LoadResult;
 use serde_json::{Value, json};
 
 pub(super) fn text(measured: &LoadResult, options: &ZooKeeperBenchArgs) -> String {

@@ -4,7 +4,7 @@ use super::super::board::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
 use super::super::links::LinkCutCommander;
 use super::super::writer::FinishedWrite;
-use etcd_server::page::{self, EventText, LeaderHistory, Link, LinkState, Vote, vote_in};
+use runtime::page::{self, EventText, LeaderHistory, Link, LinkState, Vote, vote_in};
 use serde::Serialize;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

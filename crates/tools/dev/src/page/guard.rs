@@ -1,9 +1,9 @@
 //! Access control for viewing the page and for sending commands.
 
-use crate::web;
 use hyper::header::HeaderMap;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
+use runtime::web;
 
 /// The header in which the page shows the key.
 const KEY: &str = "x-quorate-key";

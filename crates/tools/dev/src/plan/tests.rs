@@ -1,14 +1,11 @@
 use super::*;
-use crate::cli::{Cli, Command};
+use crate::args::DevArgs;
 use clap::Parser;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-fn options(line: &str) -> cli::DevArgs {
-    match Cli::parse_from(["quorate", "dev"].into_iter().chain(line.split_whitespace())).command {
-        Command::Dev(options) => options,
-        _ => unreachable!("it is a dev"),
-    }
+fn options(line: &str) -> args::DevArgs {
+    DevArgs::parse_from(["dev"].into_iter().chain(line.split_whitespace()))
 }
 
 /// A missing directory within a temporary one, and a base port with room for two members of either kind.

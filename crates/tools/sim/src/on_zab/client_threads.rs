@@ -14,8 +14,8 @@ use bytes::BytesMut;
 use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::time::Duration;
-use zookeeper_wire::client::FRAME_LIMIT;
 use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit, WriteDecoder};
+use zookeeper_wire::client::FRAME_LIMIT;
 
 /// The server's thread stalls only while fewer steps wait, so that it keeps up.
 const BACKLOG: usize = 8;

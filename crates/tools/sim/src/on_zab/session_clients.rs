@@ -15,9 +15,9 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, QueryOp, SetWatches, WriteOp};
+use zookeeper_member::ConnectionId;
 use zookeeper_wire::client::{ConnectRequest, RequestBody, RequestWithHeader, xid};
 use zookeeper_wire::{opcode, session};
-use zookeeper_member::ConnectionId;
 
 /// All session clients, and the ports of the servers.
 pub(crate) struct SessionClientsAndPorts {

@@ -1,9 +1,9 @@
 //! Compares source nodes with target nodes, many at a time, and updates the target to match.
 
 use super::{CheckRehearseOrCopy, Copier};
-use crate::zk::access;
-use crate::zk::calls::STRANGE;
-use crate::zk::tree::{ServerReply, TreeClient, TreeRequestError};
+use crate::access;
+use crate::calls::STRANGE;
+use crate::tree::{ServerReply, TreeClient, TreeRequestError};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;

@@ -4,7 +4,7 @@
 //! deleted until it is reached, each pair within one transaction: nobody sees them.
 
 use super::{Copier, CounterPolicy};
-use crate::zk::actions::node;
+use crate::actions::node;
 use bytes::Bytes;
 use znodes::{CreateMode, MultiOpResult, OpResponse, Stat, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
@@ -68,10 +68,10 @@ fn creations(stat: &Stat) -> u32 {
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
 
-fn refusal(said: &crate::zk::tree::ServerReply) -> Option<String> {
+fn refusal(said: &crate::tree::ServerReply) -> Option<String> {
     match said {
         Ok(ReplyBody::Answer(OpResponse::Multi(answers))) => answers.iter().find_map(|answer| match answer {
-            MultiOpResult::Failed { code } if *code != 0 => Some(crate::zk::show::error(*code)),
+            MultiOpResult::Failed { code } if *code != 0 => Some(crate::show::error(*code)),
             _ => None,
         }),
         Ok(_) => None,

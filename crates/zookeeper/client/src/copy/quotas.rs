@@ -1,9 +1,9 @@
 //! The quotas of the nodes that were copied.
 
 use super::Copier;
-use crate::zk::actions::Failure;
-use crate::zk::connection::ClientError;
-use crate::zk::quota;
+use crate::actions::Failure;
+use crate::connection::ClientError;
+use crate::quota;
 
 impl Copier {
     /// To be called when all is copied: a quota would refuse nodes that are still to come.

@@ -1,7 +1,7 @@
 //! The statistics of a copy, and their output for people and for programs.
 
-use crate::snapshot::size;
-use crate::zk::actions;
+use crate::actions;
+use cli::units::size;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::json;
 use std::io::IsTerminal;

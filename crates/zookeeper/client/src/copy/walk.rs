@@ -100,7 +100,7 @@ impl Copier {
             }
             let whole = self.target.at(&path);
             let found = self.target.connection().await?.tree(&whole).await;
-            let paths = found.map_err(|trouble| crate::zk::actions::Failure::Trouble(trouble, whole).sentence())?;
+            let paths = found.map_err(|trouble| crate::actions::Failure::Trouble(trouble, whole).sentence())?;
             self.delete(paths, true).await?;
         }
         Ok(())

@@ -1,21 +1,21 @@
 //! Options of the commands that have their own syntax: `acl`, `quota`, `multi`, `config` and `reconfig`.
 
 use super::{CreateArgs, path};
-use crate::zk::{access, script};
+use crate::{access, script};
 use clap::{ArgGroup, Args, Parser, Subcommand};
 use std::path::PathBuf;
 use znodes::{Acl, QuotaValues};
 
 /// An ACL, given as one argument.
 #[derive(Clone, Debug)]
-pub(crate) struct AccessList(pub(crate) Vec<Acl>);
+pub struct AccessList(pub Vec<Acl>);
 
 pub(super) fn acl(text: &str) -> Result<AccessList, String> {
     access::parse(text).map(AccessList)
 }
 
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum AclAction {
+pub enum AclAction {
     /// Print who may do what, an entry a line
     Get {
         /// The node
@@ -40,7 +40,7 @@ pub(crate) enum AclAction {
 }
 
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum QuotaAction {
+pub enum QuotaAction {
     /// Print quotas, and what is used
     List {
         /// Of this node and those below it
@@ -77,7 +77,7 @@ pub(crate) enum QuotaAction {
 
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = true)]
-pub(crate) struct QuotaLimits {
+pub struct QuotaLimits {
     /// So many nodes, itself among them. The servers log what is above
     #[arg(short = 'n', long, value_name = "NODES", value_parser = clap::value_parser!(i64).range(1..))]
     count: Option<i64>,
@@ -93,10 +93,10 @@ pub(crate) struct QuotaLimits {
 }
 
 impl QuotaLimits {
-    pub(crate) fn usage(&self) -> QuotaValues {
+    pub fn usage(&self) -> QuotaValues {
         let mut usage = QuotaValues::default();
         let limits = [self.count, self.bytes, self.hard_count, self.hard_bytes];
-        for ((_, key), limit) in crate::zk::quota::KEYS.into_iter().zip(limits) {
+        for ((_, key), limit) in crate::quota::KEYS.into_iter().zip(limits) {
             usage.set(key, limit.unwrap_or(-1));
         }
         usage
@@ -104,44 +104,44 @@ impl QuotaLimits {
 }
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ConfigArgs {
+pub struct ConfigArgs {
     /// Only what clients need: the version and the servers' addresses
     #[arg(short, long)]
-    pub(crate) clients: bool,
+    pub clients: bool,
     /// Go on and print each new list
     #[arg(short, long)]
-    pub(crate) watch: bool,
+    pub watch: bool,
     /// Print what is known of it beside its data
     #[arg(short, long, conflicts_with = "watch")]
-    pub(crate) stat: bool,
+    pub stat: bool,
 }
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["add", "remove", "members", "file"]))]
-pub(crate) struct ReconfigArgs {
+pub struct ReconfigArgs {
     /// Servers that join, or have new addresses: server.ID=HOST:PORT:PORT;CLIENT_PORT
     #[arg(long, value_name = "SERVER,...", conflicts_with_all = ["members", "file"])]
-    pub(crate) add: Vec<String>,
+    pub add: Vec<String>,
     /// Numbers of servers that leave
     #[arg(long, value_name = "ID,...", conflicts_with_all = ["members", "file"])]
-    pub(crate) remove: Vec<String>,
+    pub remove: Vec<String>,
     /// All servers, in place of the present list
     #[arg(long, value_name = "SERVER,...", conflicts_with = "file")]
-    pub(crate) members: Vec<String>,
+    pub members: Vec<String>,
     /// The same, from a file with the lines server.ID=...
     #[arg(long)]
-    pub(crate) file: Option<PathBuf>,
+    pub file: Option<PathBuf>,
     /// Only if the present list has this version, as `config` prints it
     #[arg(short = 'v', long, value_name = "HEXADECIMAL")]
-    pub(crate) version: Option<String>,
+    pub version: Option<String>,
     /// Print what is known of the new list beside its data
     #[arg(short, long)]
-    pub(crate) stat: bool,
+    pub stat: bool,
 }
 
 /// A part of `multi`.
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum MultiOperation {
+pub enum MultiOperation {
     /// Create a node
     Create(CreateArgs),
     /// Write a node's data

@@ -2,11 +2,11 @@
 
 use super::watches::Watches;
 use super::{Failure, say, show};
-use crate::zk::connect_string::ConnectString;
-use crate::zk::connection::{ClientError, Connection, Session, WatchNotification};
-use crate::zk::encryption::ZkTlsArgs;
-use crate::zk::options::{AuthCredentials, ConnectionArgs};
-use crate::zk::{SESSION, connect, connect_after};
+use crate::connect_string::ConnectString;
+use crate::connection::{ClientError, Connection, Session, WatchNotification};
+use crate::encryption::ZkTlsArgs;
+use crate::options::{AuthCredentials, ConnectionArgs};
+use crate::{SESSION, connect, connect_after};
 use std::future::pending;
 use std::time::Duration;
 use zookeeper_wire::client::RequestBody;

@@ -162,7 +162,7 @@ pub(super) fn usage() -> String {
 
 /// Splits at blanks. A word that begins with a quotation mark of either kind goes on to the next one; elsewhere they are letters, as in `{"a":1}` (Java:
 /// `ZooKeeperMain.MyCommandOptions`).
-pub(in crate::zk) fn words(line: &str) -> Vec<String> {
+pub(crate) fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {

@@ -3,10 +3,10 @@
 use super::client::Client;
 use super::command::Command;
 use super::{Failure, quotas, show};
-use crate::zk::actions::CONFIG;
-use crate::zk::connect_string::ConnectString;
-use crate::zk::reconfig::{ReconfigRequest, for_clients};
-use crate::zk::{access, actions};
+use crate::actions::CONFIG;
+use crate::connect_string::ConnectString;
+use crate::reconfig::{ReconfigRequest, for_clients};
+use crate::{access, actions};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -44,8 +44,8 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "version" => {
             return Ok(CommandOutput::new(format!(
                 "ZooKeeper CLI version: {}, quorate {}\n",
-                crate::ZOOKEEPER,
-                crate::version()
+                cli::version::ZOOKEEPER,
+                cli::version::version()
             )));
         }
         "printwatches" => {

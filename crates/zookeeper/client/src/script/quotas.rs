@@ -4,7 +4,8 @@ use super::Failure;
 use super::client::Client;
 use super::command::Command;
 use super::perform::CommandOutput;
-use crate::zk::quota::{self, KEYS};
+use crate::quota;
+use crate::quota::KEYS;
 use znodes::{QuotaValues, limits_of};
 
 pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<CommandOutput, Failure> {

@@ -1,6 +1,6 @@
 //! Formats results and errors as Java's client does.
 
-use crate::zk::access;
+use crate::access;
 use jiff::{Timestamp, tz::TimeZone};
 use std::fmt::Write;
 use znodes::{Acl, ErrorCode, Stat, WatchEventKind};

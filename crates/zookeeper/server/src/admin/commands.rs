@@ -11,8 +11,8 @@ use hyper::StatusCode;
 use runtime::clock::wall;
 use std::fs::read_dir;
 use std::time::UNIX_EPOCH;
-use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress};
 use zookeeper_member::{ConnectionSummary, PacketSizes};
+use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress};
 
 /// The HTTP method of the request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,7 +4,7 @@ use super::keys::{JavaKeyLookup, KeySupport, SECTIONS};
 use std::fmt::Write;
 
 /// One Markdown table a section.
-pub(crate) fn key_table() -> String {
+pub fn key_table() -> String {
     let mut text = String::new();
     for (heading, keys) in SECTIONS {
         write!(text, "\n## {heading}\n\n| key | default | here |\n|---|---|---|\n").expect("a String takes everything");

@@ -6,7 +6,8 @@ use super::keys::{SASL_PROVIDER, X509_PROVIDER};
 use super::logins::{logins, peer_logins};
 use super::sources::ConfiguredValues;
 use super::{folder, members, stored_membership};
-use crate::member::resolved;
+use crate::Config;
+use cli::paths::resolved;
 use consensus::NodeId;
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::num::NonZeroUsize;
@@ -15,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use zookeeper_wire::config::{Ensemble, HostPort};
 use zookeeper_wire::words::FourLetterWord;
-use zookeeper_server::Config;
 
 const DEFAULT_METRICS: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
 const NO_METRICS: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider";

@@ -32,14 +32,14 @@ const ALONE: &str = "server.1=localhost:2888:3888;2181";
 
 /// The files and folders that the variables describe.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct EntrypointFiles {
+pub struct EntrypointFiles {
     /// zoo.cfg.
     pub(super) text: String,
     /// Its folder.
     conf: PathBuf,
     my_id: String,
     /// The folders that the server writes into; the first is that of its data.
-    pub(crate) folders: Vec<PathBuf>,
+    pub folders: Vec<PathBuf>,
 }
 
 impl EntrypointFiles {
@@ -62,12 +62,12 @@ impl EntrypointFiles {
     }
 
     /// Where zoo.cfg is, or would be.
-    pub(crate) fn config(&self) -> PathBuf {
+    pub fn config(&self) -> PathBuf {
         self.conf.join("zoo.cfg")
     }
 
     /// Writes those that are not there. Without zoo.cfg, as where nothing can be written, the server goes by the variables.
-    pub(crate) fn write(&self) -> Result<(), String> {
+    pub fn write(&self) -> Result<(), String> {
         for folder in &self.folders {
             let _ = fs::create_dir_all(folder);
         }

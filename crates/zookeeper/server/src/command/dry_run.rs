@@ -3,15 +3,14 @@
 use super::fault::Fault;
 use super::sources::ConfiguredValues;
 use super::{config, flags, kerberos_login, variable};
-use crate::check::{ConfigFactsAndWarnings, StartupRefusal, folders, ports};
-use crate::member::{self, FolderContents};
+use crate::Config;
+use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
 use consensus::NodeId;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
-use zookeeper_server::Config;
 
 /// Looks at a file, and at the data folder that it names.
-pub(crate) fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
+pub fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     look(path).map_err(|fault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() })
 }
 
@@ -20,14 +19,14 @@ fn look(path: &Path) -> Result<ConfigFactsAndWarnings, Fault> {
     kerberos_login::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let config = config::config(&mut given, &mut warnings)?;
-    if member::contents(&config.data_dir) == FolderContents::Ours {
+    if ["quorate", "member/quorate"].iter().any(|marker| config.data_dir.join(marker).exists()) {
         return Err(Fault::Folder(format!("dataDir={} holds an etcd member's data", config.data_dir.display())));
     }
     let mut facts = vec![("ZooKeeper server", role(&config)), ("data", data(&config))];
-    warnings.extend(folders::warnings(&config.data_dir, LOCK));
+    warnings.extend(directories::warnings(&config.data_dir, LOCK));
     if config.data_log_dir != config.data_dir {
         facts.push(("log", config.data_log_dir.display().to_string()));
-        warnings.extend(folders::warnings(&config.data_log_dir, LOCK));
+        warnings.extend(directories::warnings(&config.data_log_dir, LOCK));
     }
     warnings.extend(ports::warnings(listens(&config)));
     let place = |address: Option<std::net::SocketAddr>| address.map_or("nowhere".to_owned(), |address| address.to_string());

@@ -3,6 +3,7 @@
 //!
 //! A thread of its own listens: the one that does everything else may be the one that hangs.
 
+use crate::ActivityReportRequest;
 use rustix::param::clock_ticks_per_second;
 use std::fmt::Write as _;
 use std::fs::{read_dir, read_to_string};
@@ -14,7 +15,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::warn;
-use zookeeper_server::ActivityReportRequest;
 
 /// If the serving thread has not answered within this time, it counts as hanging.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ fn begin(ask: mpsc::UnboundedSender<ActivityReportRequest>) -> io::Result<()> {
 async fn dump_each(mut quit: Signal, ask: mpsc::UnboundedSender<ActivityReportRequest>) {
     while quit.recv().await.is_some() {
         // Without a reader nobody misses it.
-        let _ = io::stdout().write_all(crate::text::printable(dump(&ask).await.as_bytes()).as_bytes());
+        let _ = io::stdout().write_all(cli::text::printable(dump(&ask).await.as_bytes()).as_bytes());
     }
 }
 

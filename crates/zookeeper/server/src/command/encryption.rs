@@ -3,9 +3,9 @@
 use super::fault::Fault;
 use super::keys;
 use super::sources::ConfiguredValues;
+use crate::{ClientTls, PeerTls, PeerTlsOptions};
 use std::path::{Path, PathBuf};
 use tls::{CertificateAndKeyPaths, PasswordSource, Policy, ProtocolSettings, Settings, StoreFormatAndPassword, StoreKind};
-use zookeeper_server::{ClientTls, PeerTls, PeerTlsOptions};
 
 /// The prefix of the TLS keys, for clients or between servers.
 #[derive(Clone, Copy)]

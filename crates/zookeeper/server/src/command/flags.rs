@@ -9,7 +9,7 @@ mod options;
 mod script;
 
 use super::fault::{Fault, KeySource};
-use crate::text;
+use cli::text;
 pub(super) use script::UNKNOWN;
 use script::{ShellVariables, VariableValueWord};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! The data folder: reads this server's id, and checks that the folder may be used.
 
 use super::fault::Fault;
-use crate::text;
+use cli::text;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;

@@ -12,7 +12,7 @@ mod locate;
 use super::fault::{Fault, KeySource};
 use super::sources::ConfiguredValues;
 use super::system_properties::SystemProperties;
-use crate::text;
+use cli::text;
 use std::path::{Path, PathBuf};
 
 /// The system property that names the file.

@@ -3,10 +3,10 @@
 use super::fault::Fault;
 use super::jaas::LoginModule;
 use super::sources::ConfiguredValues;
+use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, OwnLoginCredentials, PeerInitiator};
 use kerberos::{Acceptor, Initiator, KeytabPathAndPrincipal, NameRules};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use zookeeper_server::{AcceptedPeerCredentials, ClientKerberosSettings, Config, OwnLoginCredentials, PeerInitiator};
 
 pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const KRB5_CONF: &str = "java.security.krb5.conf";

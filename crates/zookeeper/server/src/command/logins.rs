@@ -5,10 +5,8 @@ use super::jaas::{self, JaasConfig, LoginModule, PROPERTY as JAAS};
 use super::kerberos_login;
 use super::keys::SASL_PROVIDER;
 use super::sources::ConfiguredValues;
+use crate::{AcceptedPeerCredentials, ClientKerberosSettings, LoginSettings, OwnLoginCredentials, PeerAcceptor, PeerLogins};
 use std::collections::BTreeMap;
-use zookeeper_server::{
-    AcceptedPeerCredentials, ClientKerberosSettings, LoginSettings, OwnLoginCredentials, PeerAcceptor, PeerLogins,
-};
 
 /// Kafka's distribution often uses this module in place of [`DIGEST_MODULE`]. Both only hold their options.
 const KAFKA_PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";

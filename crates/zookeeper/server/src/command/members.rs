@@ -4,10 +4,10 @@
 use super::fault::{Fault, KeySource};
 use super::properties::Property;
 use super::sources::{ConfiguredValues, load};
+use crate::ReconfigSettings;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zookeeper_wire::config::Ensemble;
-use zookeeper_server::ReconfigSettings;
 
 /// Everybody. Without servers: the server stands alone.
 pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {

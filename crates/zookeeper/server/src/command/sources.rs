@@ -7,8 +7,8 @@ use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey
 use super::properties::{self, Property};
 use super::system_properties::SystemProperties;
 use super::value::{truth, whole};
-use crate::member::nearest;
-use crate::text;
+use cli::nearest::nearest;
+use cli::text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 

@@ -4,10 +4,10 @@
 //! membership, servers could elect a leader that lacks committed transactions. So the later version takes precedence.
 
 use super::fault::Fault;
+use crate::{ReconfigSettings, stored_memberships};
 use consensus::Position;
 use std::path::Path;
 use zookeeper_wire::config::Ensemble;
-use zookeeper_server::{ReconfigSettings, stored_memberships};
 
 /// Returns the membership to start with, and adds a stored pending one to `reconfig`.
 pub(super) fn recover(

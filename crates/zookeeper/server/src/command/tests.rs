@@ -6,12 +6,12 @@ use super::config::config;
 use super::fault::Fault;
 use super::flags::{self, SystemPropertyFlags};
 use super::sources::ConfiguredValues;
+use crate::Config;
 use consensus::NodeId;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
-use zookeeper_server::Config;
 
 /// A folder with a zoo.cfg, and a data folder of this server.
 struct Folder(TempDir);
@@ -448,11 +448,11 @@ fn servers_log_in_to_each_other_as_jaas_conf_says() {
     let read = |lines: &str| folder.read_with(&sasl(lines), &flag).map(|(config, _)| config.peer_logins);
     let logins = read("").unwrap().expect("it is enabled");
     assert!(logins.own.is_none() && !logins.required);
-    assert!(matches!(&logins.others, zookeeper_server::AcceptedPeerCredentials::Passwords(users) if users.len() == 1));
+    assert!(matches!(&logins.others, crate::AcceptedPeerCredentials::Passwords(users) if users.len() == 1));
     let all = "quorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true";
     let logins = read(all).unwrap().expect("it is enabled");
     assert!(
-        matches!(&logins.own, Some(zookeeper_server::OwnLoginCredentials::Password { user, password }) if user == "zk" && password == "s")
+        matches!(&logins.own, Some(crate::OwnLoginCredentials::Password { user, password }) if user == "zk" && password == "s")
     );
     assert!(logins.required);
     assert!(folder.read_with(THREE, &flag).unwrap().0.peer_logins.is_none());

@@ -9,8 +9,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
 use tokio::sync::oneshot;
-use zookeeper_wire::client::{ConnectRequest, ConnectResponse, RequestWithHeader};
 use zookeeper_server::{Config, run_until};
+use zookeeper_wire::client::{ConnectRequest, ConnectResponse, RequestWithHeader};
 
 /// A server that stands alone, on a thread of its own and two more for its clients.
 pub(crate) struct Standalone {

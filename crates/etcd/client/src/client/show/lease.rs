@@ -1,7 +1,7 @@
 //! Formats lease responses.
 
 use super::readable;
-use super::table::Table;
+use cli::table::Table;
 use etcd_wire::pb::etcdserverpb::{LeaseLeasesResponse, LeaseTimeToLiveResponse};
 
 /// One row, each cell with its heading.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::cli::Cli;
+use crate::client::txn::Operation;
 use clap::Parser;
 use etcd_wire::pb::etcdserverpb::ResponseHeader;
 
@@ -18,9 +18,9 @@ fn header() -> Option<ResponseHeader> {
     Some(ResponseHeader { cluster_id: 1, member_id: 0xab, revision: 3, raft_term: 2 })
 }
 
-fn options(line: &str) -> cli::GetArgs {
-    match Cli::parse_from(line.split_whitespace()).command {
-        cli::Command::Get(options) => options,
+fn options(line: &str) -> args::GetArgs {
+    match Operation::parse_from(line.split_whitespace()) {
+        Operation::Get(options) => options,
         _ => panic!("{line} is a get"),
     }
 }

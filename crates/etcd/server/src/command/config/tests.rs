@@ -1,5 +1,5 @@
 use super::*;
-use crate::member::sources::{CommandLine, read};
+use crate::command::sources::{CommandLine, read};
 
 fn given(line: &str) -> FlagValues {
     let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();

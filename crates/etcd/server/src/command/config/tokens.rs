@@ -4,7 +4,7 @@ use super::super::fault::ConfigFault;
 use super::super::flags::FlagKind;
 use super::super::sources::FlagValues;
 use super::super::value::ParsedFlagValue;
-use etcd_server::TokenKind;
+use crate::TokenKind;
 use std::time::Duration;
 
 /// What etcd takes for a cost that is none.

@@ -6,11 +6,11 @@ use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 const IN_KRB5_CONF: &str = "the realm and its KDCs are taken from krb5.conf";
 const PROVIDER: &str = "only Java's own providers for `digest`, `ip`, `sasl` and `x509` work here, so access lists with other schemes would allow nobody, or be refused";
 /// Access lists may name who has logged in by SASL.
-pub(in crate::zookeeper) const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+pub(in crate::command) const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 /// Access lists may name who has shown a certificate.
-pub(in crate::zookeeper) const X509_PROVIDER: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
+pub(in crate::command) const X509_PROVIDER: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
 /// Those that may be named.
-pub(in crate::zookeeper) const BUILT_IN_PROVIDERS: [&str; 4] = [
+pub(in crate::command) const BUILT_IN_PROVIDERS: [&str; 4] = [
     SASL_PROVIDER,
     X509_PROVIDER,
     "org.apache.zookeeper.server.auth.DigestAuthenticationProvider",

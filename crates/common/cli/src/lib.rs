@@ -1,0 +1,37 @@
+//! Code shared by all commands: terminal output, logging, signals, exit codes and child processes.
+//!
+//! Import it with `#[macro_use]`, so that its print macros replace the standard ones.
+
+#![forbid(unsafe_code)]
+
+/// As Rust's own, which panics if nobody reads any more: `etcd --help | head` wants no more than the first lines.
+#[macro_export]
+macro_rules! print {
+    ($($text:tt)*) => { $crate::text::print(format_args!($($text)*)) };
+}
+
+/// The same with a line's end.
+#[macro_export]
+macro_rules! println {
+    ($($text:tt)*) => { $crate::text::print(format_args!("{}\n", format_args!($($text)*))) };
+}
+
+/// Like Rust's own, but escapes control characters: errors quote text from servers and other clients.
+#[macro_export]
+macro_rules! eprintln {
+    () => { eprintln!("") };
+    ($($text:tt)*) => { $crate::text::print_error(format_args!($($text)*)) };
+}
+
+pub mod check;
+pub mod dev_endpoints;
+pub mod exit_code;
+pub mod logging;
+pub mod nearest;
+pub mod paths;
+pub mod processes;
+pub mod signals;
+pub mod table;
+pub mod text;
+pub mod units;
+pub mod version;

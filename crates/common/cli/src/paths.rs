@@ -1,0 +1,13 @@
+//! Resolves paths that may not exist yet.
+
+use std::fs;
+use std::path::{Component, Path, PathBuf};
+
+/// Where a path leads, as far as it exists; from there on as it is written.
+pub fn resolved(path: &Path) -> PathBuf {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    path.components().fold(PathBuf::new(), |above, part| {
+        let next = if part == Component::ParentDir { above.parent().unwrap_or(&above).to_owned() } else { above.join(part) };
+        fs::canonicalize(&next).unwrap_or(next)
+    })
+}

@@ -1,0 +1,40 @@
+//! Parses durations and formats sizes.
+
+use std::time::Duration;
+
+/// Parses a number of seconds, such as `2.5` or `2.5s`.
+pub fn seconds(text: &str) -> Result<Duration, String> {
+    let seconds: f64 = text.trim_end_matches('s').parse().map_err(|_| format!("{text:?} is no number of seconds"))?;
+    Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())
+}
+
+/// As etcdutl writes it (go-humanize): two digits at least, steps of a thousand.
+pub fn size(bytes: u64) -> String {
+    let units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
+    let mut value = bytes as f64;
+    let mut unit = 0;
+    while value >= 1000.0 && unit + 1 < units.len() {
+        value /= 1000.0;
+        unit += 1;
+    }
+    let value = if unit == 0 { value } else { (value * 10.0 + 0.5).floor() / 10.0 };
+    let digits = usize::from(unit > 0 && value < 10.0);
+    format!("{value:.digits$} {}", units[unit])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_etcdutls() {
+        let sizes = [7, 999, 1000, 24_576, 131_072, 9_949_999, 2_147_483_648].map(size);
+        assert_eq!(sizes, ["7 B", "999 B", "1.0 kB", "25 kB", "131 kB", "9.9 MB", "2.1 GB"]);
+    }
+
+    #[test]
+    fn seconds_may_be_fractions() {
+        assert_eq!(seconds("2.5s"), Ok(Duration::from_millis(2500)));
+        assert!(seconds("soon").is_err() && seconds("-1").is_err());
+    }
+}

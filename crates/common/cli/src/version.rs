@@ -1,0 +1,11 @@
+//! The version line that every command prints.
+
+/// The etcd release that Quorate is compatible with.
+pub const ETCD: &str = "3.5.16";
+/// The ZooKeeper release that Quorate is compatible with.
+pub const ZOOKEEPER: &str = "3.9.3";
+
+/// Quorate's version, followed by the versions of the originals.
+pub fn version() -> String {
+    format!("{} (answers for etcd {ETCD} and ZooKeeper {ZOOKEEPER})", env!("CARGO_PKG_VERSION"))
+}
