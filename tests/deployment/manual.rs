@@ -1,5 +1,5 @@
 //! What README.md and docs/commands.md tell their readers to type does what they say; and no page names a command that there is not. What
-//! needs the original clients is in [`crate::originals`].
+//! needs the original clients is in `originals`.
 
 use crate::support::pages::{Shell, commands, page, pages};
 use crate::support::{free_pattern, said, wait};

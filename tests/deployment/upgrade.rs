@@ -186,7 +186,7 @@ fn restart_zookeeper_servers(threads: &str) {
 
 /// Puts a folder in its place that the version of commit 25df464 left when it was killed.
 fn unpack(stored: &str, place: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/stored").join(stored);
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(stored);
     std::fs::create_dir_all(place).expect("a folder");
     let mut tar = Command::new("tar");
     let status = tar.args(["-xz", "--strip-components=1", "-C"]).arg(place).arg("-f").arg(archive).status().expect("tar runs");

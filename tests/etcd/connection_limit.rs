@@ -1,7 +1,7 @@
 //! More clients than a member may have files.
 
+use crate::etcd::under_load::hostile::{clients, raw};
 use crate::support::{Cluster, Kind};
-use crate::under_load::hostile::{clients, raw};
 use std::fs::File;
 use std::process::{Command, Stdio};
 

@@ -10,7 +10,7 @@ fn try_shell(member: &Member, script: &str) -> Output {
         .args(["-ec", &format!("quorate() {{ \"$Q\" \"$@\"; }}\n{script}")])
         .current_dir(member.data_dir().parent().unwrap())
         .env("Q", env!("CARGO_BIN_EXE_quorate"))
-        .env("RELEASES", concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/stored"))
+        .env("RELEASES", concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases"))
         .env("ETCDCTL_ENDPOINTS", &member.client)
         .output()
         .unwrap()
@@ -73,10 +73,10 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
     }
 }
 
-/// tests/stored/README.md lists what the archives hold.
+/// tests/releases/README.md lists what the archives hold.
 #[test]
 fn the_data_of_earlier_releases_is_migrated_completely_and_can_be_rolled_back() {
-    let manual = include_str!("../docs/install.md");
+    let manual = include_str!("../../docs/install.md");
     let rollback = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented rollback");
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let member = &mut cluster.members[0];

@@ -173,9 +173,9 @@ impl Drop for Ensemble {
     }
 }
 
-/// A Python program of `tests/zookeeper`, with kazoo in reach.
+/// A Python program of `tests/zookeeper/kazoo`, with kazoo in reach.
 pub fn python(program: &str, arguments: &[&str]) -> Command {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/zookeeper");
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/zookeeper/kazoo");
     let mut command = Command::new("python3");
     command
         .arg("-B")

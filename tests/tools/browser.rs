@@ -1,7 +1,7 @@
-//! The pages that Quorate serves, used in Chromium. `tests/browser` holds what happens there: one file for each page.
+//! The pages that Quorate serves, used in Chromium. `tests/tools/browser` holds what happens there: one file for each page.
 
-use crate::dev::{Dev, base_port_of};
 use crate::support::{free_ports, http_get, peer, said, wait};
+use crate::tools::dev::{Dev, base_port_of};
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -20,9 +20,9 @@ impl Browser {
         Some(Browser { program, library })
     }
 
-    /// Runs the check `name` of `tests/browser/{file}` against the page at `address`, or `all` of them.
+    /// Runs the check `name` of `tests/tools/browser/{file}` against the page at `address`, or `all` of them.
     pub fn check(&self, file: &str, name: &str, address: &str) {
-        let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/browser").join(file);
+        let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/browser").join(file);
         let mut node = Command::new("node");
         node.arg(script).args([address, name]).env("NODE_PATH", &self.library).env("CHROMIUM", &self.program);
         let output = node.output().expect("node runs");

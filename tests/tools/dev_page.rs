@@ -1,9 +1,9 @@
 //! The page of `quorate dev` and that of a running member, as a browser and as a stranger see them. `crates/common/runtime/src/page/browser` holds what
 //! runs in the browser.
 
-use crate::dev::{Dev, base_port, base_port_of};
 use crate::support::zookeeper::{self, Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, said, wait};
+use crate::tools::dev::{Dev, base_port, base_port_of};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;

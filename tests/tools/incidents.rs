@@ -95,7 +95,8 @@ const SENTENCES: [(Cause, &str); 18] = [
 /// The incident that this thread is about, as its test is called.
 fn incident() -> String {
     let thread = std::thread::current();
-    let name = thread.name().unwrap_or("?").replace("originals::incidents", "others").replace("incidents::", "");
+    let name =
+        thread.name().unwrap_or("?").replace("tools::", "").replace("originals::incidents", "others").replace("incidents::", "");
     name.replace("::", ": ").replace('_', " ")
 }
 

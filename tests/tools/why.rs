@@ -1,7 +1,7 @@
 //! `quorate why` names what was done to a leader, from real members' journals.
 
-use crate::dev::{Dev, base_port, base_port_of};
 use crate::support::{said, signal, wait};
+use crate::tools::dev::{Dev, base_port, base_port_of};
 use rustix::process::Signal;
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Programs with crates that nothing else here needs, in a workspace of their own: `tests/apart`.
+//! Programs with crates that nothing else here needs, in a workspace of their own: `tests/standalone`.
 
 use crate::lint;
 use crate::shell::{cargo, quietly, read, root};
@@ -17,7 +17,7 @@ pub(crate) fn build(names: &[&str]) -> Result<PathBuf, String> {
 }
 
 fn apart(command: &str) -> Command {
-    let manifest = root().join("tests/apart/Cargo.toml");
+    let manifest = root().join("tests/standalone/Cargo.toml");
     let mut cargo = cargo(command);
     cargo.args(["--quiet", "--locked", "--manifest-path"]).arg(manifest).env("CARGO_TARGET_DIR", target());
     cargo

@@ -5,7 +5,7 @@ use crate::shell::{PROFILE, built, cargo, read, root, run};
 use std::process::Command;
 
 /// The workspaces.
-const FORMATTED: [&str; 2] = ["Cargo.toml", "tests/apart/Cargo.toml"];
+const FORMATTED: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.toml"];
 
 pub(crate) fn format() -> Result<(), String> {
     install("rustfmt", "fmt")?;

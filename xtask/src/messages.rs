@@ -12,14 +12,14 @@ const PATHS: [&str; 7] = [
     "crates/etcd/wire/proto",
     "crates/etcd/wire/src/pb",
     "rustfmt.toml",
-    "tests/apart/Cargo.lock",
-    "tests/apart/Cargo.toml",
-    "tests/apart/messages/Cargo.toml",
-    "tests/apart/messages/src",
+    "tests/standalone/Cargo.lock",
+    "tests/standalone/Cargo.toml",
+    "tests/standalone/messages/Cargo.toml",
+    "tests/standalone/messages/src",
 ];
 
 /// What these held when the generator last wrote.
-const DIGEST: &str = "tests/apart/messages/digest";
+const DIGEST: &str = "tests/standalone/messages/digest";
 
 /// Complains of what `write` would change. As long as nothing has changed, nothing would: the generator takes longer to build than all
 /// that it could say.

@@ -24,7 +24,7 @@ pub(crate) fn prove() -> Result<(), String> {
     let mut stages = all(&Effort::RELEASE);
     stages.run("building Rust's clients", peers::client::build);
     let clients = ["--workspace", "--test", "processes"];
-    stages.run("more clients", || cargo_test(&clients, &["--ignored", "rusts_clients::", "an_older_etcdctl"], &[]));
+    stages.run("more clients", || cargo_test(&clients, &["--ignored", "rust_clients::", "an_older_etcdctl"], &[]));
     stages.run("incidents", || incidents(None));
     let seed = SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()).to_string();
     stages.run("incidents, varied", || incidents(Some(&seed)));

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-/// What each picture is called, what serves the page, and what `tests/browser/screenshots.cjs` does there.
+/// What each picture is called, what serves the page, and what `tests/tools/browser/screenshots.cjs` does there.
 const SCREENSHOTS: [(&str, &[&str], &str); 3] = [
     ("live-etcd.webp", &["dev", "--json", "--fresh", "--base-port", "12379"], "raft"),
     ("live-zookeeper.webp", &["dev", "--json", "--fresh", "--base-port", "12181", "--zookeeper"], "ensemble"),
@@ -31,7 +31,7 @@ pub(crate) fn take() -> Result<(), String> {
         let served = Served::start(&program, arguments)?;
         let found = root().join("target/peers");
         let mut node = Command::new("node");
-        node.arg(root().join("tests/browser/screenshots.cjs")).args([&served.address, check]);
+        node.arg(root().join("tests/tools/browser/screenshots.cjs")).args([&served.address, check]);
         node.env("NODE_PATH", found.join("node-playwright/node_modules")).env("CHROMIUM", found.join("chromium"));
         run(node.env("SCREENSHOT", &picture))?;
         let bytes = fs::metadata(&picture).map_err(|error| format!("{}: {error}", picture.display()))?.len();

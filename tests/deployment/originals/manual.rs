@@ -1,7 +1,7 @@
 //! What docs/etcd.md and docs/zookeeper.md tell their readers to type does what it says, on data of every shape; and so do README.md's lines
 //! for the original clients.
 
-use crate::pages::is_left_out;
+use crate::deployment::manual::is_left_out;
 use crate::support::pages::{Shell, commands, file, page};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
 use crate::support::{Cluster, Kind, Member, http_get, peer, wait};

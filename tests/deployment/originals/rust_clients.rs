@@ -1,9 +1,10 @@
 //! Rust's etcd-client and zookeeper-client, as `etcd_clients` and `zookeeper_clients` have those of other languages. To build them takes
 //! longer than all of those take to run, so that `cargo xtask prove` alone does.
 
-use crate::originals::{etcd_clients, zookeeper_clients};
+use crate::etcd::originals::clients as etcd_clients;
 use crate::support::peer;
 use crate::support::zookeeper::peers;
+use crate::zookeeper::originals::clients as zookeeper_clients;
 use std::process::Command;
 
 #[test]

@@ -40,13 +40,13 @@ fn python(library: &Path, program: &str) -> Command {
 #[test]
 fn pythons_etcd3_hears_the_same_from_both() {
     let Some(library) = peer("python-etcd3") else { return };
-    hears_the_same(|| python(&library, "etcd-python/etcd3_check.py"), "third, after a death: [True]");
+    hears_the_same(|| python(&library, "etcd/python/etcd3_check.py"), "third, after a death: [True]");
 }
 
 #[test]
 fn pythons_aetcd_hears_the_same_from_both() {
     let Some(library) = peer("python-aetcd") else { return };
-    hears_the_same(|| python(&library, "etcd-python/aetcd_check.py"), "third, after a death: True");
+    hears_the_same(|| python(&library, "etcd/python/aetcd_check.py"), "third, after a death: True");
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn nodes_etcd3_hears_the_same_from_both() {
     let Some(library) = peer("node-etcd3/node_modules") else { return };
     let command = || {
         let mut node = Command::new("node");
-        node.arg(source("etcd-node/etcd3_check.cjs")).env("NODE_PATH", &library);
+        node.arg(source("etcd/node/etcd3_check.cjs")).env("NODE_PATH", &library);
         node
     };
     hears_the_same(command, "leader: one, still");

@@ -48,7 +48,7 @@ impl Prometheus {
     /// With our rules file, but without its patience.
     fn watch(program: &std::path::Path, cluster: &Cluster) -> Prometheus {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let rules = include_str!("../../docs/prometheus/etcd-alerts.yml");
+        let rules = include_str!("../../../docs/prometheus/etcd-alerts.yml");
         let impatient: Vec<&str> =
             rules.lines().map(|line| if line.trim_start().starts_with("for: ") { "        for: 1s" } else { line }).collect();
         let write = |name: &str, text: String| {

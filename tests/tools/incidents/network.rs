@@ -1,8 +1,8 @@
 //! Members that talk through a network of the test's own.
 
+use crate::etcd::under_load::chaos::proxy::{Door, Flow, Flows, MEMBERS, Network, OPEN};
 use crate::support::zookeeper::{Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, zookeeper};
-use crate::under_load::chaos::proxy::{Door, Flow, Flows, MEMBERS, Network, OPEN};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

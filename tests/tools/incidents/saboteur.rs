@@ -15,7 +15,7 @@ pub struct Saboteur {
 impl Saboteur {
     pub fn new() -> Saboteur {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/incidents/saboteur.c");
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/incidents/saboteur.c");
         let compiler = std::env::var_os("CC").unwrap_or_else(|| "cc".into());
         let library = folder.path().join("saboteur.so");
         let compiled = Command::new(compiler).args(["-O1", "-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();

@@ -5,9 +5,9 @@ use super::network::{self, Way, cut};
 use super::saboteur::Saboteur;
 use super::variation::{Writes, drawn};
 use super::{Cause, assert_end_names, assert_names, assert_part_is_true, told, while_it_lasts};
+use crate::etcd::under_load::chaos::proxy::OPEN;
 use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use crate::under_load::chaos::proxy::OPEN;
 use std::path::PathBuf;
 use std::process::Command;
 

@@ -1,12 +1,12 @@
 //! Incidents of clusters in which Go etcd's or Java ZooKeeper's servers are, too. Those keep no journal: what became of them is known from the
 //! others.
 
-use crate::incidents::etcd::{self, folders, pause, try_to_move};
-use crate::incidents::network::{self, Way, cut};
-use crate::incidents::{Cause, assert_end_names, while_it_lasts, zookeeper};
+use crate::etcd::under_load::chaos::proxy::OPEN;
 use crate::support::zookeeper::{Ensemble, Kind as Server, peers};
 use crate::support::{Cluster, Kind, peer, signal, wait};
-use crate::under_load::chaos::proxy::OPEN;
+use crate::tools::incidents::etcd::{self, folders, pause, try_to_move};
+use crate::tools::incidents::network::{self, Way, cut};
+use crate::tools::incidents::{Cause, assert_end_names, while_it_lasts, zookeeper};
 use rustix::process::Signal;
 
 /// A cluster in which the member at `leader` leads.

@@ -1,7 +1,7 @@
 //! Linked under the names of the originals' clients, the binary prints what they print.
 
-use super::etcdctl::side::{Side, Step, Wrong, differences_with, grant, step, typed};
-use super::etcdctl::{leases, upkeep};
+use crate::etcd::originals::etcdctl::side::{Side, Step, Wrong, differences_with, grant, step, typed};
+use crate::etcd::originals::etcdctl::{leases, upkeep};
 use crate::support::compare::Printed;
 use crate::support::zookeeper::{Ensemble, Kind, java, peers};
 use regex::Regex;

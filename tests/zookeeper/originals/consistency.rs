@@ -1,7 +1,7 @@
-//! The scenarios of [`crate::zookeeper_consistency`] with Java servers.
+//! The scenarios of [`crate::zookeeper::consistency`] with Java servers.
 
 use crate::support::zookeeper::{Kind, peers};
-use crate::zookeeper_consistency::{assert_read_only_mode_shows_the_log, assert_sync_needs_a_quorum};
+use crate::zookeeper::consistency::{assert_read_only_mode_shows_the_log, assert_sync_needs_a_quorum};
 
 #[test]
 fn java_followers_confirm_a_sync() {

@@ -1,6 +1,6 @@
 //! The same operations, errors included, against Java ZooKeeper 3.9.3 and Quorate: every field of every answer is equal.
 //!
-//! What is asked is in `tests/zookeeper/topic_*.py`, a topic a file; nothing is known here of what Java answers.
+//! What is asked is in `tests/zookeeper/kazoo/topic_*.py`, a topic a file; nothing is known here of what Java answers.
 
 use crate::support::zookeeper::{Ensemble, Kind, peers, run_python};
 

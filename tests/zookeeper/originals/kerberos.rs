@@ -1,6 +1,6 @@
 //! Logins with Kerberos, from Java's jaas.conf and with a real KDC: clients at both kinds of servers, and both kinds in one ensemble.
 
-use super::zookeeper_differential::differences;
+use super::differential::differences;
 use crate::support::realm::{Realm, section};
 use crate::support::wait;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, assert_equal_trees, java, peers, python, run_python, succeeded};

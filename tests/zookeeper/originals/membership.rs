@@ -1,7 +1,7 @@
 //! Lists of servers are changed while Java's servers are among them: one server at a time, the leader last.
 
 use crate::support::zookeeper::{Kind, peers};
-use crate::zookeeper_lists::{assert_one, begin, list, roll};
+use crate::zookeeper::membership::{assert_one, begin, list, roll};
 
 #[test]
 fn an_ensemble_of_both_kinds_grows_by_restarts() {

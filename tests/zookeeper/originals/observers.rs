@@ -1,6 +1,6 @@
 //! Observers that followers serve (`observerMasterPort`): Java's behind ours, and ours behind Java's.
 
-use super::{zookeeper_logins, zookeeper_tls};
+use super::{sasl, tls};
 use crate::support::zookeeper::{Ensemble, Kind, Load, Server, Setup, assert_equal_trees, peers, run_python};
 use crate::support::{free_ports, http_get, wait};
 use std::io::{Read, Write};
@@ -60,11 +60,11 @@ fn our_followers_serve_observers_of_both_kinds_with_tls_and_logins() {
     if !peers() {
         return;
     }
-    let (pki, folder) = (zookeeper_tls::stores(), tempfile::tempdir().expect("a temporary folder"));
+    let (pki, folder) = (tls::stores(), tempfile::tempdir().expect("a temporary folder"));
     let jaas = folder.path().join("jaas.conf");
-    std::fs::write(&jaas, zookeeper_logins::JAAS).expect("a file");
+    std::fs::write(&jaas, sasl::JAAS).expect("a file");
     let flag = format!("-Djava.security.auth.login.config={}", jaas.display());
-    let stores = zookeeper_tls::lines(&pki, "ssl.quorum.");
+    let stores = tls::lines(&pki, "ssl.quorum.");
     let mut settings = vec!["reconfigEnabled=true", "sslQuorum=true", "ssl.quorum.hostnameVerification=false"];
     settings.extend(["quorum.auth.enableSasl=true", "quorum.auth.learnerRequireSasl=true", "quorum.auth.serverRequireSasl=true"]);
     settings.extend(stores.iter().map(String::as_str));

@@ -1,6 +1,6 @@
 //! The list of servers is changed while they run (`reconfig`), among Java's servers and ours.
 
-use super::zookeeper_clients::{complaints, typed};
+use super::clients::{complaints, typed};
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, java, peers, run_python, succeeded};
 use regex::Regex;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Clients that log in by SASL, from the same jaas.conf: against Java ZooKeeper and against Quorate every answer is equal.
 
-use super::zookeeper_differential::differences;
+use super::differential::differences;
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, java, peers, run_python, succeeded};
 use std::fs;
 use std::io::{Read, Write};

@@ -1,6 +1,6 @@
 //! TLS with the stores that Java's tools make: for clients, and between servers of both kinds.
 
-use super::zookeeper_differential::differences;
+use super::differential::differences;
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
 use crate::support::zookeeper::{Ensemble, Kind, Load, Setup, assert_equal_trees, peers, run_python, succeeded};
 use crate::support::{free_ports, peer};

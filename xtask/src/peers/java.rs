@@ -84,7 +84,7 @@ fn keep_within(folder: &Path, root: &Path) -> Result<(), String> {
 
 /// Compiles the program around Curator into `target/peers/curator-check` if it is not there, or older than its source.
 pub(super) fn build() -> Result<(), String> {
-    let source = root().join("tests/curator/CuratorCheck.java");
+    let source = root().join("tests/zookeeper/curator/CuratorCheck.java");
     let (curator, compiled) = (folder("curator-5.7.1"), folder("curator-check"));
     if !source.is_file() {
         return Ok(());

@@ -7,9 +7,9 @@ use std::process::Command;
 
 /// Where it goes, the folder with its lock file, and the package that tests ask for.
 const PACKAGES: [(&str, &str, &str); 3] = [
-    ("node-etcd3", "tests/etcd-node", "etcd3"),
-    ("node-playwright", "tests/browser", "playwright-core"),
-    ("node-typescript", "tests/page-types", "typescript"),
+    ("node-etcd3", "tests/etcd/node", "etcd3"),
+    ("node-playwright", "tests/tools/browser", "playwright-core"),
+    ("node-typescript", "tests/tools/page-types", "typescript"),
 ];
 
 /// Puts etcd3, Playwright and TypeScript, and what they need, into `target/peers/node-*/node_modules`, where `NODE_PATH` finds them.

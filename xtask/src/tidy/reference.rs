@@ -1,5 +1,5 @@
 //! docs/reference/ lists every method of etcd's services and every operation of ZooKeeper's protocol. What is written there is compared with
-//! the program by `tests/compatibility.rs`.
+//! the program by `tests/deployment/compatibility.rs`.
 
 use crate::shell::root;
 use std::fs;

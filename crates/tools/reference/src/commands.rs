@@ -1,4 +1,4 @@
-//! ZooKeeper's four-letter words and the admin server's commands. `tests/compatibility.rs` compares the commands with those that a server
+//! ZooKeeper's four-letter words and the admin server's commands. `tests/deployment/compatibility.rs` compares the commands with those that a server
 //! lists.
 
 use super::table::{code, table};

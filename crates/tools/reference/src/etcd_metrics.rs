@@ -1,4 +1,4 @@
-//! A member's metrics. `tests/compatibility.rs` compares them with what members show.
+//! A member's metrics. `tests/deployment/compatibility.rs` compares them with what members show.
 
 use super::table::{code, table};
 

@@ -1,6 +1,6 @@
 //! The pages of docs/reference/, written from the tables that the program works with, or from those in this folder.
 //!
-//! `cargo xtask fix` writes the pages. `tests/compatibility.rs` compares them with this program, and the tables with what servers answer.
+//! `cargo xtask fix` writes the pages. `tests/deployment/compatibility.rs` compares them with this program, and the tables with what servers answer.
 
 mod commands;
 mod etcd_metrics;

@@ -1,4 +1,4 @@
-//! etcd's gRPC methods and HTTP paths. `tests/compatibility.rs` calls each method and compares the state.
+//! etcd's gRPC methods and HTTP paths. `tests/deployment/compatibility.rs` calls each method and compares the state.
 
 use super::table::{code, table};
 

@@ -1,4 +1,4 @@
-//! A ZooKeeper server's metrics. `tests/compatibility.rs` compares them with what a server shows.
+//! A ZooKeeper server's metrics. `tests/deployment/compatibility.rs` compares them with what a server shows.
 
 use super::table::{code, table};
 

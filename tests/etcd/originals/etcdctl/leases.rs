@@ -1,6 +1,6 @@
 //! What is asked about leases.
 
-use crate::originals::etcdctl::side::{Step, grant, step, typed};
+use crate::etcd::originals::etcdctl::side::{Step, grant, step, typed};
 
 pub fn leases() -> Vec<Step> {
     vec![

@@ -1,6 +1,6 @@
 //! Who is a member, and snapshots: what those print who grow, shrink and save clusters.
 
-use crate::originals::etcdctl::side::{Side, Step, differences_with, grant, step};
+use crate::etcd::originals::etcdctl::side::{Side, Step, differences_with, grant, step};
 use std::path::Path;
 use std::time::Duration;
 

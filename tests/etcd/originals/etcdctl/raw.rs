@@ -1,6 +1,6 @@
 //! What etcdctl cannot ask, by gRPC: the code and the words with which it ends, and what it says, where that is the same everywhere.
 
-use crate::originals::etcdctl::side::{Side, Wrong};
+use crate::etcd::originals::etcdctl::side::{Side, Wrong};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;

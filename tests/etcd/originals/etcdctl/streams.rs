@@ -1,6 +1,6 @@
 //! Commands that go on until somebody ends them: `watch`, `lease keep-alive`, `lock`, `elect`.
 
-use crate::originals::etcdctl::side::{Side, Step};
+use crate::etcd::originals::etcdctl::side::{Side, Step};
 use crate::support::compare::{Printed, command};
 use crate::support::http_get;
 use rustix::process::{Pid, Signal, kill_process};

@@ -1,6 +1,6 @@
 //! What operators ask: hashes, alarms, defragmentation, health.
 
-use crate::originals::etcdctl::side::{Step, step};
+use crate::etcd::originals::etcdctl::side::{Step, step};
 
 /// Hashes are compared as they are: the same requests, up to the same revision, hash to the same number. No key may have a lease,
 /// whose id is part of what is hashed.

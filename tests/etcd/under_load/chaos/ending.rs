@@ -1,14 +1,14 @@
 //! What is done and checked once the chaos is over.
 
-use crate::under_load::chaos::faults::Faults;
-use crate::under_load::chaos::holders::{FIRST_KEY, LAST_KEY};
-use crate::under_load::chaos::linear::{self, Log, Seen};
-use crate::under_load::chaos::load::KEYS;
-use crate::under_load::chaos::model::{Call, Done, Key, Step, Told};
-use crate::under_load::chaos::scene::{Chance, Record, Scene};
-use crate::under_load::chaos::watched::{self, Heard, Watched};
-use crate::under_load::chaos::wire;
-use crate::under_load::chaos::{leased, model::Answer};
+use crate::etcd::under_load::chaos::faults::Faults;
+use crate::etcd::under_load::chaos::holders::{FIRST_KEY, LAST_KEY};
+use crate::etcd::under_load::chaos::linear::{self, Log, Seen};
+use crate::etcd::under_load::chaos::load::KEYS;
+use crate::etcd::under_load::chaos::model::{Call, Done, Key, Step, Told};
+use crate::etcd::under_load::chaos::scene::{Chance, Record, Scene};
+use crate::etcd::under_load::chaos::watched::{self, Heard, Watched};
+use crate::etcd::under_load::chaos::wire;
+use crate::etcd::under_load::chaos::{leased, model::Answer};
 use etcd_wire::pb::etcdserverpb::HashKvRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;

@@ -1,8 +1,8 @@
 //! What happens to the members while clients work: deaths, partitions, pauses.
 
+use crate::etcd::under_load::chaos::proxy::{CLIENTS, Flow, Flows, MEMBERS, Network, OPEN};
+use crate::etcd::under_load::chaos::scene::{Chance, Scene};
 use crate::support::Cluster;
-use crate::under_load::chaos::proxy::{CLIENTS, Flow, Flows, MEMBERS, Network, OPEN};
-use crate::under_load::chaos::scene::{Chance, Scene};
 use etcd_wire::pb::etcdserverpb::StatusRequest;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use rustix::process::{Pid, Signal, kill_process};

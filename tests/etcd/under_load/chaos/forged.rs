@@ -1,9 +1,9 @@
 //! The checkers find what is wrong: on histories that are forged.
 
-use crate::under_load::chaos::leased::{self, Leased};
-use crate::under_load::chaos::linear::{self, Log, Seen};
-use crate::under_load::chaos::model::{Answer, Call, Done, Guard, Held, Key, State, Step, Target, Told};
-use crate::under_load::chaos::watched::{self, Heard, Watched};
+use crate::etcd::under_load::chaos::leased::{self, Leased};
+use crate::etcd::under_load::chaos::linear::{self, Log, Seen};
+use crate::etcd::under_load::chaos::model::{Answer, Call, Done, Guard, Held, Key, State, Step, Target, Told};
+use crate::etcd::under_load::chaos::watched::{self, Heard, Watched};
 use std::collections::HashMap;
 
 const SECOND: u64 = 1_000_000_000;

@@ -1,10 +1,10 @@
 //! Clients that hold leases, renew them for a while, and then give them back or die.
 
-use crate::under_load::chaos::leased::Leased;
-use crate::under_load::chaos::load::KEYS;
-use crate::under_load::chaos::model::{Call, Done, Key, Step};
-use crate::under_load::chaos::scene::{Chance, Scene};
-use crate::under_load::chaos::wire::{self, Outgoing};
+use crate::etcd::under_load::chaos::leased::Leased;
+use crate::etcd::under_load::chaos::load::KEYS;
+use crate::etcd::under_load::chaos::model::{Call, Done, Key, Step};
+use crate::etcd::under_load::chaos::scene::{Chance, Scene};
+use crate::etcd::under_load::chaos::wire::{self, Outgoing};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;

@@ -1,7 +1,7 @@
 //! Whether a lease outlived every answered renewal, on its client's clock, and ended once there were no more.
 
-use crate::under_load::chaos::linear::Log;
-use crate::under_load::chaos::model::Key;
+use crate::etcd::under_load::chaos::linear::Log;
+use crate::etcd::under_load::chaos::model::Key;
 use std::collections::{HashMap, HashSet};
 
 /// A lease's life, as its client knows it. Times are nanoseconds of the test's clock.

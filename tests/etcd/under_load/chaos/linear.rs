@@ -5,7 +5,7 @@
 //! exponential time): operations are sorted by it and replayed on a model, every answer is compared, and one sweep over time shows
 //! whether the order contradicts it: O(n log n). A write whose outcome no client learned is settled from what a watcher saw.
 
-use crate::under_load::chaos::model::{Change, Done, Held, Key, State, Step};
+use crate::etcd::under_load::chaos::model::{Change, Done, Held, Key, State, Step};
 use std::collections::{BTreeMap, HashMap};
 
 /// A change as a watcher saw it, without what was before.

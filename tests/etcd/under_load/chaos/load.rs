@@ -1,8 +1,8 @@
 //! Clients that put, delete, read and swap, and remember what they were told.
 
-use crate::under_load::chaos::model::{Answer, Call, Done, Guard, Key, Step, Target, Told};
-use crate::under_load::chaos::scene::{Chance, Scene};
-use crate::under_load::chaos::wire::{self, Failure};
+use crate::etcd::under_load::chaos::model::{Answer, Call, Done, Guard, Key, Step, Target, Told};
+use crate::etcd::under_load::chaos::scene::{Chance, Scene};
+use crate::etcd::under_load::chaos::wire::{self, Failure};
 use etcd_wire::pb::etcdserverpb::CompactionRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::collections::HashMap;

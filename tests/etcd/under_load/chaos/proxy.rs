@@ -8,8 +8,8 @@
 //! What flows is decided for each ordered pair of nodes, as a network would: who blocks 1 → 2 blocks what 1 says on connections that
 //! 2 opened, too, and 2 → 1 goes on.
 
-use crate::under_load::chaos::engine::Engine;
-use crate::under_load::chaos::sockets;
+use crate::etcd::under_load::chaos::engine::Engine;
+use crate::etcd::under_load::chaos::sockets;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! What all clients share: the clock, the addresses, what they have recorded, and how far the test is.
 
-use crate::under_load::chaos::leased::Leased;
-use crate::under_load::chaos::model::Done;
-use crate::under_load::chaos::watched::Watched;
+use crate::etcd::under_load::chaos::leased::Leased;
+use crate::etcd::under_load::chaos::model::Done;
+use crate::etcd::under_load::chaos::watched::Watched;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Whether a watcher was told everything that happened to its keys, once and in order, over all its resumptions.
 
-use crate::under_load::chaos::linear::Log;
-use crate::under_load::chaos::model::{Change, Held, Key};
+use crate::etcd::under_load::chaos::linear::Log;
+use crate::etcd::under_load::chaos::model::{Change, Held, Key};
 
 /// One thing that a watcher heard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,8 +1,8 @@
 //! Clients that watch, move from member to member, and go on where they were.
 
-use crate::under_load::chaos::scene::{Chance, Scene};
-use crate::under_load::chaos::watched::{Heard, Watched};
-use crate::under_load::chaos::wire::{self, Failure, Outgoing};
+use crate::etcd::under_load::chaos::scene::{Chance, Scene};
+use crate::etcd::under_load::chaos::watched::{Heard, Watched};
+use crate::etcd::under_load::chaos::wire::{self, Failure, Outgoing};
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;

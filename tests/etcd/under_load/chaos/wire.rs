@@ -1,6 +1,6 @@
 //! The model's words as etcd's messages, and back.
 
-use crate::under_load::chaos::model::{Answer, Call, Guard, Held, Key, Step, Target, Told};
+use crate::etcd::under_load::chaos::model::{Answer, Call, Guard, Held, Key, Step, Target, Told};
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::request_op::Request as Op;

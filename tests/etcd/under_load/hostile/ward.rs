@@ -1,9 +1,9 @@
 //! A cluster under a light load, and what must be true of it after everything.
 
+use crate::etcd::under_load::Quiet;
+use crate::etcd::under_load::hostile::raw;
+use crate::etcd::under_load::hostile::voices::Scene;
 use crate::support::{Cluster, Kind, wait};
-use crate::under_load::Quiet;
-use crate::under_load::hostile::raw;
-use crate::under_load::hostile::voices::Scene;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest, StatusRequest, StatusResponse};

@@ -1,0 +1,9 @@
+//! Tests for both products: certificates, upgrades, systemd units, manifests and the manual.
+
+pub mod certificate_expiry;
+pub mod compatibility;
+pub mod examples;
+pub mod manual;
+pub mod originals;
+pub mod systemd;
+pub mod upgrade;

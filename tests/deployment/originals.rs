@@ -1,0 +1,6 @@
+//! Tests that need the original servers or third-party clients.
+
+pub mod certificate_chains;
+pub mod manifests;
+pub mod manual;
+pub mod rust_clients;

@@ -1,0 +1,15 @@
+//! Tests of etcd members.
+
+pub mod connection_limit;
+pub mod data_directory;
+pub mod durability;
+pub mod failover;
+pub mod file_permissions;
+pub mod hosts;
+pub mod originals;
+pub mod recovery;
+pub mod restore;
+pub mod threads;
+pub mod under_load;
+pub mod wal_dir;
+pub mod watches;

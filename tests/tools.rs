@@ -1,0 +1,11 @@
+//! Tests of the command line, `dev`, `lab`, `check` and `why`.
+
+pub mod browser;
+pub mod check;
+pub mod command_line;
+pub mod dev;
+pub mod dev_page;
+pub mod incidents;
+pub mod lab;
+pub mod originals;
+pub mod why;

@@ -1,0 +1,4 @@
+//! Tests that need the original servers or third-party clients.
+
+pub mod incidents;
+pub mod own_clients;

@@ -1,0 +1,14 @@
+//! Tests of ZooKeeper servers.
+
+pub mod command;
+pub mod consistency;
+pub mod dump;
+pub mod failover;
+pub mod membership;
+pub mod originals;
+pub mod reconfig;
+pub mod restore;
+pub mod secure;
+pub mod sessions;
+pub mod threads;
+pub mod watch;

@@ -1,0 +1,19 @@
+//! Tests that need the original servers or third-party clients.
+
+pub mod backup;
+pub mod clients;
+pub mod commands;
+pub mod consistency;
+pub mod copy;
+pub mod differential;
+pub mod durability;
+pub mod kerberos;
+pub mod membership;
+pub mod mixed;
+pub mod observers;
+pub mod reconfig;
+pub mod sasl;
+pub mod settings;
+pub mod sync;
+pub mod tls;
+pub mod zxids;
