@@ -6,35 +6,6 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What is rather small than fast: the command line, the simulator and the lab, with what they draw and print with; JSON, settings, logs and
-/// metrics; and files of Go etcd.
-const SMALL: [&str; 24] = [
-    "quorate",
-    "sim",
-    "script",
-    "kerberos",
-    "regex-lite",
-    "clap_builder",
-    "clap_complete",
-    "clap_mangen",
-    "roff",
-    "strsim",
-    "anstream",
-    "jiff",
-    "jiff-core",
-    "console",
-    "crossterm",
-    "indicatif",
-    "saphyr",
-    "saphyr-parser",
-    "serde_json",
-    "serde-value",
-    "prometheus-client",
-    "tracing-subscriber",
-    "tungstenite",
-    "bolt",
-];
-
 /// Rust's name of what it is built for.
 pub(super) fn target() -> String {
     format!("{}-unknown-linux-gnu", env::consts::ARCH)
@@ -90,11 +61,7 @@ fn compile(mut build: Command, release: &Release, flags: &[&str], folder: &str) 
     build.current_dir(&release.tree).args(["--release", "--locked", "--package", "quorate"]);
     // Tests have the compiler called by another program.
     build.env_remove("RUSTC_WORKSPACE_WRAPPER");
-    for package in SMALL {
-        build.args(["--config", &format!("profile.release.package.{package}.opt-level='z'")]);
-    }
-    // All else is optimized for speed, which a build from source does not wait for. It is a seventh smaller if all crates are optimized together.
-    build.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3").env("CARGO_PROFILE_RELEASE_LTO", "fat");
+    build.env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1").env("CARGO_PROFILE_RELEASE_LTO", "fat");
     // The allocator notes when it was compiled.
     build.env("SOURCE_DATE_EPOCH", &release.time);
     // `quorate --version --verbose` says it.
