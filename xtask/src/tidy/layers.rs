@@ -1,146 +1,89 @@
-//! The arrows between crates. A new one is a design change: it changes ARCHITECTURE.md, and this table, in the same commit.
+//! Checks the dependencies between crates against the layers in ARCHITECTURE.md. A crate's directory determines its layer.
 
 use crate::shell::{metadata, root};
+use serde_json::Value;
 use std::fs;
+use std::path::Path;
 
-/// Who may use whom.
-const ARROWS: [(&str, &[&str]); 24] = [
-    ("consensus", &[]),
-    ("bolt", &[]),
-    ("tls", &[]),
-    ("http2", &[]),
-    ("kerberos", &[]),
-    ("raft", &["consensus"]),
-    ("zab", &["consensus"]),
-    ("keyspace", &["consensus"]),
-    ("znodes", &["consensus"]),
-    ("replica", &["consensus"]),
-    ("etcd", &["keyspace", "raft", "consensus"]),
-    ("zookeeper", &["znodes", "zab", "consensus"]),
-    ("etcd-member", &["consensus", "keyspace", "replica", "etcd"]),
-    ("zookeeper-member", &["consensus", "replica", "zab", "znodes", "zookeeper"]),
-    ("storage", &["consensus", "keyspace", "znodes", "etcd", "zookeeper"]),
-    (
-        "sim",
-        &[
-            "consensus",
-            "raft",
-            "zab",
-            "keyspace",
-            "znodes",
-            "replica",
-            "etcd",
-            "zookeeper",
-            "storage",
-            "etcd-member",
-            "zookeeper-member",
-            "script",
-        ],
-    ),
-    ("server", &["consensus", "etcd", "storage"]),
-    (
-        "etcd-server",
-        &["consensus", "raft", "keyspace", "replica", "etcd", "etcd-member", "storage", "server", "bolt", "tls", "http2"],
-    ),
-    (
-        "zookeeper-server",
-        &["consensus", "zab", "znodes", "replica", "zookeeper", "zookeeper-member", "storage", "server", "tls", "kerberos"],
-    ),
-    ("script", &["consensus", "raft", "zab"]),
-    (
-        "quorate",
-        &[
-            "consensus",
-            "etcd",
-            "zookeeper",
-            "keyspace",
-            "znodes",
-            "raft",
-            "zab",
-            "storage",
-            "etcd-server",
-            "zookeeper-server",
-            "sim",
-            "script",
-            "load",
-            "tls",
-            "kerberos",
-        ],
-    ),
-    ("load", &["etcd", "zookeeper", "znodes", "tls"]),
-    ("xtask", &[]),
-    (
-        "fuzz",
-        &[
-            "consensus",
-            "raft",
-            "zab",
-            "keyspace",
-            "znodes",
-            "replica",
-            "etcd",
-            "zookeeper",
-            "storage",
-            "bolt",
-            "http2",
-            "kerberos",
-            "tls",
-        ],
-    ),
-];
-
-/// Who may be used by tests, besides.
-const TEST_ARROWS: [(&str, &[&str]); 5] = [
-    ("raft", &["script"]),
-    ("zab", &["script"]),
-    ("replica", &["raft", "keyspace", "etcd"]),
-    ("storage", &["etcd", "keyspace"]),
-    ("sim", &["sim"]), // with the known bugs
-];
-
-/// Crates that cannot do IO, because they have no standard library.
+/// Crates without the standard library, and therefore without I/O.
 const PURE: [&str; 8] = ["consensus", "raft", "zab", "keyspace", "znodes", "replica", "etcd-member", "zookeeper-member"];
 
-/// A feature that puts bugs back; only `sim` may pass it on, and nobody by default.
-const MUTANTS: &str = "mutants";
+/// Features that only a dev-dependency may enable.
+const TEST_FEATURES: [&str; 2] = ["mutants", "test-hooks"];
 
-pub(super) fn check(wrong: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
     let metadata = metadata()?;
-    let packages = metadata["packages"].as_array().ok_or("cargo metadata has no packages")?;
-    let ours: Vec<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
-    for package in packages {
+    for package in items(&metadata["packages"]) {
         let name = package["name"].as_str().unwrap_or_default();
-        let Some((_, allowed)) = ARROWS.iter().find(|(from, _)| *from == name) else {
-            wrong.push(format!("crate {name} is in no table of arrows (xtask/src/tidy/arrows.rs)"));
-            continue;
-        };
-        let tests = TEST_ARROWS.iter().find(|(from, _)| *from == name).map_or(&[][..], |(_, to)| to);
-        for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            let to = dependency["name"].as_str().unwrap_or_default();
-            if !ours.contains(&to) {
+        let manifest = package["manifest_path"].as_str().unwrap_or_default();
+        for dependency in items(&package["dependencies"]) {
+            let (Some(target), Some(path)) = (dependency["name"].as_str(), dependency["path"].as_str()) else { continue };
+            if !may_depend(layer(manifest), layer(path)) {
+                errors.push(format!("{name} must not depend on {target}: see the layers in ARCHITECTURE.md"));
+            }
+            if dependency["kind"] == "dev" {
                 continue;
             }
-            let for_tests = dependency["kind"] == "dev";
-            let known = allowed.contains(&to) || (for_tests && tests.contains(&to));
-            if !known {
-                wrong.push(format!("{name} -> {to} is no arrow of ARCHITECTURE.md"));
+            if is_io_free(name) && !is_io_free(target) {
+                errors.push(format!("{name} must not depend on {target}, which may do I/O"));
             }
-            let features = dependency["features"].as_array().into_iter().flatten();
-            if features.into_iter().any(|feature| feature == MUTANTS) && !for_tests {
-                wrong.push(format!("{name} enables {to}'s {MUTANTS}, which no build of the product may"));
+            if let Some(feature) = test_feature(&dependency["features"]) {
+                errors.push(format!("{name} enables {target}/{feature}; only a dev-dependency may do so"));
             }
         }
-        if package["features"]["default"].as_array().into_iter().flatten().any(|feature| feature == MUTANTS) {
-            wrong.push(format!("{name} enables {MUTANTS} by default"));
+        if let Some(feature) = test_feature(&package["features"]["default"]) {
+            errors.push(format!("{name} enables {feature} by default; only a dev-dependency may enable it"));
         }
-    }
-    for name in PURE.iter().filter(|name| ours.contains(name)) {
-        let text = fs::read_to_string(root().join(format!("crates/{name}/src/lib.rs"))).unwrap_or_default();
-        for attribute in ["#![no_std]", "#![forbid(unsafe_code)]"] {
-            if !text.contains(attribute) {
-                wrong.push(format!("crates/{name}/src/lib.rs has no {attribute}"));
-            }
+        if PURE.contains(&name) {
+            let source = fs::read_to_string(Path::new(manifest).with_file_name("src/lib.rs")).unwrap_or_default();
+            let missing = ["#![no_std]", "#![forbid(unsafe_code)]"].into_iter().filter(|attribute| !source.contains(attribute));
+            errors.extend(missing.map(|attribute| format!("lib.rs of {name} lacks {attribute}")));
         }
     }
     Ok(())
+}
+
+/// The directory below `crates/`, or an empty string for a path outside of it.
+fn layer(path: &str) -> &str {
+    Path::new(path).strip_prefix(root().join("crates")).ok().and_then(|path| path.iter().next()?.to_str()).unwrap_or_default()
+}
+
+fn may_depend(from: &str, to: &str) -> bool {
+    match from {
+        "raft" | "zab" => to == "consensus",
+        "common" => ["consensus", "raft", "zab", "common"].contains(&to),
+        "etcd" => ["consensus", "raft", "common", "etcd"].contains(&to),
+        "zookeeper" => ["consensus", "zab", "common", "zookeeper"].contains(&to),
+        "tools" | "quorate" | "" => true,
+        _ => false,
+    }
+}
+
+fn is_io_free(name: &str) -> bool {
+    PURE.contains(&name) || name.ends_with("-wire")
+}
+
+fn test_feature(features: &Value) -> Option<&str> {
+    items(features).filter_map(Value::as_str).find(|feature| TEST_FEATURES.iter().any(|test| feature.ends_with(test)))
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn products_are_independent_and_common_code_depends_on_neither() {
+        let allows = |from: &str, to: &str| {
+            let [from, to] = [from, to].map(|path| root().join("crates").join(path).display().to_string());
+            may_depend(layer(&from), layer(&to))
+        };
+        assert!(allows("etcd/server", "common/tls") && allows("tools/dev", "zookeeper/client"));
+        assert!(!allows("common/runtime", "etcd/wire"));
+        assert!(!allows("zookeeper/server", "etcd/server") && !allows("etcd/server", "zab"));
+        assert!(!allows("etcd/client", "tools/dev") && !allows("raft", "common/storage"));
+    }
 }
