@@ -16,6 +16,7 @@ mod messages;
 mod peers;
 mod prove;
 mod screenshots;
+mod script_lint;
 mod search;
 mod shell;
 mod ships;
@@ -46,6 +47,8 @@ usage: cargo xtask <command>
            or the file after `--binary`
   fix      format, apply what clippy can fix by itself, and write docs/reference/ and the Rust of etcd's messages
   tidy     check the arrows between crates, the state of the files, and links
+  lint-scripts
+           lint JavaScript and Python files with ESLint, Ruff and mypy
   deny     check the dependencies' licenses, sources, duplicates and advisories with cargo-deny
   dist     make what people install, in target/dist; `dist --check` then installs it in fresh Debians in the place of
            the originals; `dist --quick` does that with the tests' binary, on a copy of this machine;
@@ -71,6 +74,7 @@ fn main() -> ExitCode {
         Some("bench") => bench::bench(&arguments[1..]),
         Some("fuzz") => fuzz::fuzz(),
         Some("fix") => lint::fix(),
+        Some("lint-scripts") => script_lint::check(),
         Some("tidy") => tidy::tidy(),
         Some("deny") => deny::check(true),
         Some("dist") => dist::dist(&arguments[1..]),

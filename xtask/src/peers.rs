@@ -25,10 +25,10 @@ pub(crate) mod client;
 mod etcd;
 mod java;
 mod kerberos;
-mod node;
+pub(crate) mod node;
 mod patroni;
 mod prometheus;
-mod python;
+pub(crate) mod python;
 mod sources;
 mod zookeeper;
 
@@ -70,7 +70,7 @@ pub(crate) fn mirror() -> Result<String, String> {
 }
 
 /// Where tests look.
-fn folder(name: &str) -> PathBuf {
+pub(crate) fn folder(name: &str) -> PathBuf {
     root().join("target/peers").join(name)
 }
 

@@ -5,7 +5,7 @@
 use crate::search::{Effort, search};
 use crate::shell::{PROFILE, cargo, exists, is_ci, is_root, run, show};
 use crate::stages::{Stages, Tally};
-use crate::{deny, dist, lint, messages, peers, ships, tidy};
+use crate::{deny, dist, lint, messages, peers, script_lint, ships, tidy};
 use std::io::{BufRead, BufReader};
 use std::num::NonZero;
 use std::path::Path;
@@ -81,6 +81,7 @@ pub(crate) fn all(effort: &Effort) -> Stages {
             beside.run("tests under load", || cargo_test(&["--workspace", "--test", "processes"], &[UNDER_LOAD], &one_by_one));
             beside.run("what ships", ships::check);
             beside.run("dependencies", || deny::check(false));
+            beside.run("JavaScript and Python lints", script_lint::check);
             beside.run("messages", messages::check);
             beside.run("the package", dist::check_package);
             // Whoever embeds the protocols begins with these. No other crate is read for examples (`doctest = false`).

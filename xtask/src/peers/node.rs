@@ -17,7 +17,7 @@ pub(super) fn fetch() -> Result<(), String> {
     PACKAGES.into_iter().try_for_each(|(name, source, package)| fetch_one(name, source, package))
 }
 
-fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), String> {
+pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), String> {
     let source = root().join(source);
     if !source.join("package.json").is_file() {
         return Ok(());

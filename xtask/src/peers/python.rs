@@ -5,13 +5,13 @@ use crate::shell::{exists, quietly};
 use std::process::Command;
 
 /// A library, and what it needs, where `PYTHONPATH` finds it.
-pub(super) struct Library {
+pub(crate) struct Library {
     /// The folder in `target/peers`.
-    pub(super) name: &'static str,
+    pub(crate) name: &'static str,
     /// A file that shows that it is there.
-    pub(super) shows: &'static str,
+    pub(crate) shows: &'static str,
     /// All that is installed, of exactly these versions.
-    pub(super) packages: &'static [&'static str],
+    pub(crate) packages: &'static [&'static str],
 }
 
 const LIBRARIES: [Library; 5] = [
@@ -79,13 +79,13 @@ const LIBRARIES: [Library; 5] = [
     },
 ];
 
-pub(super) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<(), String> {
     let failed: Vec<String> = LIBRARIES.iter().filter_map(|library| library.fetch().err()).collect();
     if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
 }
 
 impl Library {
-    pub(super) fn fetch(&self) -> Result<(), String> {
+    pub(crate) fn fetch(&self) -> Result<(), String> {
         let Library { name, shows, packages } = self;
         if !folder(name).join(shows).is_file() {
             println!("peers: fetching {}", packages[0]);
