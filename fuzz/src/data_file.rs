@@ -3,9 +3,10 @@
 use crate::keys::{apply, command, everything};
 use crate::memory::MemoryDisk;
 use consensus::{Chance, Promise, StateMachine};
+use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
 use keyspace::AnswerOrError;
 use std::sync::LazyLock;
-use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Identity, LogOptions, open_keyspace};
+use storage::{Identity, LogOptions};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const LOG: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 1 << 10, record_bytes: 600 };
@@ -29,7 +30,7 @@ static MEMBER: LazyLock<(MemoryDisk, Vec<AnswerOrError>)> = LazyLock::new(|| {
     }
     store.machine.end_snapshot(cursor);
     let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).expect("a snapshot that was just made");
-    drop(store.log.install_data(sealed).expect("a disk in memory"));
+    drop(sealed.install(&mut store.log).expect("a disk in memory"));
     drop(store);
     let Ok(BlankOrKeyspaceFolder::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else { panic!("a member") };
     let answers = everything(&store.machine);

@@ -253,6 +253,6 @@ pub(crate) fn zookeeper_snapshot() -> Vec<Vec<u8>> {
     let disk = MemoryDisk::new();
     drop(ledger::open(&disk.disk(), ledger::SMALL).expect("a disk in memory"));
     let own = disk.files("version-2").into_iter().find(|path| path.contains("snapshot.")).expect("a start writes one");
-    let packed = include_bytes!("../../crates/common/storage/tests/java_files/snapshot.17.snappy");
+    let packed = include_bytes!("../../crates/zookeeper/storage/tests/java_files/snapshot.17.snappy");
     vec![[&[3, SIZE], &stream[8..]].concat(), [&[0, 0], &disk.bytes(&own)[..]].concat(), [&[2, 0], &packed[..]].concat()]
 }

@@ -39,9 +39,9 @@ mod zookeeper_log;
 mod zookeeper_snapshot;
 
 // Disks and histories that the storage's tests use, too.
-#[path = "../../crates/common/storage/tests/keys/mod.rs"]
+#[path = "../../crates/etcd/storage/tests/keys/mod.rs"]
 mod keys;
-#[path = "../../crates/common/storage/tests/ledger/mod.rs"]
+#[path = "../../crates/zookeeper/storage/tests/ledger/mod.rs"]
 mod ledger;
 #[path = "../../crates/common/storage/tests/memory/mod.rs"]
 mod memory;

@@ -6,7 +6,7 @@ use crate::memory::MemoryDisk;
 use crate::wounds::wound;
 use consensus::{Append, Position, Promise};
 use std::sync::LazyLock;
-use storage::zookeeper::{OpenedStoreParts, Options};
+use zookeeper_storage::{OpenedStoreParts, Options};
 
 const OPTIONS: Options = Options { preallocate_bytes: 2 << 10, step_bytes: 512, batch_bytes: 512, ..crate::ledger::SMALL };
 

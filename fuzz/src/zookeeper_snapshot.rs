@@ -4,7 +4,7 @@
 use crate::memory::MemoryDisk;
 use consensus::{NodeId, Position};
 use storage::FileSystem;
-use storage::zookeeper::SnapshotReader;
+use zookeeper_storage::SnapshotReader;
 
 const NAMES: [&str; 3] = ["snapshot.7", "snapshot.7.gz", "snapshot.7.snappy"];
 

@@ -22,16 +22,18 @@
 
 mod access;
 mod lossy;
-mod over;
+mod overwrite;
+mod read_buffer;
 mod real;
 
-pub use access::{LoosePermissions, keep_private};
-pub(crate) use over::{write_again, write_zeros};
+pub use access::make_private;
+pub use overwrite::{write_again, write_zeros};
+pub use read_buffer::ReadBuffer;
 pub use real::FileLock;
-pub(crate) use real::RealFiles;
 
-use crate::fault::{DiskOperation, Fault};
+use crate::error::{DiskOperation, Fault};
 use lossy::LossyOverlay;
+use real::RealFiles;
 use std::ops::{Deref, Range};
 use std::path::Path;
 use std::sync::Arc;
@@ -61,6 +63,11 @@ impl Disk {
     /// The same, for its owner alone.
     pub fn private(root: &Path) -> Disk {
         Disk::new(RealFiles::private(root))
+    }
+
+    /// Like [`Disk::private`], for a working copy of `original`. Error messages name the files in `original`.
+    pub fn private_copy(root: &Path, original: &Path) -> Disk {
+        Disk::new(RealFiles::copy(root, original))
     }
 
     /// The same as [`Disk::real`], but what was not synced is lost with this process.
@@ -186,7 +193,7 @@ fn copy_bytes(from: &File, to: &File) -> io::Result<()> {
 }
 
 /// Writes all bytes of one file into another.
-pub(crate) fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
+pub fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 18];
     let mut offset = 0;
     loop {
@@ -200,13 +207,13 @@ pub(crate) fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
 }
 
 /// Turns an error of the disk into a fault that names its file.
-pub(crate) fn fault(disk: &Disk, action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
+pub fn fault(disk: &Disk, action: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> Fault {
     move |source| Fault { action, path: disk.describe(path), source }
 }
 
 /// Puts a file with these bytes in place of the one named `name`, if there is one: durably, and as a whole or not at all. On the way there it is
 /// called `unfinished`.
-pub(crate) fn replace(disk: &Disk, unfinished: &str, name: &str, bytes: &[u8]) -> Result<(), Fault> {
+pub fn replace_file(disk: &Disk, unfinished: &str, name: &str, bytes: &[u8]) -> Result<(), Fault> {
     match disk.remove(unfinished) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             return Err(fault(disk, DiskOperation::Remove, unfinished)(error));
@@ -218,4 +225,12 @@ pub(crate) fn replace(disk: &Disk, unfinished: &str, name: &str, bytes: &[u8]) -
     file.sync().map_err(fault(disk, DiskOperation::Sync, unfinished))?;
     disk.rename(unfinished, name).map_err(fault(disk, DiskOperation::Rename, unfinished))?;
     disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
+}
+
+/// Lists a directory. Returns `None` if it does not exist or is a file.
+pub fn list_dir(disk: &Disk, path: &str) -> Result<Option<Vec<String>>, Fault> {
+    match disk.list(path) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        listed => listed.map(Some).map_err(fault(disk, DiskOperation::List, path)),
+    }
 }

@@ -10,10 +10,10 @@
 //! It is synced when its writer finds the time. A power failure may tear the last line or take the last few; nothing depends on them.
 
 use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::store::LOCK;
+use crate::error::{DiskOperation, Fault};
 use std::io;
 
+const LOCK: &str = "lock";
 const FILE: &str = "journal";
 const BYTES_MAX: u64 = 256 << 10;
 
@@ -47,7 +47,7 @@ impl Journal {
     }
 
     /// Opens the journal that goes by the name `name` in its folder.
-    pub(crate) fn open_as(disk: &Disk, name: &'static str) -> Result<Journal, Fault> {
+    pub fn open_as(disk: &Disk, name: &'static str) -> Result<Journal, Fault> {
         let (file, is_new) = match disk.open(name) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => (disk.create(name), true),
             opened => (opened, false),
@@ -69,7 +69,7 @@ impl Journal {
     }
 
     /// The same for the journal that goes by the name `name`, in a folder that `lock` keeps others from.
-    pub(crate) fn add_as(disk: &Disk, lock: &str, name: &'static str, time: &str, text: &str) -> Result<(), Fault> {
+    pub fn add_as(disk: &Disk, lock: &str, name: &'static str, time: &str, text: &str) -> Result<(), Fault> {
         let Some(last) = Journal::tail_of(disk, name, 1)?.pop() else { return Ok(()) };
         let Ok(_lock) = disk.lock(lock) else { return Ok(()) };
         if last.text != one_line(text) {
@@ -120,7 +120,7 @@ impl Journal {
     }
 
     /// The last lines of the journal that goes by the name `name`.
-    pub(crate) fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<JournalLine>, Fault> {
+    pub fn tail_of(disk: &Disk, name: &str, count: usize) -> Result<Vec<JournalLine>, Fault> {
         let mut lines = Vec::new();
         for path in [&*old(name), name] {
             let bytes = match disk.open(path) {

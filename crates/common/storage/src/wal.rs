@@ -17,25 +17,26 @@
 //! damage, which it refuses ([`recovery`], [`evidence`]). Several [`Persist`]s given to [`Log::write`] together become one write, and
 //! one [`Log::sync`] makes all that was written before it durable.
 
-mod cut;
+mod compaction;
 mod evidence;
 mod header;
 mod history;
 mod index;
-mod moving;
 mod reader;
 mod record;
 mod recovery;
+mod relocation;
+mod schedule;
 mod segment;
-pub(crate) mod window;
 
-pub(crate) use moving::remove_segments;
+pub use compaction::DurablePosition;
 pub use reader::LogReader;
 pub use recovery::RecoveryError;
+pub use relocation::remove_segments;
+pub use schedule::{LogSchedule, LogStep};
 
-use crate::data::{Machine, SealedData};
 use crate::disk::{Disk, Lock, fault};
-use crate::fault::{DiskOperation, Fault};
+use crate::error::{DiskOperation, Fault};
 use crate::identity::Identity;
 use bytes::BufMut;
 use consensus::{Append, Entry, EntrySink, GatherBuffer, Persist, Position, Promise};
@@ -218,22 +219,21 @@ impl Log {
         })
     }
 
-    /// Puts a data file that was made of a peer's snapshot into force: publishes it, then begins the log anew after it. Returns the machine
-    /// that it holds. The promise stays, unless the snapshot is of a later epoch. Durable when it returns; a crash on the way leaves the old
-    /// state, or [`crate::open_keyspace`] completes the new one.
-    pub fn install_data(&mut self, sealed: SealedData) -> Result<Machine, Fault> {
+    /// Installs a peer's snapshot that ends at `position`: syncs the WAL, calls `publish`, which must make the snapshot durable, and
+    /// resets the WAL to `position`. The hard state is kept unless the snapshot has a later epoch.
+    ///
+    /// After a crash between the last two steps, recovery must call [`Log::reset_to`].
+    pub fn install_snapshot<T>(&mut self, position: Position, publish: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
         // What was promised comes first: a start that completes this must not find an older promise.
         self.sync()?;
         self.unless_failed(|log| {
-            let position = sealed.position();
-            let machine = sealed.publish()?;
+            let published = publish()?;
             log.begin_anew(position)?;
-            Ok(machine)
+            Ok(published)
         })
     }
 
-    /// Begins the log anew after what is durable elsewhere. Who keeps a machine of another kind does this after a peer's snapshot, and again at
-    /// a start that finds that [the log does not hold](Log::holds) what the machine begins with.
+    /// Discards all entries and continues after `covered`, which must be durable outside the WAL.
     pub fn reset_to(&mut self, covered: Position) -> Result<(), Fault> {
         self.unless_failed(|log| log.begin_anew(covered))
     }
@@ -259,7 +259,7 @@ impl Log {
     }
 
     /// Whose log it is.
-    pub(crate) fn identity(&self) -> Identity {
+    pub fn identity(&self) -> Identity {
         self.identity
     }
 

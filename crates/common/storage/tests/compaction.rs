@@ -32,7 +32,7 @@ fn filled(disk: &MemoryDisk, last: u64) -> Log {
 }
 
 fn upto(index: u64) -> DurablePosition {
-    DurablePosition::elsewhere(Position::new(1, index))
+    DurablePosition::assume_durable(Position::new(1, index))
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn story(seed: u64) {
                         if high > low && state.at(high) == durable.at(high) {
                             elsewhere = state.at(high);
                             let base = log.base();
-                            log.cut_below(high - chance.below(high - low), &DurablePosition::elsewhere(elsewhere))?;
+                            log.cut_below(high - chance.below(high - low), &DurablePosition::assume_durable(elsewhere))?;
                             if log.base() != base {
                                 // What stays is durable, or the promise could have gone with what went.
                                 durable = state.clone();

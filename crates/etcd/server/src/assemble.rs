@@ -5,13 +5,14 @@ use super::config::Config;
 use super::engine::{Machine, Protocol, ProtocolRunner, Replica};
 use super::error::FatalError;
 use consensus::{Configuration, EntryKind, NodeId, SmallMap, StateMachine};
+use etcd_storage::OpenedMemberFolder;
 use etcd_wire::conf_change::ConfChange;
 use etcd_wire::url::Url;
 use keyspace::{LeaseFailoverSettings, Member, MemberChange};
 use replica::Options;
 use runtime::clock::Clock;
 use std::time::Duration;
-use storage::{OpenedMemberFolder, RecoveredLogMetadata};
+use storage::RecoveredLogMetadata;
 
 /// How many bytes of the log's beginning are read at a time.
 pub(crate) const READ_BYTES: usize = 1 << 20;

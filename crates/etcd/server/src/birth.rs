@@ -10,13 +10,14 @@ use super::rejected_peers::RejectedPeers;
 use super::same_urls::are_same;
 use super::versions::check_peers;
 use consensus::NodeId;
+use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};
 use etcd_wire::bootstrap::{Bootstrap, bootstrap};
 use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS};
 use etcd_wire::url::Url;
 use hyper::header::HeaderMap;
 use std::time::Duration;
-use storage::{BlankFolder, DataFileCacheSizes, Identity, OpenedMemberFolder};
+use storage::Identity;
 use tracing::{info, warn};
 
 /// How long another member may take to say whether it knows this one. Of that it may wait 400 ms for a quorum.

@@ -4,14 +4,14 @@ use super::config::Config;
 use super::error::StartError;
 use super::staging::Staging;
 use super::{import, recovery_flags};
+use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
+use etcd_storage::{
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, is_data_file, keep_private, open_keyspace,
+};
 use runtime::busy::busy;
 use runtime::clock::unforeseen;
 use std::path::Path;
-use storage::layout::{Contents, Layout, MEMBER, migrate};
-use storage::{
-    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, LogOptions, is_data_file, keep_private,
-    open_keyspace,
-};
+use storage::{Disk, LogOptions};
 use tracing::{info, warn};
 
 /// What a member would start on in `data_dir`. Changes nothing.

@@ -1,10 +1,11 @@
 //! Errors that prevent a member from starting, or that stop it.
 
 use super::import::ImportError;
+use etcd_storage::layout::LayoutError;
+use etcd_storage::{DataError, OpenError};
 use etcd_wire::version::UnsupportedVersion;
 use std::path::PathBuf;
-use storage::layout::LayoutError;
-use storage::{DataError, Fault, OpenError};
+use storage::Fault;
 
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]

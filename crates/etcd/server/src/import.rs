@@ -22,6 +22,8 @@ use super::config::Config;
 use super::restore::go_file::{GoFile, GoFileError};
 use super::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
+use etcd_storage::layout::{Layout, MEMBER};
+use etcd_storage::{BIRTHS, BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, OpenError, ReceiveError, open_keyspace};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, check_supported};
@@ -30,11 +32,7 @@ use keyspace::Command;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use storage::layout::{Layout, MEMBER};
-use storage::{
-    BIRTHS, BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Fault, FileLock, Identity, LogOptions, MARKER, OpenError,
-    ReceiveError, open_keyspace,
-};
+use storage::{Disk, Fault, FileLock, Identity, LogOptions};
 use tracing::info;
 
 /// Where an import by an earlier release has its marker until the last step, and the files that it puts into the data directory before.

@@ -11,11 +11,12 @@ use super::peer::known_members;
 use super::same_urls::are_same;
 use super::versions::check_peers;
 use consensus::{NodeId, Promise};
+use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};
 use etcd_wire::json::{self, Member};
 use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS, parse_id};
 use etcd_wire::url::Url;
 use std::time::Duration;
-use storage::{BlankFolder, DataFileCacheSizes, Identity, OpenedMemberFolder};
+use storage::Identity;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 

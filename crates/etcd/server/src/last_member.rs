@@ -16,14 +16,15 @@ use super::assemble::READ_BYTES;
 use super::error::{FatalError, StartError};
 use super::stopped::{self, OpenStoppedMemberError};
 use consensus::{Append, Birth, Entry, EntryKind, Persist, Position, Promise, SmallMap, StateMachine, Ticket};
+use etcd_storage::layout::Layout;
+use etcd_storage::{BirthsFile, OpenedMemberFolder};
 use etcd_wire::conf_change::ConfChange;
 use keyspace::{Member, MemberChange};
 use runtime::clock::unforeseen;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
-use storage::layout::Layout;
-use storage::{BirthsFile, Disk, Identity, OpenedMemberFolder};
+use storage::{Disk, Identity};
 
 /// A stopped member and its cluster, as read from its folder.
 #[derive(Debug)]
@@ -202,9 +203,10 @@ pub(crate) fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder
 #[cfg(test)]
 mod tests {
     use super::*;
+    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
     use etcd_wire::bootstrap::{MemberSpec, bootstrap};
     use etcd_wire::url::Url;
-    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, LogOptions, open_keyspace};
+    use storage::LogOptions;
 
     #[test]
     fn what_a_crash_interrupted_is_done_again() {

@@ -40,6 +40,8 @@ use super::workers::Workers;
 use super::{data_dir, recovery_flags, versions};
 use consensus::{Birth, NodeId, Role, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
+use etcd_storage::layout::Layout;
+use etcd_storage::{BirthsFile, BlankOrKeyspaceFolder, OpenedMemberFolder};
 use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::url::Url;
 use keyspace::{WatchDispatcher, WatchServerSettings};
@@ -52,8 +54,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::layout::Layout;
-use storage::{BirthsFile, BlankOrKeyspaceFolder, Disk, Journal, Lock, Log, OpenedMemberFolder};
+use storage::{Disk, Journal, Lock, Log};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 

@@ -7,9 +7,10 @@ use super::config::Config;
 use super::error::{FatalError, StartError};
 use super::last_member::{self, RecoverError, running_quorum};
 use super::peer::http::HttpClient;
+use etcd_storage::OpenedMemberFolder;
+use etcd_storage::layout::RECOVERY_FLAG;
 use std::io;
-use storage::layout::RECOVERY_FLAG;
-use storage::{Disk, DiskOperation, Fault, Journal, OpenedMemberFolder};
+use storage::{Disk, DiskOperation, Fault, Journal};
 use tracing::{info, warn};
 
 /// Applies the flags to a member that has data.

@@ -22,6 +22,7 @@ use super::watch::{MessageToWatchStream, Streams};
 use super::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
+use etcd_storage::DataValues;
 use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
 use replica::{ProtocolReport, Refusal, RequestToken};
 use runtime::clock::{Clock, wall};
@@ -34,7 +35,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::task::Poll;
 use std::time::Duration;
-use storage::{DataValues, DurablePosition};
+use storage::DurablePosition;
 use tokio::sync::mpsc;
 use tracing::{error, info};
 

@@ -28,6 +28,11 @@ use super::engine::Machine;
 use super::error::StartError;
 use bytes::Bytes;
 use consensus::{BirthMismatch, Births, NodeId, Position, Promise, SmallSet, StateMachine};
+use etcd_storage::layout::Layout;
+use etcd_storage::{
+    BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Folders, OpenError, OpenedMemberFolder, ReceiveError,
+    duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_log_folder, open_keyspace,
+};
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::codec;
 use etcd_wire::url::Url;
@@ -36,12 +41,7 @@ use keyspace::{Member, ValueStore};
 use scratch::RestoreStagingFolder;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use storage::layout::Layout;
-use storage::{
-    BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Disk, Fault, Folders, Identity, LogOptions, OpenError,
-    OpenedMemberFolder, ReceiveError, duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_log_folder,
-    open_keyspace,
-};
+use storage::{Disk, Fault, Identity, LogOptions};
 
 /// How many bytes of the log are read at a time, and how many changes wait in memory for the disk.
 const BATCH_BYTES: usize = 8 << 20;

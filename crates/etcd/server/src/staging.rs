@@ -7,10 +7,10 @@
 //! While the original has its name, a conversion starts over. After that only the last rename is left. So two programs never both run as
 //! this member.
 
+use etcd_storage::layout::MEMBER;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use storage::layout::MEMBER;
 use storage::{DiskOperation, Fault};
 
 const COMPLETE: &str = "complete";

@@ -1,17 +1,18 @@
 //! Opens the folder of a stopped member for `quorate recover` and `quorate to-etcd`.
 
 use super::error::StartError;
+use etcd_storage::layout::{Contents, Layout, migrate};
+use etcd_storage::{
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, LOG_MARKER, MARKER, OpenError, OpenedMemberFolder,
+    open_keyspace,
+};
 use runtime::clock::unforeseen;
 use rustix::process::geteuid;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use storage::layout::{Contents, Layout, migrate};
-use storage::{
-    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, LOG_MARKER, LogOptions, MARKER, OpenError,
-    OpenedMemberFolder, open_keyspace,
-};
+use storage::{Disk, LogOptions};
 
 /// An error from opening a stopped member's folder.
 #[derive(Debug, thiserror::Error)]

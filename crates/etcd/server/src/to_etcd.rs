@@ -15,13 +15,14 @@ use super::staging::{self, Staging, sync};
 use super::stopped::{self, OpenStoppedMemberError};
 use bolt::Writer;
 use consensus::{Position, Promise};
+use etcd_storage::layout::{Contents, MEMBER, migrate};
+use etcd_storage::{BIRTHS, OpenedMemberFolder};
 use etcd_wire::v2_store;
 use etcd_wire::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use storage::layout::{Contents, MEMBER, migrate};
-use storage::{BIRTHS, Disk, Fault, Identity, OpenedMemberFolder};
+use storage::{Disk, Fault, Identity};
 
 /// How many bytes of the log are read at a time.
 const READ_BYTES: usize = 8 << 20;
@@ -137,8 +138,9 @@ fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConv
 mod tests {
     use super::*;
     use consensus::NodeId;
+    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, open_keyspace};
     use std::fs;
-    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, LogOptions, MARKER, open_keyspace};
+    use storage::LogOptions;
 
     #[test]
     fn what_a_crash_interrupted_is_ended() {

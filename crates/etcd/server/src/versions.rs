@@ -6,6 +6,7 @@ use super::error::StartError;
 use super::import::{self, ImportError};
 use super::peer::http::HttpClient;
 use super::restore::go_file::{GoFile, GoFileError};
+use etcd_storage::layout::Contents;
 use etcd_wire::json::{self, Versions};
 use etcd_wire::peer::http::VERSION;
 use etcd_wire::url::Url;
@@ -13,7 +14,6 @@ use etcd_wire::version::{UnsupportedVersion, Version, check_supported};
 use futures_util::future::join_all;
 use keyspace::Member;
 use std::time::Duration;
-use storage::layout::Contents;
 use tls::{Connector, Settings};
 
 /// Timeout for a request to `/version`.

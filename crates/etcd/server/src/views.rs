@@ -1,11 +1,11 @@
 //! The published view of the keys, which the replica's thread shares with readers. `etcd_member::Publisher` has the rules.
 
 use arc_swap::{ArcSwapOption, Guard};
+use etcd_storage::FrozenValues;
 use std::cell::Cell;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use storage::FrozenValues;
 
 /// The keys at one moment.
 pub(crate) type ReadView = keyspace::ReadView<FrozenValues>;

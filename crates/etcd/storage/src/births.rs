@@ -8,11 +8,10 @@
 //!
 //! A folder that was made before there was such a file gets one at its next start. It is replaced as a whole, and only ever grows.
 
-use crate::disk::{Disk, replace};
-use crate::fault::Fault;
+use crate::error::OpenError;
 use crate::marker::{self, sealed};
-use crate::store::OpenError;
 use consensus::{Birth, Births, NodeId};
+use storage::{Disk, Fault, replace_file};
 
 /// The name of the births file.
 pub const FILE: &str = "births";
@@ -44,7 +43,7 @@ impl BirthsFile {
 
     /// Makes durable what is known now.
     pub fn keep(&self, births: &Births) -> Result<(), Fault> {
-        replace(&self.disk, UNFINISHED, FILE, text(births).as_bytes())
+        replace_file(&self.disk, UNFINISHED, FILE, text(births).as_bytes())
     }
 
     /// What is known in a folder, if anything was ever written down there.

@@ -2,17 +2,17 @@
 
 use crate::births;
 use crate::data::{self, DataFileCacheSizes, DataFolder, Machine};
-use crate::disk::{self, Disk, FileLock, RealFiles, fault};
-use crate::fault::DiskOperation;
+use crate::directory::refuse_foreign;
+use crate::error::OpenError;
+use crate::file_names::{LOCK, LOG_MARKER, MARKER};
 use crate::layout::Layout;
-use crate::log::{Log, LogOptions, remove_segments};
-use crate::log_folder::{self, ConfiguredLogFolder, Folders, LogOwner};
-use crate::marker::{self, LogMoveStage, MarkerFile};
-use crate::store::{LOCK, OpenError, list, refuse_foreign};
+use crate::marker::{LogMoveStage, MarkerFile};
+use crate::wal_directory::{ConfiguredLogFolder, Folders, LogOwner};
 use consensus::{Position, Promise, StateMachine};
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use storage::{Disk, DiskOperation, FileLock, Log, LogOptions, copy_unsynced, fault, list_dir, remove_segments};
 
 /// What a member's state lies in. Its journal is no part of that.
 const FOLDERS: [&str; 2] = ["log", data::FOLDER];
@@ -21,7 +21,7 @@ const APART: &str = "apart";
 
 /// Whether a folder is for a log alone.
 pub fn is_log_folder(folder: &Path) -> bool {
-    folder.join(log_folder::FILE).is_file()
+    folder.join(LOG_MARKER).is_file()
 }
 
 /// Copies the folder of a stopped member to `to`, where nothing is yet, to be opened there. What is said of its files names those in `from`,
@@ -94,12 +94,12 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
     source.list("").map_err(fault(&source, DiskOperation::List, ""))?;
     refuse_foreign(&source)?;
     let locked = lock_out(&source, from)?;
-    let copy = from.disk(|root| Disk::new(RealFiles::copy(to, root)));
+    let copy = from.disk(|root| Disk::private_copy(to, root));
     copy.create_dir("").map_err(fault(&copy, DiskOperation::Create, ""))?;
-    copy_file(from, &copy, marker::FILE)?;
+    copy_file(from, &copy, MARKER)?;
     copy_file(from, &copy, births::FILE)?;
     for folder in FOLDERS {
-        let Some(names) = list(&source, folder)? else { continue };
+        let Some(names) = list_dir(&source, folder)? else { continue };
         copy.create_dir(folder).map_err(fault(&copy, DiskOperation::Create, folder))?;
         for name in names {
             copy_file(from, &copy, &format!("{folder}/{name}"))?;
@@ -110,20 +110,19 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
 
 /// Whose log is in a folder, which may be one that only can be read.
 fn owner(folder: &Path) -> Result<LogOwner, OpenError> {
-    let text =
-        fs::read(folder.join(log_folder::FILE)).map_err(fault(&Disk::real(folder), DiskOperation::Read, log_folder::FILE))?;
+    let text = fs::read(folder.join(LOG_MARKER)).map_err(fault(&Disk::real(folder), DiskOperation::Read, LOG_MARKER))?;
     let owner = std::str::from_utf8(&text).ok().and_then(LogOwner::parse);
-    owner.ok_or_else(|| OpenError::BadMarker { file: folder.join(log_folder::FILE).display().to_string() })
+    owner.ok_or_else(|| OpenError::BadMarker { file: folder.join(LOG_MARKER).display().to_string() })
 }
 
 /// Copies a log folder.
 fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
-    let (source, copy) = (Disk::real(from), Disk::new(RealFiles::copy(to, from)));
+    let (source, copy) = (Disk::real(from), Disk::private_copy(to, from));
     let from = &Layout::of(from);
     let _locked = lock_out(&source, from)?;
     copy.create_dir("log").map_err(fault(&copy, DiskOperation::Create, "log"))?;
-    copy_file(from, &copy, log_folder::FILE)?;
-    for name in list(&source, "log")?.unwrap_or_default() {
+    copy_file(from, &copy, LOG_MARKER)?;
+    for name in list_dir(&source, "log")?.unwrap_or_default() {
         copy_file(from, &copy, &format!("log/{name}"))?;
     }
     Ok(copy)
@@ -146,11 +145,11 @@ fn copy_file(from: &Layout, copy: &Disk, path: &str) -> Result<(), OpenError> {
 }
 
 fn copy_file_as(source: &Path, copy: &Disk, path: &str) -> Result<(), OpenError> {
-    let source: disk::File = match File::open(source) {
+    let source: storage::File = match File::open(source) {
         // A missing file is reported when the copy is opened.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => Box::new(opened.map_err(fault(copy, DiskOperation::Open, path))?),
     };
     let file = copy.create(path).map_err(fault(copy, DiskOperation::Create, path))?;
-    Ok(disk::copy_unsynced(&source, &file).map_err(fault(copy, DiskOperation::Read, path))?)
+    Ok(copy_unsynced(&source, &file).map_err(fault(copy, DiskOperation::Read, path))?)
 }

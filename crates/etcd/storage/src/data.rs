@@ -10,43 +10,41 @@
 //! - [`DataFile`] takes flushes ([`keyspace::FlushBatch`]), each one a transaction that holds the applied position with all that belongs to it,
 //!   and gives itself out as a snapshot for a peer ([`SnapshotStream`]);
 //! - [`DataFileExportReader`] is the file at one moment, for other formats;
-//! - [`DataFolder`] makes files of snapshots ([`SealedData`]), which [`crate::Log::install_data`] puts into force;
-//! - [`open_keyspace`] finds all of it again.
+//! - [`DataFolder`] makes files of snapshots ([`SealedData`]), which [`SealedData::install`] puts into force;
+//! - [`crate::open_keyspace`] finds all of it again.
 //!
 //! Rules: a flush is written after the log has synced what it holds; the log is cut only below what a flush has made durable
-//! ([`DurablePosition`]); every page is checked when it is read ([`pages`]), and damage is named and stops the member.
+//! ([`storage::DurablePosition`]); every page is checked when it is read ([`pages`]), and damage is named and stops the member.
 //!
 //! Nothing here has a thread or a clock. redb has neither; its caches are maps whose order follows from their keys, so that one thread
 //! that does the same does the same to the disk.
 
+mod directory;
 mod error;
+mod export;
 mod file;
-mod folder;
 mod frozen;
 mod marks;
 mod memory;
-mod moment;
 mod pages;
 mod release;
-mod store;
 mod stream;
-mod unnamed;
+mod temp_file;
 mod values;
 
+pub(crate) use directory::FILE;
+pub use directory::{DataFolder, ReceiveError, SealedData};
 pub use error::DataError;
-pub use file::{DataFile, DurablePosition};
-pub(crate) use folder::FILE;
-pub use folder::{DataFolder, ReceiveError, SealedData};
+pub use export::DataFileExportReader;
+pub use file::DataFile;
 pub use frozen::FrozenValues;
-pub use moment::DataFileExportReader;
 pub use pages::is_data_file;
 pub(crate) use pages::recorded_identity;
-pub use store::{BlankOrKeyspaceFolder, OpenedMemberFolder, open_keyspace};
 pub use stream::SnapshotStream;
-pub use unnamed::AnonymousTempFile;
+pub use temp_file::AnonymousTempFile;
 pub use values::{DataValues, HistoryReader};
 
-pub(crate) use folder::FOLDER;
+pub(crate) use directory::FOLDER;
 
 /// etcd's state machine over a data file.
 pub type Machine = keyspace::Keyspace<DataValues>;

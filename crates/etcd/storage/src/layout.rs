@@ -15,11 +15,11 @@ mod migration;
 pub use migration::migrate;
 
 use crate::data::{self, is_data_file};
-use crate::disk::{Disk, File, FileSystem, Lock};
-use crate::marker;
+use crate::file_names::MARKER;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use storage::{Disk, File, FileSystem, Lock};
 
 /// The subdirectory that holds all of a member's data.
 pub const MEMBER: &str = "member";
@@ -106,7 +106,7 @@ impl Contents {
 }
 
 fn has_marker(directory: &Path) -> bool {
-    directory.join(marker::FILE).is_file()
+    directory.join(MARKER).is_file()
 }
 
 fn is_member_directory(directory: &Path) -> bool {

@@ -10,7 +10,7 @@
 //! It is written twice when a member is created: *unborn* before anything else is in the folder, *member* after everything is durable. So the remains
 //! of a crash in between can be distinguished from a member whose log is gone.
 //!
-//! A log that is in a folder of its own ([`crate::log_folder`]) is named in one more line, of which earlier versions know nothing:
+//! A log that is in a folder of its own ([`crate::wal_directory`]) is named in one more line, of which earlier versions know nothing:
 //!
 //! ```text
 //!   quorate data folder, format 2
@@ -18,16 +18,12 @@
 //!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; with two numbers while one follows the other
 //! ```
 
-use crate::disk::{Disk, fault, replace};
-use crate::fault::{DiskOperation, Fault};
-use crate::identity::Identity;
-use crate::log_folder::LogOwner;
-use crate::store::OpenError;
+use crate::error::OpenError;
+use crate::file_names::MARKER;
 use std::fmt::Write;
 use std::io;
+use storage::{Disk, DiskOperation, Fault, Identity, fault, replace_file};
 
-/// The file that says whose data a member's folder holds.
-pub const FILE: &str = "quorate";
 pub(crate) const UNFINISHED: &str = "quorate.tmp";
 
 const FORMAT: u32 = 2;
@@ -71,12 +67,12 @@ pub(crate) enum LogMoveStage {
 impl MarkerFile {
     /// Reads the file, if there is one.
     pub(crate) fn read(disk: &Disk) -> Result<Option<MarkerFile>, OpenError> {
-        read(disk, FILE, TITLE, FORMAT, MarkerFile::parse)
+        read(disk, MARKER, TITLE, FORMAT, MarkerFile::parse)
     }
 
     /// Writes the file, durably, in place of what it said before.
     pub(crate) fn write(&self, disk: &Disk) -> Result<(), Fault> {
-        replace(disk, UNFINISHED, FILE, self.text().as_bytes())
+        replace_file(disk, UNFINISHED, MARKER, self.text().as_bytes())
     }
 
     fn text(&self) -> String {
@@ -113,11 +109,6 @@ impl LogMoveStage {
 }
 
 impl RecordedLogFolder {
-    /// Whether this is the folder, and no copy from before another start.
-    pub(crate) fn goes_with(&self, identity: Identity, owner: &LogOwner) -> bool {
-        owner.identity == identity && self.numbers.contains(&owner.number)
-    }
-
     fn text(&self) -> String {
         let numbers: Vec<String> = self.numbers.iter().map(|number| format!("{number:016x}")).collect();
         format!("log {} {} {}\n", self.stage.word(), numbers.join(","), self.folder)

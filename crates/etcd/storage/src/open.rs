@@ -1,15 +1,12 @@
 //! The folder of a member that keeps its keyspace in a data file.
 
-use super::folder::DataFolder;
-use super::{DataError, DataFileCacheSizes, Machine, ReceiveError};
-use crate::disk::Lock;
-use crate::identity::Identity;
-use crate::journal::Journal;
-use crate::log::{Log, LogOptions, RecoveredLogMetadata};
-use crate::log_folder::Folders;
-use crate::store::{BlankFolder, BlankOrMemberFolder, LockedMemberFolders, OpenError, claim};
+use crate::data::{DataError, DataFileCacheSizes, DataFolder, Machine, ReceiveError};
+use crate::directory::{BlankFolder, BlankOrMemberFolder, LockedMemberFolders, claim};
+use crate::error::OpenError;
+use crate::wal_directory::Folders;
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise, StateMachine};
+use storage::{Identity, Journal, Lock, Log, LogOptions, RecoveredLogMetadata};
 
 /// The result of opening a folder: blank, or a member's store.
 pub enum BlankOrKeyspaceFolder {
@@ -94,7 +91,7 @@ fn came_from_elsewhere(machine: Option<&Machine>) -> Result<bool, DataError> {
 }
 
 impl BlankFolder {
-    /// Makes a member here that keeps its keyspace in a data file: see [`BlankFolder::create`].
+    /// Makes a member here that keeps its keyspace in a data file.
     pub fn create_keyspace(
         self,
         identity: Identity,

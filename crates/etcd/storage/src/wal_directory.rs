@@ -30,15 +30,13 @@
 
 mod owner;
 
-use crate::disk::{Disk, Lock, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::identity::Identity;
-use crate::log::{Log, LogOptions, RecoveryError, remove_segments};
+use crate::error::OpenError;
+use crate::file_names::{KEPT, LOCK, LOG_MARKER};
+use crate::lock::lock;
 use crate::marker::{LogMoveStage, MarkerFile, RecordedLogFolder};
-use crate::store::{KEPT, LOCK, OpenError, list, lock};
 use std::io;
+use storage::{Disk, DiskOperation, Fault, Identity, Lock, Log, LogOptions, RecoveryError, fault, list_dir, remove_segments};
 
-pub use owner::FILE;
 pub(crate) use owner::LogOwner;
 
 /// The folders of a member.
@@ -211,12 +209,12 @@ fn refuse_taken(data: &Disk, disk: &Disk, begun: &[u64]) -> Result<Option<u64>, 
             OpenError::LogFolderTaken { folder, owner: found }
         });
     }
-    for name in list(disk, "")?.unwrap_or_default() {
+    for name in list_dir(disk, "")?.unwrap_or_default() {
         let harmless = match name.as_str() {
             // An earlier start may have left these, and a fresh file system has the last.
-            LOCK | FILE | owner::UNFINISHED | "lost+found" => true,
+            LOCK | LOG_MARKER | owner::UNFINISHED | "lost+found" => true,
             "log" if owner.is_some() => !is_one_log(data, disk)?,
-            "log" => list(disk, "log")?.is_none_or(|names| names.is_empty()),
+            "log" => list_dir(disk, "log")?.is_none_or(|names| names.is_empty()),
             hidden => hidden.starts_with('.') && !KEPT.contains(&hidden),
         };
         if !harmless {

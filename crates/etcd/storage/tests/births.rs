@@ -2,7 +2,8 @@
 
 use crate::memory::MemoryDisk;
 use consensus::{Birth, Births, Chance, NodeId};
-use storage::{BirthsFile, FileSystem, OpenError};
+use etcd_storage::{BirthsFile, OpenError};
+use storage::FileSystem;
 
 const ME: NodeId = NodeId(1);
 

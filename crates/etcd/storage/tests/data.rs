@@ -5,11 +5,11 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Restore, StateMachine, Ticket};
-use keyspace::{AnswerOrError, Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
-use std::collections::BTreeMap;
-use storage::{
+use etcd_storage::{
     BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Machine, OpenError, OpenedMemberFolder, ReceiveError, open_keyspace,
 };
+use keyspace::{AnswerOrError, Command, Keyspace, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
+use std::collections::BTreeMap;
 
 /// Little enough that most reads miss memory.
 const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
@@ -320,7 +320,7 @@ fn an_installation_that_was_interrupted_leaves_the_old_state_or_the_new_one() {
         assert!(flush(&mut store.machine));
         disk.die_after(operations);
         let installed = match store.folder.receive("from-2", &mut chunks.clone().into_iter()) {
-            Ok(sealed) => store.log.install_data(sealed).is_ok(),
+            Ok(sealed) => sealed.install(&mut store.log).is_ok(),
             Err(ReceiveError::Data(_)) => false,
             Err(error) => panic!("{error}"),
         };
@@ -361,7 +361,7 @@ fn a_log_that_begins_behind_the_data_is_refused() {
     let mut store = found(&disk).unwrap();
     let (_, chunks) = ahead(1);
     let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).unwrap();
-    drop(store.log.install_data(sealed).unwrap());
+    drop(sealed.install(&mut store.log).unwrap());
     drop(store);
     let without = disk.copy();
     storage::FileSystem::remove(&without, "data/keyspace.data").unwrap();
@@ -391,7 +391,7 @@ fn a_log_that_lost_what_the_data_file_holds_is_refused() {
     let before = disk.copy();
     let (_, chunks) = ahead(1);
     let sealed = store.folder.receive("from-2", &mut chunks.into_iter()).unwrap();
-    let mut machine = store.log.install_data(sealed).unwrap();
+    let mut machine = sealed.install(&mut store.log).unwrap();
     let data = disk.bytes("data/keyspace.data");
     before.damage("data/keyspace.data", |bytes| *bytes = data);
     assert_eq!(reopen(&before.after_death()).recovered.base.index, 150);

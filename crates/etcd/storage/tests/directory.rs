@@ -4,7 +4,8 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Chance, Entry, EntryKind, Position, Promise};
-use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Journal, OpenError, OpenedMemberFolder, open_keyspace};
+use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, OpenError, OpenedMemberFolder, open_keyspace};
+use storage::Journal;
 
 const PROMISE: Promise = Promise { epoch: 1, current: 0, vote: None, committed: 0 };
 

@@ -1,16 +1,17 @@
 //! What large questions and commands cost a member's loop, over a real data file. Not a test of every day:
 //!
 //! ```text
-//!   cargo test --profile proof -p storage --test storage -- --ignored --nocapture large::
+//!   cargo test --profile proof -p etcd-storage --test storage -- --ignored --nocapture large::
 //! ```
 
 use crate::keys::apply;
 use crate::workload::IDENTITY;
 use bytes::Bytes;
 use consensus::{Promise, StateMachine};
+use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Machine, open_keyspace};
 use keyspace::{Answer, Command, DeleteRangeRequest, PutRequest, Query, RangeRequest};
 use std::time::Instant;
-use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, LogOptions, Machine, open_keyspace};
+use storage::{Disk, LogOptions};
 
 const KEYS: usize = 200_000;
 const VALUE_BYTES: usize = 5_000;

@@ -3,11 +3,9 @@
 use crate::workload::remove_cut_off;
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, Ticket};
+use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, OpenError, OpenedMemberFolder, open_keyspace};
 use std::path::PathBuf;
-use storage::{
-    BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, DurablePosition, Identity, Log, LogOptions, OpenError, OpenedMemberFolder,
-    open_keyspace,
-};
+use storage::{Disk, DurablePosition, Identity, Log, LogOptions};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const OPTIONS: LogOptions = LogOptions { segment_bytes: 8 << 10, step_bytes: 4 << 10, record_bytes: 1 << 10 };
@@ -68,7 +66,7 @@ fn live(disk: impl Fn() -> Disk, forgets: bool) {
 
     let mut store = reopen(disk());
     assert_eq!(store.recovered.last, if forgets { 200 } else { 210 });
-    store.log.cut_below(150, &DurablePosition::elsewhere(Position::new(1, 150))).unwrap();
+    store.log.cut_below(150, &DurablePosition::assume_durable(Position::new(1, 150))).unwrap();
     remove_cut_off(&mut store.log).unwrap();
     drop(store);
     let log = Log::open(&disk(), OPTIONS, IDENTITY).unwrap();

@@ -4,10 +4,11 @@ use crate::keys::{apply, everything};
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
+use etcd_storage::{BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, OpenedMemberFolder, open_keyspace};
 use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest};
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use storage::{BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Disk, OpenedMemberFolder, open_keyspace};
+use storage::Disk;
 
 const LITTLE: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 256 << 10, memory_bytes: 0 };
 

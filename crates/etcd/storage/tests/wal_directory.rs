@@ -4,13 +4,13 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, NodeId, Persist, Position, Promise, Ticket};
+use etcd_storage::{
+    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, OpenError, OpenedMemberFolder, open_keyspace,
+};
 use std::cell::Cell;
 use std::io;
 use storage::FileSystem;
-use storage::{
-    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, Identity, OpenError, OpenedMemberFolder,
-    open_keyspace,
-};
+use storage::{Disk, Identity};
 
 const DATA: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 const PROMISE: Promise = Promise { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };

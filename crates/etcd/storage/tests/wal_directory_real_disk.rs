@@ -4,16 +4,17 @@ use crate::keys::apply;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
+use etcd_storage::{
+    BlankFolder, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, OpenError, OpenedMemberFolder,
+    duplicate, duplicate_without_log, open_keyspace,
+};
 use keyspace::{Command, PutRequest};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command as Shell;
 use std::sync::atomic::{AtomicU64, Ordering};
-use storage::{
-    BlankFolder, BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Disk, Folders, OpenError, OpenedMemberFolder,
-    duplicate, duplicate_without_log, open_keyspace,
-};
+use storage::Disk;
 use tempfile::TempDir;
 
 fn draw() -> u64 {

@@ -36,10 +36,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::zookeeper::journal_tail;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tracing::info;
+use zookeeper_storage::journal_tail;
 
 /// Monitors are few.
 const CONNECTIONS_MAX: usize = 64;

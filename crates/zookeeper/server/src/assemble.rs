@@ -11,8 +11,8 @@ use consensus::Chance;
 use replica::{Options, OverloadPolicy};
 use runtime::clock::{Clock, unforeseen};
 use std::time::Duration;
-use storage::zookeeper::{OpenedStoreParts, Recovered};
 use znodes::{AuthSchemes, Settings};
+use zookeeper_storage::{OpenedStoreParts, Recovered};
 
 /// A leader may not know yet that it leads: Java's listens only then, and its learners knock five times, 100 ms apart
 /// (`Learner.connectToLeader`). Knocking more often for as long finds it sooner.
@@ -53,14 +53,14 @@ pub(crate) fn settings(config: &Config) -> Settings {
 }
 
 /// How the files are laid out and what may be trusted.
-pub(crate) fn layout(config: &Config) -> storage::zookeeper::Options {
-    storage::zookeeper::Options {
+pub(crate) fn layout(config: &Config) -> zookeeper_storage::Options {
+    zookeeper_storage::Options {
         preallocate_bytes: config.prealloc_bytes,
         snapshots_kept: config.purge_interval.map(|_| config.snapshots_kept),
         autocreate: config.autocreate,
         trust_empty_snapshot: config.trust_empty_snapshot,
         alone: config.is_standalone(),
-        ..storage::zookeeper::Options::default()
+        ..zookeeper_storage::Options::default()
     }
 }
 

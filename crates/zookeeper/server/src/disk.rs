@@ -25,8 +25,8 @@ use super::engine::Tree;
 use super::error::FatalError;
 use consensus::{Entry, FetchRecipient, Position, Ticket};
 use std::time::Duration;
-use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::mpsc::UnboundedSender;
+use zookeeper_storage::PublishedSnapshot;
 
 /// An event from the disk threads to the member.
 pub(crate) enum DiskEvent {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use storage::Fault;
-use storage::zookeeper::{LogError, OpenError, SnapshotError};
+use zookeeper_storage::{LogError, OpenError, SnapshotError};
 
 /// Why a server does not start.
 #[derive(Debug, thiserror::Error)]

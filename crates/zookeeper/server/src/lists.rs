@@ -6,8 +6,8 @@ use bytes::Bytes;
 use consensus::{Configuration, NodeId, SmallMap};
 use std::path::Path;
 use storage::Disk;
-use storage::zookeeper::{keep_servers, read_servers, servers_file};
 use tracing::{info, warn};
+use zookeeper_storage::{keep_servers, read_servers, servers_file};
 use zookeeper_wire::config::{Ensemble, Server};
 
 /// Before each earlier list that goes with a notification.

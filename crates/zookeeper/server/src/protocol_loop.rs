@@ -33,12 +33,12 @@ use runtime::timer::LoopTimer;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use storage::zookeeper::PublishedSnapshot;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, StepDownReason};
 use zookeeper_member::turn::pass_to_protocol;
+use zookeeper_storage::PublishedSnapshot;
 use zookeeper_wire::config::{Ensemble, servers};
 use zookeeper_wire::quorum::SenderInfo;
 

@@ -27,12 +27,12 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
-use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{spawn_blocking, yield_now};
 use tracing::{error, info, warn};
 use zookeeper_member::Outcome;
 use zookeeper_member::turn::wants_signs_of_life;
+use zookeeper_storage::PublishedSnapshot;
 
 /// When an expiry is overdue, the clients' threads get that much time to read their sockets, up to this limit.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);

@@ -32,12 +32,12 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::Disk;
-use storage::zookeeper::{OpenedStoreParts, journal_add, open};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
+use zookeeper_storage::{OpenedStoreParts, journal_add, open};
 use zookeeper_wire::config::QuorumAndElectionAddress;
 
 /// How long a stopping server waits for another to lead.

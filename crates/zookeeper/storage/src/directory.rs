@@ -1,38 +1,37 @@
 //! The file names in a server's folders.
 
-use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
 use std::io;
+use storage::{Disk, DiskOperation, Fault, File, fault, list_dir};
 
 /// Where snapshots, epochs and logs are, below dataDir and dataLogDir: the version is the files' format.
-pub(super) const FOLDER: &str = "version-2";
+pub(crate) const FOLDER: &str = "version-2";
 
 /// Held by the process that has the folder open. Java knows nothing of it.
-pub(super) const LOCK: &str = "quorate.lock";
+pub(crate) const LOCK: &str = "quorate.lock";
 
 /// The journal.
-pub(super) const JOURNAL: &str = "quorate.journal";
+pub(crate) const JOURNAL: &str = "quorate.journal";
 
 /// Says in which epoch a server that stands alone is among itself.
-pub(super) const ALONE: &str = "quorate.alone";
+pub(crate) const ALONE: &str = "quorate.alone";
 
 /// Ours, and unfinished: neither Java nor a start of ours takes such a file for anything. (Java's own unfinished files are called
 /// `snapshot.<zxid>.tmp`, which Java itself would read as snapshots.)
 const UNFINISHED: (&str, &str) = ("quorate-", ".tmp");
 
 /// The path of something in [`FOLDER`].
-pub(super) fn path(name: &str) -> String {
+pub(crate) fn path(name: &str) -> String {
     format!("{FOLDER}/{name}")
 }
 
 /// The path of an unfinished file.
-pub(super) fn unfinished(what: &str) -> String {
+pub(crate) fn unfinished(what: &str) -> String {
     path(&format!("{}{what}{}", UNFINISHED.0, UNFINISHED.1))
 }
 
 /// Removes what is left of unfinished files.
-pub(super) fn remove_unfinished(disk: &Disk) -> Result<(), Fault> {
-    for name in list(disk, FOLDER)?.unwrap_or_default() {
+pub(crate) fn remove_unfinished(disk: &Disk) -> Result<(), Fault> {
+    for name in list_dir(disk, FOLDER)?.unwrap_or_default() {
         if name.starts_with(UNFINISHED.0) && name.ends_with(UNFINISHED.1) {
             remove(disk, &path(&name))?;
         }
@@ -41,23 +40,23 @@ pub(super) fn remove_unfinished(disk: &Disk) -> Result<(), Fault> {
 }
 
 /// The path of the log file that begins with the transaction `zxid`.
-pub(super) fn log_path(zxid: u64) -> String {
+pub(crate) fn log_path(zxid: u64) -> String {
     path(&format!("log.{zxid:x}"))
 }
 
 /// The path of the snapshot of `zxid`.
-pub(super) fn snapshot_path(zxid: u64) -> String {
+pub(crate) fn snapshot_path(zxid: u64) -> String {
     path(&format!("snapshot.{zxid:x}"))
 }
 
 /// The zxid in a log file's name.
-pub(super) fn log_zxid(name: &str) -> Option<u64> {
+pub(crate) fn log_zxid(name: &str) -> Option<u64> {
     hex(name.strip_prefix("log.")?)
 }
 
 /// The compression of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum SnapshotCompression {
+pub(crate) enum SnapshotCompression {
     /// Not at all.
     Plain,
     /// `.gz`
@@ -67,7 +66,7 @@ pub(super) enum SnapshotCompression {
 }
 
 /// The zxid in a snapshot's name, and how it is packed.
-pub(super) fn snapshot_zxid(name: &str) -> Option<(u64, SnapshotCompression)> {
+pub(crate) fn snapshot_zxid(name: &str) -> Option<(u64, SnapshotCompression)> {
     let rest = name.strip_prefix("snapshot.")?;
     let (digits, packing) = match rest.split_once('.') {
         None => (rest, SnapshotCompression::Plain),
@@ -84,40 +83,32 @@ fn hex(digits: &str) -> Option<u64> {
     plain.then(|| u64::from_str_radix(digits, 16).ok())?
 }
 
-/// What a folder holds; `None` if there is no such folder, or a file in its place.
-pub(super) fn list(disk: &Disk, folder: &str) -> Result<Option<Vec<String>>, Fault> {
-    match disk.list(folder) {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-        listed => listed.map(Some).map_err(fault(disk, DiskOperation::List, folder)),
-    }
-}
-
 /// ZooKeeper's manual has operators move a running server's files away before they restore a snapshot. Some move [`FOLDER`] with them.
-pub(super) fn make_if_gone(disk: &Disk) -> Result<(), Fault> {
-    if list(disk, FOLDER)?.is_some() {
+pub(crate) fn make_if_gone(disk: &Disk) -> Result<(), Fault> {
+    if list_dir(disk, FOLDER)?.is_some() {
         return Ok(());
     }
     make(disk)
 }
 
 /// Makes [`FOLDER`], durably.
-pub(super) fn make(disk: &Disk) -> Result<(), Fault> {
+pub(crate) fn make(disk: &Disk) -> Result<(), Fault> {
     disk.create_dir(FOLDER).map_err(fault(disk, DiskOperation::Create, FOLDER))?;
     disk.sync_dir("").map_err(fault(disk, DiskOperation::Sync, ""))
 }
 
 /// Removes a file.
-pub(super) fn remove(disk: &Disk, path: &str) -> Result<(), Fault> {
+pub(crate) fn remove(disk: &Disk, path: &str) -> Result<(), Fault> {
     disk.remove(path).map_err(fault(disk, DiskOperation::Remove, path))
 }
 
 /// Makes what was created, renamed and removed in [`FOLDER`] durable.
-pub(super) fn sync_folder(disk: &Disk) -> Result<(), Fault> {
+pub(crate) fn sync_folder(disk: &Disk) -> Result<(), Fault> {
     disk.sync_dir(FOLDER).map_err(fault(disk, DiskOperation::Sync, FOLDER))
 }
 
 /// Creates a file in place of one of that name, if there is one.
-pub(super) fn create_anew(disk: &Disk, path: &str) -> Result<File, Fault> {
+pub(crate) fn create_anew(disk: &Disk, path: &str) -> Result<File, Fault> {
     match disk.remove(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(fault(disk, DiskOperation::Remove, path)(error)),
         _ => {}
@@ -126,7 +117,7 @@ pub(super) fn create_anew(disk: &Disk, path: &str) -> Result<File, Fault> {
 }
 
 /// What a file of at most `most` bytes holds; `None` if there is no such file.
-pub(super) fn read_small(disk: &Disk, path: &str, most: usize) -> Result<Option<Vec<u8>>, Fault> {
+pub(crate) fn read_small(disk: &Disk, path: &str, most: usize) -> Result<Option<Vec<u8>>, Fault> {
     let file = match disk.open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(fault(disk, DiskOperation::Open, path))?,

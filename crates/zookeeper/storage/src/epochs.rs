@@ -13,18 +13,17 @@
 //! durable before the first of them goes into the log. A crash in between then leaves a folder that Java and Quorate complete: who
 //! has a transaction of an epoch has all that came before it, the epoch's whole initial history among it.
 
-use super::folder::{create_anew, path, read_small, remove, sync_folder, unfinished};
-use super::store::OpenError;
-use crate::disk::{Disk, fault};
-use crate::fault::{DiskOperation, Fault};
+use crate::directory::{create_anew, path, read_small, remove, sync_folder, unfinished};
+use crate::error::OpenError;
 use consensus::Promise;
+use storage::{Disk, DiskOperation, Fault, fault};
 
 const ACCEPTED: &str = "acceptedEpoch";
 const CURRENT: &str = "currentEpoch";
 const ANNOUNCED: &str = "currentEpoch.tmp";
 
 /// The epochs as they are on the disk.
-pub(super) struct Epochs {
+pub(crate) struct Epochs {
     disk: Disk,
     accepted: u64,
     current: u64,
@@ -36,7 +35,7 @@ impl Epochs {
     /// Reads the files, creates those that are missing from the epoch of the last transaction held, and completes an update that a
     /// crash interrupted (QuorumPeer.loadDataBase). A server that stands `alone` goes by its log: Java's neither reads these files then
     /// nor writes them, and its zxids may have counted on beyond what they say.
-    pub(super) fn open(disk: &Disk, last: u64, alone: bool) -> Result<Epochs, OpenError> {
+    pub(crate) fn open(disk: &Disk, last: u64, alone: bool) -> Result<Epochs, OpenError> {
         let (mut accepted, mut current) = (read(disk, ACCEPTED)?, read(disk, CURRENT)?);
         if alone {
             current = current.filter(|current| *current >= last);
@@ -64,17 +63,17 @@ impl Epochs {
     }
 
     /// The epochs as a promise.
-    pub(super) fn promise(&self) -> Promise {
+    pub(crate) fn promise(&self) -> Promise {
         Promise { epoch: self.accepted, current: self.current, ..Promise::default() }
     }
 
     /// What currentEpoch says.
-    pub(super) fn current(&self) -> u64 {
+    pub(crate) fn current(&self) -> u64 {
         self.current
     }
 
     /// Entries of this epoch are here, durably, and with them all that its leader began with: it may be the current one.
-    pub(super) fn complete(&mut self, epoch: u64) -> Result<(), Fault> {
+    pub(crate) fn complete(&mut self, epoch: u64) -> Result<(), Fault> {
         self.replace(CURRENT, epoch)?;
         self.current = epoch;
         if self.announced.take().is_some() {
@@ -84,7 +83,7 @@ impl Epochs {
     }
 
     /// Entries of this epoch are about to be written.
-    pub(super) fn announce(&mut self, epoch: u64) -> Result<(), Fault> {
+    pub(crate) fn announce(&mut self, epoch: u64) -> Result<(), Fault> {
         if epoch > self.current && self.announced != Some(epoch) {
             self.replace(ANNOUNCED, epoch)?;
             self.announced = Some(epoch);
@@ -93,7 +92,7 @@ impl Epochs {
     }
 
     /// Makes a promise durable. The entries are already, the last of which is of epoch `last`.
-    pub(super) fn keep(&mut self, promise: &Promise, last: u64) -> Result<(), Fault> {
+    pub(crate) fn keep(&mut self, promise: &Promise, last: u64) -> Result<(), Fault> {
         if promise.epoch != self.accepted {
             self.replace(ACCEPTED, promise.epoch)?;
             self.accepted = promise.epoch;
@@ -123,7 +122,7 @@ fn read(disk: &Disk, name: &str) -> Result<Option<u64>, OpenError> {
 }
 
 /// The number on the first line. Java writes −1 where it found nothing and nobody said that it may.
-pub(super) fn number(bytes: &[u8]) -> Option<u64> {
+pub(crate) fn number(bytes: &[u8]) -> Option<u64> {
     let number: i64 = std::str::from_utf8(bytes).ok()?.lines().next()?.trim().parse().ok()?;
     u64::try_from(number).ok().or_else(|| (number == -1).then_some(0))
 }

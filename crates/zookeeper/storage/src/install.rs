@@ -1,9 +1,9 @@
 //! Merges a leader's snapshot and the transactions after it into one snapshot.
 
-use super::snapshot::{SnapshotError, Snapshots, SyncedTemporarySnapshot};
-use crate::fault::Fault;
+use crate::snapshot::{SnapshotError, Snapshots, SyncedTemporarySnapshot};
 use bytes::Bytes;
 use consensus::{Entry, RestoreError, StateMachine};
+use storage::Fault;
 
 /// Why a leader's snapshot cannot be installed.
 #[derive(Debug, thiserror::Error)]
@@ -23,7 +23,7 @@ pub enum MergeError<E> {
 }
 
 /// Makes a machine of a leader's snapshot, applies the entries that followed, and writes the result as a new snapshot at the last
-/// of them: what [`super::Log::install`] is to put into force. `restore` makes a machine of a snapshot's pieces, `apply` decodes an
+/// of them: what [`crate::Log::install`] is to put into force. `restore` makes a machine of a snapshot's pieces, `apply` decodes an
 /// entry and applies it. May take long; needs nothing of the log.
 pub fn merge<M: StateMachine, E>(
     snapshots: &Snapshots,

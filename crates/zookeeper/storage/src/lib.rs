@@ -18,7 +18,7 @@
 //!       log.<hex zxid>              transactions from that one on
 //! ```
 //!
-//! [`open`] reads all of that and gives back an [`OpenedStoreParts`], whose parts the caller distributes, as in the crate's root: its [`Log`] goes to the thread
+//! [`open`] reads all of that and gives back an [`OpenedStoreParts`], whose parts the caller distributes: its [`Log`] goes to the thread
 //! that writes, its [`LogReader`]s to the code that fetches old entries, its [`Snapshots`] to the code that takes, sends and receives snapshots. The
 //! bytes of a transaction are opaque here but for its zxid.
 //!
@@ -32,20 +32,24 @@
 //!   or the new one, never less than was acknowledged;
 //! - a log that does not reach from the newest whole snapshot to the newest of all is refused.
 
+mod directory;
 mod epochs;
-mod folder;
+mod error;
 mod install;
 mod log;
-mod servers;
+mod membership;
+mod options;
 mod snapshot;
 mod standalone;
 mod store;
 
+pub use error::{LogError, OpenError, Warning};
 pub use install::{MergeError, merge};
-pub use log::{Log, LogError, LogReader, SetAsideData};
-pub use servers::{keep_servers, read_servers, servers_file};
+pub use log::{Log, LogReader, SetAsideData};
+pub use membership::{keep_servers, read_servers, servers_file};
+pub use options::Options;
 pub use snapshot::{
     PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
     Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
 };
-pub use store::{Lock, OpenError, OpenedStoreParts, Options, Recovered, Warning, journal_add, journal_tail, my_id, open};
+pub use store::{Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, my_id, open, refuse_foreign};

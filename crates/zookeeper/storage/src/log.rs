@@ -12,10 +12,9 @@
 //! index of them ([`index`]).
 //!
 //! Several [`Persist`]s given to [`Log::write`] together become one write, and one [`Log::sync`] makes all that was written before it
-//! durable: first the entries, then the epochs. An append after an earlier position cuts the log there first, durably ([`cut`]).
+//! durable: first the entries, then the epochs. An append after an earlier position cuts the log there first, durably ([`truncate`]).
 
 mod appender;
-mod cut;
 mod evidence;
 mod index;
 mod mark;
@@ -24,65 +23,24 @@ mod reader;
 mod record;
 mod recovery;
 mod set_aside;
+mod truncate;
 
 pub use reader::LogReader;
-pub(super) use recovery::any;
+pub(crate) use recovery::any;
 pub use set_aside::SetAsideData;
 
-use super::epochs::Epochs;
-use super::folder::{self, FOLDER, log_path, sync_folder};
-use super::snapshot::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
-use super::store::{OpenError, Options, Warning};
-use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
+use crate::directory::{self, FOLDER, log_path, sync_folder};
+use crate::epochs::Epochs;
+use crate::error::{OpenError, Warning};
+use crate::options::Options;
+use crate::snapshot::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
 use appender::Appender;
 use consensus::{Append, Entry, Persist, Position, Promise};
 use index::Index;
 use recovery::{RecoveredLog, numbers, recover};
 use std::io;
 use std::sync::{Arc, Mutex};
-
-/// Why a log cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum LogError {
-    /// The disk failed.
-    #[error(transparent)]
-    Fault(#[from] Fault),
-    /// Something that had been synced, or may have been, is not there any more. Nothing was changed.
-    #[error("{file} is damaged at byte {offset}: what was durable there cannot be read any more; the log was left as it is")]
-    Damaged {
-        /// The file.
-        file: String,
-        /// Where the damage begins.
-        offset: u64,
-    },
-    /// Transactions are not there (any more), and no snapshot that can be read holds them. Nothing was changed.
-    #[error("transactions are missing between {before} and {after}, which is in {file}; the log was left as it is")]
-    Missing {
-        /// The file.
-        file: String,
-        /// The last transaction before the gap, be it in the log or in the newest snapshot.
-        before: Position,
-        /// The first behind it.
-        after: Position,
-    },
-    /// A file of a later ZooKeeper's, or of a later Quorate's. Nothing was changed.
-    #[error("{file} is a log of version {version}, and this Quorate reads version 2; the log was left as it is")]
-    Version {
-        /// The file.
-        file: String,
-        /// What its head says.
-        version: i32,
-    },
-    /// A transaction is whole, but does not follow from those before it. Nothing was changed.
-    #[error("{file}: the transaction at byte {offset} does not follow from those before it; the log was left as it is")]
-    Inconsistent {
-        /// The file.
-        file: String,
-        /// Where it is.
-        offset: u64,
-    },
-}
+use storage::{Disk, DiskOperation, Fault, File, fault};
 
 /// A file of the log.
 struct LogFile {
@@ -94,13 +52,13 @@ struct LogFile {
 }
 
 /// The recovered contents of the log.
-pub(super) struct RecoveredContents {
-    pub(super) base: Position,
-    pub(super) last: Position,
-    pub(super) before: Position,
-    pub(super) tail: Vec<Entry>,
+pub(crate) struct RecoveredContents {
+    pub(crate) base: Position,
+    pub(crate) last: Position,
+    pub(crate) before: Position,
+    pub(crate) tail: Vec<Entry>,
     /// What was passed over, removed or cut off.
-    pub(super) warnings: Vec<Warning>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 /// The log of a server, and its epochs: made for one thread that writes and syncs, by turns.
@@ -119,7 +77,7 @@ pub struct Log {
     /// The newest snapshot that is known to be whole: a start may need it.
     whole: Position,
     /// Snapshots that cannot be read.
-    pub(super) damaged: Vec<Position>,
+    pub(crate) damaged: Vec<Position>,
     current: Option<Appender>,
     set_aside: Vec<SetAsideData>,
     failed: bool,
@@ -127,7 +85,7 @@ pub struct Log {
 
 impl Log {
     /// Reads the log that goes with the snapshot of `snapshot`, and the epochs, which are kept beside the snapshots.
-    pub(super) fn open(
+    pub(crate) fn open(
         data: &Disk,
         disk: &Disk,
         options: Options,
@@ -187,7 +145,7 @@ impl Log {
         self.unless_failed(Log::end_file)
     }
 
-    /// Puts what [`super::merge`] made of a peer's snapshot into force: cuts the log after it, publishes the file, then removes the
+    /// Puts what [`crate::merge`] made of a peer's snapshot into force: cuts the log after it, publishes the file, then removes the
     /// old log files. Durable when it returns; a crash on the way leaves the old state or the new one.
     ///
     /// The snapshot is known to have come of this server's own history up to `shared`. What that holds beyond is set aside first.
@@ -221,7 +179,7 @@ impl Log {
 
     /// Makes the folder of the log anew if an operator has moved it away, so that a snapshot can be installed.
     pub fn make_folder_if_gone(&mut self) -> Result<(), Fault> {
-        self.unless_failed(|log| folder::make_if_gone(&log.disk))
+        self.unless_failed(|log| directory::make_if_gone(&log.disk))
     }
 
     /// Syncs, for an orderly end.
@@ -336,7 +294,7 @@ impl Log {
         }
         self.end_file()?;
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
-            folder::remove(&self.disk, &log_path(number))?;
+            directory::remove(&self.disk, &log_path(number))?;
             // One by one: no snapshot covers a gap that a crash would leave where a later file is still there and an earlier one is gone.
             sync_folder(&self.disk)?;
             self.index.lock().expect("the index is sound").truncate(number);
@@ -344,8 +302,8 @@ impl Log {
         self.last = self.base;
         let Some(file) = self.files.last_mut() else { return Ok(()) };
         if file.last > after {
-            let cut::TruncationPoint { end, last } = cut::place(&self.disk, file, after)?;
-            file.file = cut::rewrite(&self.disk, file, end)?;
+            let truncate::TruncationPoint { end, last } = truncate::place(&self.disk, file, after)?;
+            file.file = truncate::rewrite(&self.disk, file, end)?;
             file.last = last;
             self.index.lock().expect("the index is sound").replace(file.number, Arc::clone(&file.file), end, last);
         }
@@ -361,7 +319,7 @@ impl Log {
         let last = names.pop();
         for names in [Vec::from_iter(last), names] {
             for &number in names.iter().rev() {
-                folder::remove(&self.disk, &log_path(number))?;
+                directory::remove(&self.disk, &log_path(number))?;
             }
             if !names.is_empty() {
                 sync_folder(&self.disk)?;

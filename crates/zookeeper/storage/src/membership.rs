@@ -3,9 +3,8 @@
 //! It is stored with the data, because an earlier list counts only for the sake of that data: a server that starts with an empty folder has made no
 //! promises. Java ignores the file.
 
-use super::folder::{create_anew, path, read_small, sync_folder, unfinished};
-use crate::disk::{Disk, fault};
-use crate::fault::{DiskOperation, Fault};
+use crate::directory::{create_anew, path, read_small, sync_folder, unfinished};
+use storage::{Disk, DiskOperation, Fault, fault};
 
 const SERVERS: &str = "quorate.servers";
 

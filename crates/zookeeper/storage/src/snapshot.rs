@@ -19,14 +19,14 @@ mod seal;
 mod source;
 mod writer;
 
-pub(super) use catalog::SnapshotSearch;
+pub(crate) use catalog::SnapshotSearch;
 pub use catalog::{PublishedSnapshot, Snapshots, SyncedTemporarySnapshot};
 pub use copy::{SnapshotBackupReader, UploadedSnapshot};
 pub use reader::SnapshotReader;
 pub use writer::{SnapshotReceiver, SnapshotWriter};
 
-use crate::fault::Fault;
 use consensus::Position;
+use storage::Fault;
 
 /// Why a snapshot cannot be read.
 #[derive(Debug, thiserror::Error)]

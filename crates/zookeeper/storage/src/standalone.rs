@@ -10,15 +10,14 @@
 //!   is in an ensemble                      no such file
 //! ```
 
-use super::epochs::number;
-use super::folder::{ALONE, create_anew, read_small};
-use crate::disk::{Disk, fault};
-use crate::fault::{DiskOperation, Fault};
+use crate::directory::{ALONE, create_anew, read_small};
+use crate::epochs::number;
 use consensus::Promise;
 use std::io;
+use storage::{Disk, DiskOperation, Fault, fault};
 
 /// Looks, and notes what will be true from now on. `false`: a new epoch is to begin, the next one.
-pub(super) fn look(data: &Disk, alone: bool, promise: Promise) -> Result<bool, Fault> {
+pub(crate) fn look(data: &Disk, alone: bool, promise: Promise) -> Result<bool, Fault> {
     if !alone {
         return forget(data).map(|()| false);
     }

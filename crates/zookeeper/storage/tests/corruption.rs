@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, entry, fill, follow, history, line, log_lines, 
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, Position, Promise};
 use storage::FileSystem;
-use storage::zookeeper::{LogError, OpenError, Options, Warning};
+use zookeeper_storage::{LogError, OpenError, Options, Warning};
 
 const SECTOR: usize = 512;
 

@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, fill, follow, history, line, open, persist, str
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, Entry, NodeId, Position, Promise, Restore, RestoreError, StateMachine};
 use storage::Fault;
-use storage::zookeeper::{OpenedStoreParts, merge};
+use zookeeper_storage::{OpenedStoreParts, merge};
 
 /// What a server knows to hold.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -185,8 +185,8 @@ impl Story {
         next.lines.extend(after.iter().map(line));
         let arrived = receiving.finish()?;
         let (sealed, machine) = merge(&store.snapshots, arrived, after, Lines::restore, apply).map_err(|error| match error {
-            storage::zookeeper::MergeError::Fault(fault) => fault,
-            storage::zookeeper::MergeError::Snapshot(error) => fault(error),
+            zookeeper_storage::MergeError::Fault(fault) => fault,
+            zookeeper_storage::MergeError::Snapshot(error) => fault(error),
             other => panic!("{other}"),
         })?;
         assert_eq!(machine.0, next.lines);
@@ -230,9 +230,9 @@ impl Story {
     }
 }
 
-fn fault(error: storage::zookeeper::SnapshotError) -> Fault {
+fn fault(error: zookeeper_storage::SnapshotError) -> Fault {
     match error {
-        storage::zookeeper::SnapshotError::Fault(fault) => fault,
+        zookeeper_storage::SnapshotError::Fault(fault) => fault,
         other => panic!("{other}"),
     }
 }

@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, NodeId, Position, Promise};
 use storage::Fault;
-use storage::zookeeper::OpenedStoreParts;
+use zookeeper_storage::OpenedStoreParts;
 
 /// A server that was started anew in each epoch, and so began a file in each.
 fn server(epochs: u64) -> (MemoryDisk, Vec<Line>) {
@@ -28,7 +28,7 @@ fn install(store: &mut OpenedStoreParts, lines: &[Line]) -> Result<(), Fault> {
     let mut receiving = store.snapshots.receive(NodeId(3), position)?;
     match receiving.write(&body(lines)) {
         Ok(progress) => assert!(progress.whole),
-        Err(storage::zookeeper::SnapshotError::Fault(fault)) => return Err(fault),
+        Err(zookeeper_storage::SnapshotError::Fault(fault)) => return Err(fault),
         Err(error) => panic!("{error}"),
     }
     store.log.install(receiving.finish()?, position).map(drop)

@@ -1,14 +1,14 @@
 //! A folder goes from Java ZooKeeper to Quorate and back.
 
-mod java_folders;
+mod java_directories;
 
 use crate::java_server::Java;
 use crate::trees::{apply, exists, open, restore, tree};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, NodeId, Persist, Position, Promise, StateMachine, Ticket, WallTime};
 use std::time::Duration;
-use storage::zookeeper::OpenedStoreParts;
 use znodes::{Acl, ClientWriteRequest, CreateMode, Id, Permissions, Tree, WriteOp};
+use zookeeper_storage::OpenedStoreParts;
 
 /// All paths of a tree, as `ls -R /` prints them, without those that servers keep for themselves.
 fn paths(listing: &str) -> Vec<String> {

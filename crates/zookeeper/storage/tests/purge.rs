@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, entry, fill, history, line, open, persist, stre
 use crate::memory::MemoryDisk;
 use consensus::{Append, Chance, Position, Promise};
 use storage::FileSystem;
-use storage::zookeeper::{OpenedStoreParts, Options};
+use zookeeper_storage::{OpenedStoreParts, Options};
 
 /// All that is there is read at the start.
 const KEPT: Options = Options { snapshots_kept: Some(3), tail_bytes: 1 << 20, ..SMALL };

@@ -4,7 +4,7 @@ use crate::ledger::{Line, SMALL, body, entry, history, line, open, persist};
 use crate::memory::MemoryDisk;
 use consensus::{Append, NodeId, Position, Promise};
 use storage::FileSystem;
-use storage::zookeeper::{OpenedStoreParts, SetAsideData};
+use zookeeper_storage::{OpenedStoreParts, SetAsideData};
 
 const ASIDE: &str = "quorate.set-aside.100000003";
 

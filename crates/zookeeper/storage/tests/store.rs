@@ -5,7 +5,7 @@ use crate::memory::MemoryDisk;
 use consensus::{Append, NodeId, Position, Promise};
 use storage::Disk;
 use storage::FileSystem;
-use storage::zookeeper::{self, LogError, OpenError, OpenedStoreParts, Options, SnapshotError};
+use zookeeper_storage::{LogError, OpenError, OpenedStoreParts, Options, SnapshotError};
 
 /// Writes these transactions, in one epoch each, and syncs.
 fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<Line> {
@@ -148,18 +148,19 @@ fn other_systems_folders_are_refused_by_name() {
     let disk = MemoryDisk::new();
     disk.put("zoo.cfg", b"x");
     disk.put("myid", b"7\n");
-    assert_eq!(zookeeper::my_id(&disk.disk()).unwrap(), Some(7));
+    assert_eq!(zookeeper_storage::my_id(&disk.disk()).unwrap(), Some(7));
     assert!(open(&disk.disk(), SMALL).is_ok());
     disk.put("myid", b"seven");
-    assert!(matches!(zookeeper::my_id(&disk.disk()), Err(OpenError::NotANumber { .. })));
+    assert!(matches!(zookeeper_storage::my_id(&disk.disk()), Err(OpenError::NotANumber { .. })));
 }
 
 #[test]
 fn exchanged_folders_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let (data, log) = (Disk::real(&folder.path().join("data")), Disk::real(&folder.path().join("log")));
-    let open =
-        |data: &Disk, log: &Disk| zookeeper::open(data.clone(), log.clone(), SMALL, || vec![stream(Position::ZERO, &[]).into()]);
+    let open = |data: &Disk, log: &Disk| {
+        zookeeper_storage::open(data.clone(), log.clone(), SMALL, || vec![stream(Position::ZERO, &[]).into()])
+    };
     let mut store = open(&data, &log).unwrap();
     let entries = vec![entry(Position::new(1, 1), 1, 10)];
     let promise = Promise { epoch: 1, current: 1, ..Promise::default() };
@@ -197,14 +198,14 @@ fn a_log_without_a_snapshot_is_refused_unless_it_is_trusted() {
 fn a_leftover_snapshot_trust_empty_does_not_hide_lost_snapshots() {
     let (disk, trusting) = (MemoryDisk::new(), Options { trust_empty_snapshot: true, ..SMALL });
     let written = write(&mut open(&disk.disk(), trusting).unwrap(), &[(1, 1), (1, 2)]);
-    storage::zookeeper::keep_servers(&disk.disk(), b"version=0").unwrap();
+    zookeeper_storage::keep_servers(&disk.disk(), b"version=0").unwrap();
     for _ in 0..2 {
         disk.remove("version-2/snapshot.0").unwrap();
         assert!(matches!(refusal(&disk, trusting), OpenError::SnapshotsLost { .. }));
         disk.put("initialize", b"");
         let store = open(&disk.disk(), trusting).unwrap();
         assert_eq!(history(&store), written);
-        assert!(matches!(store.warnings[..], [storage::zookeeper::Warning::MissingSnapshotTrusted]));
+        assert!(matches!(store.warnings[..], [zookeeper_storage::Warning::MissingSnapshotTrusted]));
     }
 }
 

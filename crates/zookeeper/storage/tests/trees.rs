@@ -3,8 +3,8 @@
 use consensus::{Entry, Position, StateMachine};
 use std::path::Path;
 use storage::Disk;
-use storage::zookeeper::{self, OpenError, OpenedStoreParts, Options, PublishedSnapshot};
 use znodes::{Settings, Tree};
+use zookeeper_storage::{OpenError, OpenedStoreParts, Options, PublishedSnapshot};
 
 fn settings() -> Settings {
     Settings { extended_types: true, ..Settings::default() }
@@ -21,7 +21,7 @@ pub(crate) fn open_as(data: &Path, options: Options) -> Result<OpenedStoreParts,
         let mut cursor = tree.begin_snapshot();
         std::iter::from_fn(|| tree.snapshot_chunk(&mut cursor, 1 << 16)).collect()
     };
-    zookeeper::open(disk.clone(), disk, options, empty)
+    zookeeper_storage::open(disk.clone(), disk, options, empty)
 }
 
 pub(crate) fn restore(snapshot: &PublishedSnapshot) -> Tree {

@@ -3,13 +3,10 @@
 //! An etcd member's folder holds every key and value, so it belongs to one user alone, as etcd's does: folders have mode 700 and files 600,
 //! whatever the umask. ZooKeeper's files are made as Java makes them, by the umask.
 
-use crate::marker;
-use crate::store::{KEPT, LOCK};
-use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const PRIVATE_FOLDER: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
@@ -57,51 +54,8 @@ impl FileAccess {
     }
 }
 
-/// A member's folder that is accessible to users other than its owner.
-#[derive(Debug)]
-pub struct LoosePermissions {
-    folder: PathBuf,
-    mode: u32,
-    why: io::Error,
-}
-
-impl fmt::Display for LoosePermissions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let LoosePermissions { folder, mode, why } = self;
-        let folder = folder.display();
-        write!(
-            f,
-            "other users of this machine may look into {folder}, where every key and value is: it has mode {mode:o}, should have 700, and \
-             this process may not change that ({why}); let its owner run: chmod 700 {folder}"
-        )
-    }
-}
-
-/// Takes a member's folder, and all that it keeps there, from everybody but the owner: an earlier version left that to the umask. What cannot
-/// be changed within a folder that is private does no harm. Other people's files stay as they are.
-pub fn keep_private(folder: &Path) -> Result<(), LoosePermissions> {
-    if let Ok(entries) = fs::read_dir(folder) {
-        let ours = entries.flatten().filter(|entry| is_kept(&entry.file_name().to_string_lossy()));
-        for path in ours.map(|entry| entry.path()) {
-            let _ = restrict(&path);
-            for within in fs::read_dir(&path).into_iter().flatten().flatten() {
-                let _ = restrict(&within.path());
-            }
-        }
-    }
-    restrict(folder).map_err(|why| {
-        let mode = fs::metadata(folder).map_or(0, |found| found.permissions().mode() & 0o7777);
-        LoosePermissions { folder: folder.to_owned(), mode, why }
-    })
-}
-
-/// Whether a member writes a file of this name: `journal`, and `journal.old`.
-fn is_kept(name: &str) -> bool {
-    let name = name.split_once('.').map_or(name, |(name, _)| name);
-    KEPT.contains(&name) || [marker::FILE, LOCK, "wal", "snap"].contains(&name)
-}
-
-fn restrict(path: &Path) -> io::Result<()> {
+/// Restricts a file or directory to its owner if other users have any access to it.
+pub fn make_private(path: &Path) -> io::Result<()> {
     let found = fs::metadata(path)?;
     if found.permissions().mode() & OTHERS == 0 {
         return Ok(());
@@ -128,21 +82,5 @@ mod tests {
         disk.lock("lock").expect("a lock");
         let modes = ["above", "above/member", "above/member/log", "above/member/log/1.log", "above/member/lock"];
         assert_eq!(modes.map(|path| mode(&root.path().join(path))), [0o700, 0o700, 0o700, 0o600, 0o600]);
-    }
-
-    #[test]
-    fn what_was_open_to_others_is_closed() {
-        let root = tempfile::tempdir().expect("a temporary folder");
-        let folder = root.path().join("member");
-        fs::create_dir_all(folder.join("log")).expect("folders");
-        for file in ["quorate", "log/1.log"] {
-            fs::write(folder.join(file), "x").expect("a file");
-            fs::set_permissions(folder.join(file), Permissions::from_mode(0o644)).expect("its mode");
-        }
-        for open in [&folder, &folder.join("log")] {
-            fs::set_permissions(open, Permissions::from_mode(0o755)).expect("its mode");
-        }
-        keep_private(&folder).expect("its owner may");
-        assert_eq!(["", "log", "quorate", "log/1.log"].map(|path| mode(&folder.join(path))), [0o700, 0o700, 0o600, 0o600]);
     }
 }

@@ -4,7 +4,7 @@ use super::File;
 use std::io;
 
 /// Writes what the file holds there once more.
-pub(crate) fn write_again(file: &File, from: u64, end: u64) -> io::Result<()> {
+pub fn write_again(file: &File, from: u64, end: u64) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 16];
     let mut offset = from;
     while offset < end {
@@ -20,7 +20,7 @@ pub(crate) fn write_again(file: &File, from: u64, end: u64) -> io::Result<()> {
 }
 
 /// Writes zeros over what the file holds there.
-pub(crate) fn write_zeros(file: &File, from: u64, end: u64) -> io::Result<()> {
+pub fn write_zeros(file: &File, from: u64, end: u64) -> io::Result<()> {
     let zeros = vec![0; 1 << 16];
     let mut offset = from;
     while offset < end {

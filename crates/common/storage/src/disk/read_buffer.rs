@@ -6,7 +6,7 @@ use std::io;
 const BYTES: u64 = 1 << 20;
 
 /// A part of a file, in memory.
-pub(crate) struct ReadBuffer<'a> {
+pub struct ReadBuffer<'a> {
     file: &'a File,
     start: u64,
     filled: usize,
@@ -15,17 +15,17 @@ pub(crate) struct ReadBuffer<'a> {
 
 impl<'a> ReadBuffer<'a> {
     /// A buffer for reading a whole file of `length` bytes.
-    pub(crate) fn new(file: &'a File, length: u64) -> ReadBuffer<'a> {
+    pub fn new(file: &'a File, length: u64) -> ReadBuffer<'a> {
         ReadBuffer::of(file, length.min(BYTES) as usize)
     }
 
     /// A window that reads `size` bytes at a time.
-    pub(crate) fn of(file: &'a File, size: usize) -> ReadBuffer<'a> {
+    pub fn of(file: &'a File, size: usize) -> ReadBuffer<'a> {
         ReadBuffer { file, start: 0, filled: 0, buffer: vec![0; size] }
     }
 
     /// The `length` bytes at `offset`; fewer at the end of the file.
-    pub(crate) fn at(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
+    pub fn at(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
         let end = self.start + self.filled as u64;
         if offset < self.start || offset + length as u64 > end {
             if self.buffer.len() < length {
@@ -39,7 +39,7 @@ impl<'a> ReadBuffer<'a> {
     }
 
     /// The byte at `offset`, wherever that is; the window stays where it is.
-    pub(crate) fn byte(&self, offset: u64) -> io::Result<Option<u8>> {
+    pub fn byte(&self, offset: u64) -> io::Result<Option<u8>> {
         let mut byte = [0];
         Ok((self.file.read_at(offset, &mut byte)? == 1).then_some(byte[0]))
     }

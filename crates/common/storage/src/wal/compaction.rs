@@ -12,12 +12,30 @@
 
 use super::Log;
 use super::segment::{self, FOLDER, Segment};
-use crate::data::DurablePosition;
 use crate::disk::fault;
-use crate::fault::{DiskOperation, Fault};
+use crate::error::{DiskOperation, Fault};
+use consensus::Position;
+
+/// Proof that everything up to a position is durable outside the WAL.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DurablePosition {
+    position: Position,
+}
+
+impl DurablePosition {
+    /// Only the storage of a state machine may call this, after it has synced all changes up to `position`.
+    pub fn assume_durable(position: Position) -> DurablePosition {
+        DurablePosition { position }
+    }
+
+    /// The last entry whose effect is durable.
+    pub fn position(&self) -> Position {
+        self.position
+    }
+}
 
 impl Log {
-    /// Cuts off whole segments whose entries all have an index of at most `upto`, which may not be above what a data file holds. Their
+    /// Cuts off whole segments whose entries all have an index of at most `upto`, which may not be above `covered`. Their
     /// files go with [`Log::remove_next`].
     pub fn cut_below(&mut self, upto: u64, covered: &DurablePosition) -> Result<(), Fault> {
         let durable = covered.position().index;

@@ -16,8 +16,7 @@
 //! batch, or the mark) reached the disk. It looks like a tail that was torn.
 
 use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHead};
-use super::window::ReadBuffer;
-use crate::disk::File;
+use crate::disk::{File, ReadBuffer};
 use std::io;
 use std::ops::RangeInclusive;
 

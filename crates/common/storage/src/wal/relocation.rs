@@ -3,12 +3,12 @@
 use super::Log;
 use super::segment::{self, FOLDER};
 use crate::disk::{Disk, Lock, copy_across, fault};
-use crate::fault::{DiskOperation, Fault};
+use crate::error::{DiskOperation, Fault};
 use std::io;
 
 impl Log {
     /// Ends this log and opens a copy of it in `to`, where none is. The copy is durable, and says what this one does; the files here stay.
-    pub(crate) fn copied_to(self, to: &Disk) -> Result<Log, Fault> {
+    pub fn copied_to(self, to: &Disk) -> Result<Log, Fault> {
         let (from, options, identity, contents) = (self.disk.clone(), self.options, self.identity, self.contents());
         let numbers: Vec<u64> = self.segments.iter().map(|segment| segment.number).collect();
         self.close()?;
@@ -28,13 +28,13 @@ impl Log {
     }
 
     /// Keeps `lock` as long as this log can be written to.
-    pub(crate) fn locked_by(self, lock: Lock) -> Log {
+    pub fn locked_by(self, lock: Lock) -> Log {
         Log { _lock: Some(lock), ..self }
     }
 }
 
 /// Removes a log's files from a folder, and no others. Durable when it returns.
-pub(crate) fn remove_segments(disk: &Disk) -> Result<(), Fault> {
+pub fn remove_segments(disk: &Disk) -> Result<(), Fault> {
     let paths = segment::paths(disk)?;
     if paths.is_empty() {
         return Ok(());

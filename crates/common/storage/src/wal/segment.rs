@@ -1,10 +1,8 @@
 //! The files of the log.
 
 use super::header::{FirstSector, HEADER, Header};
-use super::window::ReadBuffer;
-use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::store;
+use crate::disk::{Disk, File, ReadBuffer, fault, list_dir};
+use crate::error::{DiskOperation, Fault};
 use consensus::Position;
 use std::sync::Arc;
 
@@ -60,7 +58,7 @@ pub(super) fn list(disk: &Disk) -> Result<Vec<FoundSegment>, Fault> {
 
 /// The paths of all segments in a folder; none if there is no log.
 pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, Fault> {
-    let names = store::list(disk, FOLDER)?.unwrap_or_default();
+    let names = list_dir(disk, FOLDER)?.unwrap_or_default();
     Ok(names.iter().filter_map(|name| number(name)).map(path).collect())
 }
 

@@ -5,11 +5,11 @@ use super::folder::{self, FolderContents, contents};
 use super::sources::{self, CommandLine, FlagValues};
 use crate::{ClusterState, Config};
 use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
+use etcd_storage::layout::{Contents, Layout};
 use etcd_wire::url::{Address, Url};
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
-use storage::layout::{Contents, Layout};
 use tls::{Acceptor, HandshakeThread, Settings};
 
 /// Looks at flags and variables, and at the data folder that they name.

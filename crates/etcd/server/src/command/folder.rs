@@ -2,10 +2,10 @@
 
 use super::fault::ConfigFault;
 use cli::paths::resolved;
+use etcd_storage::layout::{Contents, MEMBER};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use storage::layout::{Contents, MEMBER};
 
 /// What a data folder holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -83,7 +83,7 @@ pub fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, St
 /// Refuses to start a member on another system's data: it would begin as a stranger under an old name. What a Go member left is taken over.
 pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
     // A WAL directory would count as an incomplete data directory.
-    if !storage::is_log_folder(folder)
+    if !etcd_storage::is_log_folder(folder)
         && crate::inspect_data_dir(folder).map_err(|error| ConfigFault::Rule(error.to_string()))? == Contents::GoEtcd
     {
         return Ok(());

@@ -8,6 +8,7 @@ use super::SnapshotTransfers;
 use crate::priority::give_way;
 use bolt::{FileLayout, Writer};
 use bytes::Bytes;
+use etcd_storage::{DataError, DataFile, DataFileExportReader};
 use etcd_wire::backend::{EncodedBucket, KEYS, before_keys, behind_keys};
 use etcd_wire::v2_store::Membership;
 use keyspace::{SnapshotHead, etcd_row};
@@ -16,7 +17,6 @@ use std::io::{self, Write};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
-use storage::{DataError, DataFile, DataFileExportReader};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// A snapshot is given up if its receiver takes nothing for so long. While it is held, the data file grows with each flush.
@@ -207,11 +207,12 @@ mod tests {
     use super::*;
     use crate::engine::Machine;
     use consensus::{NodeId, Position, Promise, StateMachine};
+    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
     use keyspace::{Command, CompactRequest, PutRequest};
     use ring::digest::digest;
     use std::path::Path;
     use std::sync::Arc;
-    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, open_keyspace};
+    use storage::{Disk, Identity, LogOptions};
     use tokio::sync::Semaphore;
     use tokio::time::{sleep, timeout};
 

@@ -13,11 +13,11 @@ use super::SnapshotTransfers;
 use super::transfer::{PIECE_BYTES, PIECES, configuration};
 use bolt::ReadAt;
 use consensus::{NodeId, Snapshot};
+use etcd_storage::{AnonymousTempFile, DataFolder, SealedData};
 use etcd_wire::v2_store::Membership;
 use runtime::task::spawn;
 use std::io::{self, Write};
 use std::path::Path;
-use storage::{AnonymousTempFile, DataFolder, SealedData};
 use tokio::sync::mpsc;
 
 /// A database file received from a Go member. It exists only while it is being read.

@@ -4,10 +4,11 @@ use super::super::error::FatalError;
 use super::super::metrics::Metrics;
 use super::{DataEvent, DiskThreadsEvent, failed};
 use consensus::{Births, Persist, Snapshot, Ticket};
+use etcd_storage::{BirthsFile, SealedData};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::Arc;
 use std::time::Instant;
-use storage::{BirthsFile, DurablePosition, Fault, Lock, Log, SealedData};
+use storage::{DurablePosition, Fault, Lock, Log};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
@@ -70,7 +71,7 @@ impl LogWriter for LogWorker {
             LogCommand::Persist(_) => unreachable!("it is a write"),
             LogCommand::Cut { upto, covered } => self.log.cut_below(upto, &covered),
             LogCommand::Install { snapshot, sealed } => {
-                let machine = Box::new(self.log.install_data(*sealed)?);
+                let machine = Box::new(sealed.install(&mut self.log)?);
                 let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
                 Ok(())
             }
@@ -106,10 +107,11 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use consensus::{Append, Entry, EntryKind, NodeId, Position, Promise, StateMachine};
+    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
     use keyspace::{Command, PutRequest};
     use runtime::disk_thread::step;
     use std::sync::mpsc::channel;
-    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, LogSchedule, open_keyspace};
+    use storage::{Disk, Identity, LogOptions, LogSchedule};
     use tokio::sync::mpsc::unbounded_channel;
 
     const ENTRIES: u64 = 40;

@@ -7,9 +7,10 @@ use super::super::error::FatalError;
 use super::{DataEvent, DiskThreadsEvent, failed};
 use consensus::Fetch;
 use etcd_member::DataFileId;
+use etcd_storage::HistoryReader;
 use keyspace::PageRequest;
 use runtime::disk_thread::DiskThread;
-use storage::{HistoryReader, LogReader};
+use storage::LogReader;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the read thread. Commands run in order.

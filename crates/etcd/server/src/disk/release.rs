@@ -2,10 +2,10 @@
 
 use super::super::error::FatalError;
 use etcd_member::DataFileId;
+use etcd_storage::DataFile;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
-use storage::DataFile;
 use tracing::{info, warn};
 
 /// Free space is looked for so long after the last flush that removed something, or later if a reader still holds it.

@@ -5,11 +5,11 @@ use super::super::peer::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, Out
 use super::go_snapshot;
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
+use etcd_storage::{DataFile, DataFolder, SealedData};
 use etcd_wire::v2_store::Membership;
 use keyspace::Member;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use storage::{DataFile, DataFolder, SealedData};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -208,9 +208,10 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
 mod tests {
     use super::*;
     use consensus::{Position, Promise};
+    use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
     use keyspace::{Keyspace, MemoryValues};
     use std::path::Path;
-    use storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, Disk, Identity, LogOptions, open_keyspace};
+    use storage::{Disk, Identity, LogOptions};
 
     /// Of a new member.
     fn snapshotting(folder: &Path) -> SnapshotTransfers {

@@ -8,6 +8,7 @@ use super::health::{HealthCheck, LIVE, READY, alone_because, is_well};
 use super::page;
 use bytes::Bytes;
 use core::time::Duration;
+use etcd_storage::layout::MEMBER;
 use etcd_wire::health::{self, CheckOutcome};
 use etcd_wire::json::{self, Health, Versions};
 use etcd_wire::version::{SERVER, UNDECIDED};
@@ -18,7 +19,6 @@ use keyspace::{Answer, Query};
 use runtime::page::LinkState;
 use serde::Serialize;
 use storage::Journal;
-use storage::layout::MEMBER;
 use tonic::body::Body;
 
 /// Why a member that does not take part yet is not ready.

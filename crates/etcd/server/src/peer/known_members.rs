@@ -7,11 +7,11 @@
 use super::super::disk::LogCommand;
 use super::super::rejected_peers::{RejectedPeers, RejectionKind};
 use consensus::{BirthMismatch, Births, NodeId, SmallMap};
+use etcd_storage::BirthsFile;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard};
-use storage::BirthsFile;
 use tokio::sync::{oneshot, watch};
 use tracing::warn;
 

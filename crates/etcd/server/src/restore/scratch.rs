@@ -9,12 +9,12 @@
 
 use super::RestoreFault;
 use crate::staging::{self, Staging};
+use etcd_storage::layout::MEMBER;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use storage::FileLock;
-use storage::layout::MEMBER;
 
 const SCRATCH: &str = ".restoring";
 

@@ -21,7 +21,7 @@ pub struct SnapshotStatus {
 
 /// Reads all of a snapshot file, and so finds whatever is damaged.
 pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
-    if storage::is_data_file(path) {
+    if etcd_storage::is_data_file(path) {
         return Err(GoFileError::DataFile(path.to_owned()));
     }
     match checksum(path, false) {

@@ -7,18 +7,16 @@
 //! ```
 
 use super::error::DataError;
-use super::file::{DataFile, DurablePosition};
+use super::file::DataFile;
 use super::values::DataValues;
 use super::{DataFileCacheSizes, Machine};
-use crate::disk::{Disk, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::identity::Identity;
 use bytes::Bytes;
 use consensus::{Position, RestoreError, StateMachine};
 use keyspace::{FlushBatch, Keyspace, KeyspaceBuilder, Revision};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use storage::{Disk, DiskOperation, DurablePosition, Fault, Identity, Log, fault};
 
 pub(crate) const FOLDER: &str = "data";
 pub(crate) const FILE: &str = "data/keyspace.data";
@@ -81,7 +79,7 @@ impl DataFolder {
     }
 
     /// The machine of a member that has applied nothing, durably.
-    pub(super) fn found(&self) -> Result<SealedData, DataError> {
+    pub(crate) fn found(&self) -> Result<SealedData, DataError> {
         let file = self.create("new")?;
         let mut machine = Keyspace::with(DataValues::over(&file, Revision::default(), self.options)?);
         settle(&mut machine, DataFile::write)?;
@@ -175,6 +173,12 @@ impl SealedData {
     /// The last entry whose effect it holds.
     pub fn position(&self) -> Position {
         self.machine.applied()
+    }
+
+    /// Durably replaces the member's data file with this one, resets the WAL to its position, and returns its state machine.
+    /// A crash leaves either the old state or one that [`crate::open_keyspace`] completes.
+    pub fn install(self, log: &mut Log) -> Result<Machine, Fault> {
+        log.install_snapshot(self.position(), || self.publish())
     }
 
     /// Gives it its name, durably, in place of the file that had it.

@@ -1,9 +1,9 @@
 //! Errors of the data file.
 
 use super::pages::Failure;
-use crate::fault::Fault;
 use keyspace::{Revision, RowError};
 use std::io;
+use storage::Fault;
 
 /// Why a data file cannot be read or written. The member that has it stops.
 #[derive(Debug, thiserror::Error)]

@@ -16,15 +16,9 @@
 
 use super::DataFileCacheSizes;
 use super::error::DataError;
-use super::frozen::after;
 use super::marks;
 use super::pages::{CheckedPages, FORMAT, PagesOpenError};
-use crate::disk::{Disk, fault};
-use crate::fault::DiskOperation;
-use crate::identity::Identity;
-use crate::pacing::pace;
 use bytes::Bytes;
-use consensus::Position;
 use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
     Builder, CursorError, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition,
@@ -33,6 +27,7 @@ use redb::{
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
+use storage::{Disk, DiskOperation, DurablePosition, Identity, fault, pace};
 
 const CHANGES: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("changes");
 const MARKS: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("marks");
@@ -58,22 +53,9 @@ struct OpenDatabase {
     readers: Mutex<(Arc<()>, Vec<Weak<()>>)>,
 }
 
-/// Proof that everything up to a position is durable in a data file.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DurablePosition {
-    position: Position,
-}
-
-impl DurablePosition {
-    /// For a caller with another kind of state machine that knows it to be durable up to `position`.
-    pub fn elsewhere(position: Position) -> DurablePosition {
-        DurablePosition { position }
-    }
-
-    /// The last entry whose effect is durable.
-    pub fn position(&self) -> Position {
-        self.position
-    }
+/// The first revision after `at`.
+pub(super) fn after(at: Revision) -> Revision {
+    Revision::new(at.main, at.sub + 1)
 }
 
 /// The number of changes and bytes in a data file.
@@ -170,7 +152,7 @@ impl DataFile {
     }
 
     /// Whether nothing was written since the file was made of a snapshot.
-    pub(super) fn is_received(&self) -> Result<bool, DataError> {
+    pub(crate) fn is_received(&self) -> Result<bool, DataError> {
         Ok(self.view()?.rest(RECEIVED)?.is_some())
     }
 
@@ -201,7 +183,7 @@ impl DataFile {
             older.retain(|readers| readers.strong_count() > 0);
             older.push(Arc::downgrade(&std::mem::take(newest)));
         }
-        Ok(DurablePosition { position: flush.applied })
+        Ok(DurablePosition::assume_durable(flush.applied))
     }
 
     /// Writes changes into a file that is unfinished.

@@ -3,10 +3,10 @@
 use super::error::DataError;
 use super::file::{FileView, Rows};
 use super::memory::RecentChanges;
-use crate::pacing::pace;
 use keyspace::{KeyChange, KeyValue, ReadValues, Revision};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use storage::pace;
 
 /// A point-in-time view of a machine's changes, for any thread. Some that a sweep has removed may still be among them.
 ///
@@ -101,11 +101,6 @@ impl ReadValues for FrozenValues {
     fn is_whole(&self) -> bool {
         !self.fault.has_happened.load(Ordering::Acquire)
     }
-}
-
-/// The first revision after `at`.
-pub(super) fn after(at: Revision) -> Revision {
-    Revision::new(at.main, at.sub + 1)
 }
 
 /// The changes that are in the file and not in memory.

@@ -21,9 +21,6 @@ mod batch;
 mod filler;
 mod holes;
 
-use crate::disk::File;
-use crate::fault::DiskOperation;
-use crate::identity::Identity;
 use filler::ElidedZeroBlocks;
 use rangemap::RangeSet;
 use redb::StorageBackend;
@@ -33,6 +30,12 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use storage::{DiskOperation, File, Identity};
+
+/// Free space is found in blocks of these sizes. Smaller ones are used again soon.
+pub(super) const BLOCKS: [usize; 2] = [1 << 20, 16 << 10];
+/// A block that holds one row has at most so many bytes that are not its value, at its beginning and its end.
+pub(super) const BLOCK_HEAD: usize = 64;
 
 const PAGE: usize = 4096;
 const SECTOR: usize = 512;

@@ -9,15 +9,11 @@
 
 use super::error::DataError;
 use super::file::DataFile;
+use super::pages::{BLOCK_HEAD, BLOCKS};
 use redb::TableDefinition;
 use std::io;
 
 const FILLER: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("filler");
-
-/// Free space is found in blocks of these sizes. Smaller ones are used again soon.
-pub(super) const BLOCKS: [usize; 2] = [1 << 20, 16 << 10];
-/// A block that holds one row has at most so many bytes that are not its value, at its beginning and its end.
-pub(super) const BLOCK_HEAD: usize = 64;
 
 /// It is worth it once so many bytes were removed, and a quarter of what is left: it takes time with the size of the file.
 const REMOVED_BYTES: u64 = 32 << 20;

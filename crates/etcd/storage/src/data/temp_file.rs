@@ -1,9 +1,8 @@
 //! Temporary files without a name. They disappear when they are closed, and after a crash.
 
-use super::folder::DataFolder;
-use crate::disk::{File, fault};
-use crate::fault::{DiskOperation, Fault};
+use super::directory::DataFolder;
 use std::io::{self, Write};
+use storage::{DiskOperation, Fault, File, fault};
 
 /// A file without a name, beside the data file. Writes go to its end; reads go anywhere.
 pub struct AnonymousTempFile {

@@ -2,8 +2,8 @@
 
 use super::DataFileCacheSizes;
 use super::error::DataError;
-use super::file::DataFile;
-use super::frozen::{FrozenValues, after};
+use super::file::{DataFile, after};
+use super::frozen::FrozenValues;
 use super::memory::RecentChanges;
 use keyspace::{FreezableValueStore, KeyChange, Page, PageRequest, ReadValues, Revision, UnwrittenChanges, ValueStore};
 use std::cell::Cell;

@@ -4,15 +4,16 @@
 //! migration. Earlier releases refuse to start as soon as `member/snap` exists, which is the first move.
 
 use super::{MEMBER, RECOVERY_FLAG, etcd_name, has_entries};
-use crate::disk::{Disk, fault};
-use crate::fault::DiskOperation;
-use crate::marker::{self, MarkerFile};
-use crate::store::{LOCK, OpenError, lock};
+use crate::error::OpenError;
+use crate::file_names::{LOCK, MARKER};
+use crate::lock::lock;
+use crate::marker::MarkerFile;
 use crate::{births, data};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use storage::{Disk, DiskOperation, fault};
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
@@ -34,7 +35,7 @@ const STEPS: [Step; 11] = [
     Step::Move("journal.old"),
     Step::Move("journal"),
     Step::Move(LOCK),
-    Step::Move(marker::FILE),
+    Step::Move(MARKER),
 ];
 
 /// Migrates a directory whose [`Contents`](super::Contents) are `Legacy` or `Migrating`.
@@ -99,15 +100,16 @@ pub(super) fn has_conflict(data_dir: &Path) -> bool {
     let member = data_dir.join(MEMBER);
     let is_taken = |name: &str| is_pending(data_dir, name) && has_entries(&member.join(etcd_name(name)));
     let has_two_data_files = ["snap/keyspace.data", "snap/db"].iter().all(|name| member.join(name).exists());
-    member.join(marker::FILE).exists() || is_taken("log") || is_taken(data::FOLDER) || has_two_data_files
+    member.join(MARKER).exists() || is_taken("log") || is_taken(data::FOLDER) || has_two_data_files
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::layout::{Contents, Layout, LayoutError};
-    use crate::{BirthsFile, BlankOrKeyspaceFolder, DataFileCacheSizes, Identity, LogOptions, OpenedMemberFolder, open_keyspace};
+    use crate::{BirthsFile, BlankOrKeyspaceFolder, DataFileCacheSizes, OpenedMemberFolder, open_keyspace};
     use consensus::{Birth, Entry, EntryKind, NodeId, Position, Promise};
+    use storage::{Identity, LogOptions};
 
     const PROMISE: Promise = Promise { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
 

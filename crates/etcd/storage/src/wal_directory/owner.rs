@@ -8,15 +8,12 @@
 //!   checksum 1f2e3d4c
 //! ```
 
-use crate::disk::{Disk, replace};
-use crate::fault::Fault;
-use crate::identity::Identity;
-use crate::marker::{read, sealed};
-use crate::store::OpenError;
+use crate::error::OpenError;
+use crate::file_names::LOG_MARKER;
+use crate::marker::{RecordedLogFolder, read, sealed};
 use std::fmt;
+use storage::{Disk, Fault, Identity, replace_file};
 
-/// The file that says whose log a folder holds that is for a log alone.
-pub const FILE: &str = "quorate-log";
 pub(super) const UNFINISHED: &str = "quorate-log.tmp";
 
 const FORMAT: u32 = 1;
@@ -36,12 +33,12 @@ pub(crate) struct LogOwner {
 impl LogOwner {
     /// Reads the file, if there is one.
     pub(crate) fn read(disk: &Disk) -> Result<Option<LogOwner>, OpenError> {
-        read(disk, FILE, TITLE, FORMAT, LogOwner::parse)
+        read(disk, LOG_MARKER, TITLE, FORMAT, LogOwner::parse)
     }
 
     /// Writes the file, durably.
     pub(super) fn write(&self, disk: &Disk) -> Result<(), Fault> {
-        replace(disk, UNFINISHED, FILE, self.text().as_bytes())
+        replace_file(disk, UNFINISHED, LOG_MARKER, self.text().as_bytes())
     }
 
     fn text(&self) -> String {
@@ -61,6 +58,13 @@ impl LogOwner {
         let owner = LogOwner { identity: Identity(identity.to_be_bytes()), number, data };
         // What it would say, checksum and all, is what it says.
         (owner.text() == text).then_some(owner)
+    }
+}
+
+impl RecordedLogFolder {
+    /// Whether this is the folder, and no copy from before another start.
+    pub(crate) fn goes_with(&self, identity: Identity, owner: &LogOwner) -> bool {
+        owner.identity == identity && self.numbers.contains(&owner.number)
     }
 }
 

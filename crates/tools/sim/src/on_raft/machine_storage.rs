@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Position, RestoreError, Snapshot};
+use etcd_storage::OpenError;
 use std::fmt;
-use storage::{Fault, Log, LogOptions, OpenError, RecoveredLogMetadata};
+use storage::{Fault, Log, LogOptions, RecoveredLogMetadata};
 
 /// The storage of a state machine.
 pub(crate) trait MachineStorage: Sized + 'static {

@@ -10,9 +10,10 @@ use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnap
 use crate::on_raft::store::CLUSTER;
 use bytes::{Buf, BufMut, Bytes};
 use consensus::{Configuration, NodeId, Position, Promise, Restore, Snapshot};
+use etcd_storage::OpenError;
 use std::io;
 use std::marker::PhantomData;
-use storage::{Disk, DiskOperation, DurablePosition, Fault, Identity, Log, LogOptions, OpenError};
+use storage::{Disk, DiskOperation, DurablePosition, Fault, Identity, Log, LogOptions};
 
 const CREATED: &str = "created";
 const FOLDER: &str = "snapshot";
@@ -106,7 +107,7 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     fn cut(&self, log: &mut Log, upto: u64) -> Result<(), Fault> {
         let Some(newest) = &self.newest else { return Ok(()) };
         let position = newest.snapshot.position;
-        log.cut_below(upto.min(position.index), &DurablePosition::elsewhere(position))
+        log.cut_below(upto.min(position.index), &DurablePosition::assume_durable(position))
     }
 
     fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), Fault> {

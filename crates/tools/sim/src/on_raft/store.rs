@@ -10,7 +10,8 @@ use crate::system_under_test::Store;
 use crate::world::{World, id};
 use bytes::Bytes;
 use consensus::{Entry, Fetch, Persist, Position, SmallMap, Snapshot, StateMachine};
-use storage::{Fault, Log, LogReader, OpenError, RecoveredLogMetadata, RecoveryError};
+use etcd_storage::OpenError;
+use storage::{Fault, Log, LogReader, RecoveredLogMetadata, RecoveryError};
 
 /// The id of the simulated cluster.
 pub(super) const CLUSTER: u64 = 0xc1;

@@ -4,7 +4,7 @@ use crate::fault::Fault;
 use crate::options::SimOptions;
 use consensus::{Chance, Configuration, NodeId};
 use std::time::Duration;
-use storage::zookeeper::Options;
+use zookeeper_storage::Options;
 
 /// The settings of all servers.
 #[derive(Clone, Debug)]

@@ -43,9 +43,9 @@ use replica::{Answer, OverloadPolicy, ProtocolEffects, ProtocolRunner};
 use snapshot_format::{RegisterTxnCodec, RegistersAsZnodesFormat};
 use std::marker::PhantomData;
 use std::time::Duration;
-use storage::zookeeper::SyncedTemporarySnapshot;
 use store::ZabStore;
 use zab::{Membership, Message};
+use zookeeper_storage::SyncedTemporarySnapshot;
 
 /// Zab with the state machine of a stack.
 pub(crate) struct Zab<S>(PhantomData<S>);

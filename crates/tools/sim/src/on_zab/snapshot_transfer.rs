@@ -6,8 +6,8 @@ use crate::world::{SimEvent, World, id};
 use bytes::{Bytes, BytesMut};
 use consensus::{Input, LinkKind, Position};
 use std::time::Duration;
-use storage::zookeeper::SnapshotError;
 use zab::{Message, Packet};
+use zookeeper_storage::SnapshotError;
 
 impl<S: Stack> World<Zab<S>> {
     /// Sends the snapshot that the message names.

@@ -10,11 +10,11 @@ use crate::world::World;
 use bytes::Bytes;
 use consensus::{Entry, Fetch, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
 use replica::{Codec, Undecodable};
-use storage::zookeeper::{
+use storage::{Fault, FileSystem};
+use zookeeper_storage::{
     Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered, SnapshotError, SnapshotReceiver,
     SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
 };
-use storage::{Fault, FileSystem};
 
 /// The file by which an operator marks an empty folder as that of a new server.
 const INITIALIZE: &str = "initialize";
@@ -133,7 +133,7 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
             return None;
         }
     }
-    let opened = storage::zookeeper::open(disk.disk(), disk.disk(), options, || {
+    let opened = zookeeper_storage::open(disk.disk(), disk.disk(), options, || {
         let mut empty = S::Machine::empty();
         let mut cursor = empty.begin_snapshot();
         std::iter::from_fn(|| empty.snapshot_chunk(&mut cursor, 1 << 10)).collect()
@@ -145,7 +145,7 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
             return None;
         }
     };
-    let storage::zookeeper::OpenedStoreParts { recovered, log, newest, snapshots, lock, .. } = store;
+    let zookeeper_storage::OpenedStoreParts { recovered, log, newest, snapshots, lock, .. } = store;
     let reader = log.reader();
     // All entries, to compare the disk with what was written.
     let entries = match reader.read(recovered.base.zxid(), recovered.last.zxid(), usize::MAX) {
@@ -220,7 +220,7 @@ pub(super) fn install<S: Stack>(
     let apply = |machine: &mut S::Machine, entry: &Entry| apply::<S>(&codec, machine, entry);
     let shared = world.checker.borrow().synced_prefix(member);
     let store = &mut world.process(member).store;
-    let merged = storage::zookeeper::merge(&store.snapshots, arrived, entries, |chunks| S::Machine::restore(chunks), apply);
+    let merged = zookeeper_storage::merge(&store.snapshots, arrived, entries, |chunks| S::Machine::restore(chunks), apply);
     let installed = merged.and_then(|(sealed, machine)| Ok((store.log.install(sealed, shared)?, machine)));
     match installed {
         Ok((durable, mut machine)) => {

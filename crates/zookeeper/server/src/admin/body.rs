@@ -9,9 +9,9 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use storage::zookeeper::SnapshotBackupReader;
 use tokio::sync::mpsc;
 use tokio::task::{spawn_blocking, yield_now};
+use zookeeper_storage::SnapshotBackupReader;
 
 /// How many pieces of a file wait for its reader.
 const PIECES: usize = 4;

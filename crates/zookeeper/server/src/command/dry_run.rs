@@ -8,6 +8,8 @@ use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
 use consensus::NodeId;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
+use storage::Disk;
+use zookeeper_storage::{OpenError, refuse_foreign};
 
 /// Looks at a file, and at the data folder that it names.
 pub fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
@@ -19,7 +21,8 @@ fn look(path: &Path) -> Result<ConfigFactsAndWarnings, Fault> {
     kerberos_login::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let config = config::config(&mut given, &mut warnings)?;
-    if ["quorate", "member/quorate"].iter().any(|marker| config.data_dir.join(marker).exists()) {
+    // An unreadable directory is only a warning in a dry run.
+    if let Err(OpenError::Foreign { .. }) = refuse_foreign(&Disk::real(&config.data_dir)) {
         return Err(Fault::Folder(format!("dataDir={} holds an etcd member's data", config.data_dir.display())));
     }
     let mut facts = vec![("ZooKeeper server", role(&config)), ("data", data(&config))];

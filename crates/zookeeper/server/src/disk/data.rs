@@ -8,10 +8,10 @@ use runtime::disk_thread::DiskThread;
 use runtime::journal_queue::{JournalNote, JournalWriter};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Instant;
-use storage::zookeeper::{LogReader, SnapshotWriter, Snapshots, merge};
 use storage::{Journal, pace, paced};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::info;
+use zookeeper_storage::{LogReader, SnapshotWriter, Snapshots, merge};
 use zookeeper_wire::{Malformed, txn};
 
 /// So many bytes of old entries are looked at together.
@@ -168,9 +168,9 @@ mod tests {
     use super::*;
     use consensus::FetchRecipient;
     use std::sync::mpsc::channel;
-    use storage::zookeeper::{Options, open};
     use tokio::sync::mpsc::unbounded_channel;
     use znodes::Settings;
+    use zookeeper_storage::{Options, open};
 
     /// Begins a snapshot, gives one other command, and then 20 fetches. Returns after how many fetches the snapshot was saved.
     fn saved_after(other: impl FnOnce(ReceivedSnapshot) -> Option<SnapshotAndFetchCommand>) -> Option<usize> {

@@ -7,11 +7,11 @@ use consensus::{Persist, Position};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
-use storage::zookeeper::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
 use storage::{DiskOperation, Fault};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
+use zookeeper_storage::{Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
 
 /// A command for the log thread. Commands run in order.
 pub(crate) enum LogCommand {

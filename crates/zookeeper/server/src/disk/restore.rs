@@ -7,8 +7,8 @@ use bytes::Bytes;
 use consensus::{RestoreError, StateMachine};
 use runtime::clock::wall;
 use std::sync::Arc;
-use storage::zookeeper::SnapshotReader;
 use znodes::Settings;
+use zookeeper_storage::SnapshotReader;
 
 /// Builds trees with this server's settings.
 #[derive(Clone, Debug)]

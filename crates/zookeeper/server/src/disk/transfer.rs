@@ -7,9 +7,9 @@ use super::TreeFactory;
 use bytes::Bytes;
 use consensus::Position;
 use std::sync::{Arc, Mutex};
-use storage::zookeeper::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
+use zookeeper_storage::{ReceiveProgress, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
 use zookeeper_wire::quorum::snapshot::signature;
 
 /// How many pieces wait between the network and the disk.

@@ -6,10 +6,10 @@ use super::{ReceivedSnapshot, TreeFactory};
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use storage::Fault;
-use storage::zookeeper::{SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 use znodes::ConfigZnodeContent;
+use zookeeper_storage::{SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
 
 /// Bytes of a tree that are written at a time.
 const PIECE: usize = 1 << 20;

@@ -21,11 +21,11 @@ use super::super::replica_loop::MessageFromProtocol;
 use super::ProtocolLoop;
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
 use std::sync::atomic::Ordering;
-use storage::zookeeper::Recovered;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 use zab::{Message, Notification, State, Vote};
+use zookeeper_storage::Recovered;
 use zookeeper_wire::config::Ensemble;
 
 /// An operator's snapshot that is ready to be installed.

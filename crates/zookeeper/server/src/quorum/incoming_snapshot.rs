@@ -8,9 +8,9 @@ use bytes::{Bytes, BytesMut};
 use consensus::{NodeId, Position};
 use std::io::{self, ErrorKind};
 use std::time::Duration;
-use storage::zookeeper::ReceiveProgress;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
+use zookeeper_storage::ReceiveProgress;
 use zookeeper_wire::quorum::snapshot::signature;
 
 /// How often the member is notified that a snapshot is still arriving. The leader sends nothing else meanwhile.

@@ -3,8 +3,8 @@
 use super::super::engine::Event;
 use super::super::protocol_loop::{MessageFromReplica, PreparedRestore};
 use super::ReplicaLoop;
-use storage::zookeeper::PublishedSnapshot;
 use tokio::sync::oneshot;
+use zookeeper_storage::PublishedSnapshot;
 
 /// A request from an operator.
 pub(crate) enum AdminRequest {

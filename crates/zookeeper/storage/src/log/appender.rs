@@ -5,12 +5,11 @@
 
 use super::mark::{self, MARK, SECTOR};
 use super::record::{HEAD, OVERHEAD, RECORD_HEAD, encode, head};
-use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::zookeeper::folder::{create_anew, log_path, sync_folder};
-use crate::zookeeper::store::Options;
+use crate::directory::{create_anew, log_path, sync_folder};
+use crate::options::Options;
 use consensus::{Entry, Position};
 use std::sync::Arc;
+use storage::{Disk, DiskOperation, Fault, File, fault};
 
 /// A file is made longer when its records come so close to its end (FilePadding).
 const CLOSE: u64 = 4096;

@@ -2,10 +2,9 @@
 
 use super::mark::{self, SECTOR};
 use super::record::{self, RECORD_HEAD};
-use crate::disk::File;
-use crate::log::window::ReadBuffer;
 use consensus::Position;
 use std::io;
+use storage::{File, ReadBuffer};
 
 /// Bytes looked at together.
 const STRIDE: usize = 64 << 10;

@@ -1,10 +1,10 @@
 //! A sparse in-memory index from transactions to their offsets in the files.
 
 use super::record::HEAD;
-use crate::disk::File;
 use consensus::{Position, SmallMap};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use storage::File;
 
 /// At most about so many bytes of records lie between two points.
 pub(super) const POINT_BYTES: u64 = 16 << 10;

@@ -5,11 +5,10 @@
 //! log, since they tell where a leader's snapshot filled a gap in it.
 
 use super::{Log, LogFile, numbers};
-use crate::disk::{Disk, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::zookeeper::folder::{log_path, sync_folder};
+use crate::directory::{log_path, sync_folder};
 use consensus::Position;
 use std::io;
+use storage::{Disk, DiskOperation, Fault, fault};
 
 impl Log {
     /// Removes the oldest file that nobody needs, durably, and says which that was. `None`: there is none, or all are to be kept.

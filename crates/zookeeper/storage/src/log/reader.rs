@@ -2,14 +2,12 @@
 
 use super::index::{Index, LogFileRange, POINT_BYTES};
 use super::record;
-use crate::disk::Disk;
-use crate::fault::{DiskOperation, Fault};
-use crate::log::window::ReadBuffer;
-use crate::zookeeper::folder::log_path;
+use crate::directory::log_path;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position};
 use std::io;
 use std::sync::{Arc, Mutex};
+use storage::{Disk, DiskOperation, Fault, ReadBuffer};
 
 /// Bytes read at a time: little more than the stretch between two points of the index.
 const WINDOW: usize = 2 * POINT_BYTES as usize;

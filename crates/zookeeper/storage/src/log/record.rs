@@ -11,11 +11,10 @@
 //! Numbers are big-endian. A length of zero ends the file for Java, whatever follows. Java writes 0 as dbid and never reads it; files
 //! of Quorate's say whose they are there, because a start has to know who left a tail as it is ([`super::recovery`]).
 
-use crate::disk::File;
-use crate::log::window::ReadBuffer;
 use consensus::Position;
 use simd_adler32::adler32;
 use std::io;
+use storage::{File, ReadBuffer};
 
 /// Bytes of a file before its first record.
 pub(super) const HEAD: u64 = 16;

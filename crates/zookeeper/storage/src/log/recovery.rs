@@ -31,24 +31,22 @@
 //! Java's last file, or in an earlier one if the next begins with another epoch; and in ours, damage to the last batch if power failed before
 //! the mark behind it reached the disk, or before it did again after the next batch had been written over it.
 //!
-//! [`Options::batch_bytes`]: crate::zookeeper::Options::batch_bytes
+//! [`Options::batch_bytes`]: crate::Options::batch_bytes
 
+use super::LogFile;
 use super::evidence::{TailScan, search};
 use super::index::Index;
 use super::mark::{self, MARK};
 use super::reader::{LogReader, entry};
 use super::record::{self, HEAD, WrittenBy};
 use super::set_aside::set_unread_aside;
-use super::{LogError, LogFile};
-use crate::disk::{Disk, File, fault, write_again, write_zeros};
-use crate::fault::{DiskOperation, Fault};
-use crate::log::window::ReadBuffer;
-use crate::zookeeper::folder::{self, FOLDER, log_path};
-use crate::zookeeper::store::Warning;
+use crate::directory::{self, FOLDER, log_path};
+use crate::error::{LogError, Warning};
 use consensus::{Entry, Position};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
+use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault, write_again, write_zeros};
 
 /// Bytes read at a time: most files of a server that is often restarted are shorter.
 const WINDOW: usize = 256 << 10;
@@ -85,7 +83,7 @@ struct EndOfRecords {
 }
 
 /// Whether there are log files at all.
-pub(in crate::zookeeper) fn any(disk: &Disk) -> Result<bool, Fault> {
+pub(crate) fn any(disk: &Disk) -> Result<bool, Fault> {
     Ok(!numbers(disk)?.is_empty())
 }
 
@@ -197,7 +195,7 @@ pub(super) fn numbers(disk: &Disk) -> Result<Vec<u64>, Fault> {
     let names = disk.list(FOLDER).map_err(fault(disk, DiskOperation::List, FOLDER))?;
     let mut numbers: Vec<u64> = names
         .iter()
-        .filter_map(|name| folder::log_zxid(name).filter(|number| folder::path(name) == log_path(*number)))
+        .filter_map(|name| directory::log_zxid(name).filter(|number| directory::path(name) == log_path(*number)))
         // Another name for a number is neither ours nor Java's.
         .collect();
     numbers.sort_unstable();
@@ -404,8 +402,8 @@ fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], war
         let (path, dirty) = (log_path(*number), ends[count].as_ref().map_or(0, |end| end.evidence.dirty));
         // Java would not start on a file that ends within its first transaction.
         let aside = if dirty > HEAD { Some(set_unread_aside(disk, *number, file, dirty)?) } else { None };
-        folder::remove(disk, &path)?;
-        folder::sync_folder(disk)?;
+        directory::remove(disk, &path)?;
+        directory::sync_folder(disk)?;
         let file = disk.describe(&path);
         warnings.push(match aside {
             Some(folder) => Warning::LogSetAside { file, bytes: dirty - HEAD, folder },
@@ -432,7 +430,7 @@ fn mend(disk: &Disk, listed: &[FoundSegment], ends: &[Option<EndOfRecords>], war
         write_zeros(file, *offset, evidence.dirty).map_err(fault(disk, DiskOperation::Write, &path))?;
     }
     file.sync().map_err(fault(disk, DiskOperation::Sync, &path))?;
-    folder::sync_folder(disk)?;
+    directory::sync_folder(disk)?;
     if !at_rest && place + MARK as u64 <= *length {
         file.write_at(place, &mark::encode(*number, *offset)).map_err(fault(disk, DiskOperation::Write, &path))?;
         // The next file may begin at once, and then this is what tells where the records of this one end.

@@ -10,16 +10,14 @@
 //!
 //! As far as it is known what both histories share, only what comes after that is kept.
 
-use super::cut::{self, TruncationPoint};
 use super::record::{self, HEAD};
+use super::truncate::{self, TruncationPoint};
 use super::{Log, LogFile};
-use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::log::window::ReadBuffer;
-use crate::zookeeper::folder::{self, FOLDER, log_path};
+use crate::directory::{self, FOLDER, log_path};
 use consensus::Position;
 use std::io;
 use std::ops::Range;
+use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault, list_dir};
 
 const NAME: &str = "quorate.set-aside";
 const WHY: &str = "why.txt";
@@ -59,10 +57,10 @@ impl Log {
         let disks = if apart { vec![&data, &self.disk] } else { vec![&data] };
         for disk in disks {
             begin(disk, &folder)?;
-            for name in folder::list(disk, FOLDER)?.unwrap_or_default() {
+            for name in list_dir(disk, FOLDER)?.unwrap_or_default() {
                 // Unfinished files are nobody's history.
                 if !name.starts_with("quorate") {
-                    let (from, to) = (folder::path(&name), format!("{folder}/{}", folder::path(&name)));
+                    let (from, to) = (directory::path(&name), format!("{folder}/{}", directory::path(&name)));
                     disk.link(&from, &to).map_err(fault(disk, DiskOperation::Create, &to))?;
                 }
             }
@@ -78,7 +76,7 @@ impl Log {
         let folder = free(&disk, self.last)?;
         begin(&disk, &folder)?;
         for file in self.files.iter().filter(|file| file.last > after) {
-            let from = if file.first > after { HEAD } else { cut::place(&disk, file, after)?.end };
+            let from = if file.first > after { HEAD } else { truncate::place(&disk, file, after)?.end };
             copy_records(&disk, file, from, &folder)?;
         }
         end(&disk, &folder, REST)?;
@@ -96,7 +94,7 @@ pub(super) fn set_unread_aside(disk: &Disk, number: u64, file: &File, length: u6
     let folder = free(disk, Position::from_zxid(number))?;
     begin(disk, &folder)?;
     let aside = format!("{folder}/{}", log_path(number));
-    let copy = folder::create_anew(disk, &aside)?;
+    let copy = directory::create_anew(disk, &aside)?;
     copy_bytes(disk, (number, file), 0..length, (&aside, &copy), 0)?;
     copy.sync().map_err(fault(disk, DiskOperation::Sync, &aside))?;
     end(disk, &folder, UNREAD)?;
@@ -108,7 +106,7 @@ fn free(disk: &Disk, last: Position) -> Result<String, Fault> {
     let name = format!("{NAME}.{:x}", last.zxid());
     let mut folder = name.clone();
     for number in 2.. {
-        if !folder::list(disk, &folder)?.unwrap_or_default().iter().any(|file| file == WHY) {
+        if !list_dir(disk, &folder)?.unwrap_or_default().iter().any(|file| file == WHY) {
             break;
         }
         folder = format!("{name}-{number}");
@@ -120,8 +118,8 @@ fn free(disk: &Disk, last: Position) -> Result<String, Fault> {
 fn begin(disk: &Disk, folder: &str) -> Result<(), Fault> {
     let inner = format!("{folder}/{FOLDER}");
     disk.create_dir(&inner).map_err(fault(disk, DiskOperation::Create, &inner))?;
-    for name in folder::list(disk, &inner)?.unwrap_or_default() {
-        folder::remove(disk, &format!("{inner}/{name}"))?;
+    for name in list_dir(disk, &inner)?.unwrap_or_default() {
+        directory::remove(disk, &format!("{inner}/{name}"))?;
     }
     Ok(())
 }
@@ -130,7 +128,7 @@ fn end(disk: &Disk, folder: &str, text: &str) -> Result<(), Fault> {
     let inner = format!("{folder}/{FOLDER}");
     disk.sync_dir(&inner).map_err(fault(disk, DiskOperation::Sync, &inner))?;
     let why = format!("{folder}/{WHY}");
-    let file = folder::create_anew(disk, &why)?;
+    let file = directory::create_anew(disk, &why)?;
     file.write_at(0, text.as_bytes()).map_err(fault(disk, DiskOperation::Write, &why))?;
     file.sync().map_err(fault(disk, DiskOperation::Sync, &why))?;
     disk.sync_dir(folder).map_err(fault(disk, DiskOperation::Sync, folder))?;
@@ -145,9 +143,9 @@ fn copy_records(disk: &Disk, file: &LogFile, from: u64, folder: &str) -> Result<
     let mut window = ReadBuffer::new(&file.file, length);
     let first = record::at(&mut window, from, length, Position::ZERO).map_err(failed)?;
     let Some(first) = first.map(|record| record.position) else { return Ok(()) };
-    let TruncationPoint { end, .. } = cut::place(disk, file, file.last)?;
+    let TruncationPoint { end, .. } = truncate::place(disk, file, file.last)?;
     let aside = format!("{folder}/{}", log_path(first.zxid()));
-    let copy = folder::create_anew(disk, &aside)?;
+    let copy = directory::create_anew(disk, &aside)?;
     copy.write_at(0, &record::head()).map_err(fault(disk, DiskOperation::Write, &aside))?;
     copy_bytes(disk, (file.number, &file.file), from..end, (&aside, &copy), HEAD)?;
     // A length of zero ends a log.

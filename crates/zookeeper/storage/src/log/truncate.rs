@@ -6,13 +6,11 @@
 
 use super::record::{self, HEAD};
 use super::{LogFile, mark};
-use crate::disk::{Disk, File, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::log::window::ReadBuffer;
-use crate::zookeeper::folder::{create_anew, log_path, sync_folder, unfinished};
+use crate::directory::{create_anew, log_path, sync_folder, unfinished};
 use consensus::Position;
 use std::io;
 use std::sync::Arc;
+use storage::{Disk, DiskOperation, Fault, File, ReadBuffer, fault};
 
 /// The new end of a truncated file, and its last record.
 pub(super) struct TruncationPoint {

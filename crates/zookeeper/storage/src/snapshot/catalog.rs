@@ -9,12 +9,11 @@
 use super::reader::ReadPurpose;
 use super::seal::SEAL_END;
 use super::{SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter};
-use crate::disk::{Disk, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::zookeeper::folder::{self, FOLDER, SnapshotCompression};
+use crate::directory::{self, FOLDER, SnapshotCompression};
 use consensus::{NodeId, Position};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use storage::{Disk, DiskOperation, Fault, fault};
 
 /// How many snapshots a start tries (FileSnap.deserialize).
 const CANDIDATES: usize = 100;
@@ -28,19 +27,19 @@ pub struct Snapshots {
 }
 
 /// What a search for the newest whole snapshot has found.
-pub(in crate::zookeeper) struct SnapshotSearch {
-    pub(in crate::zookeeper) newest: Option<PublishedSnapshot>,
+pub(crate) struct SnapshotSearch {
+    pub(crate) newest: Option<PublishedSnapshot>,
     /// What is wrong with those that are newer, newest first.
-    pub(in crate::zookeeper) wrong: Vec<(Position, SnapshotError)>,
+    pub(crate) wrong: Vec<(Position, SnapshotError)>,
 }
 
 impl Snapshots {
     /// The snapshots in a folder that is there, of which unfinished ones were removed.
-    pub(in crate::zookeeper) fn new(disk: &Disk) -> Snapshots {
+    pub(crate) fn new(disk: &Disk) -> Snapshots {
         Snapshots { disk: disk.clone(), begun: Arc::default() }
     }
 
-    pub(in crate::zookeeper) fn disk(&self) -> &Disk {
+    pub(crate) fn disk(&self) -> &Disk {
         &self.disk
     }
 
@@ -75,7 +74,7 @@ impl Snapshots {
     }
 
     /// Reads snapshots, newest first, until one is whole. Java gives up after a hundred, and so does this.
-    pub(in crate::zookeeper) fn search(&self) -> Result<SnapshotSearch, Fault> {
+    pub(crate) fn search(&self) -> Result<SnapshotSearch, Fault> {
         let mut found = SnapshotSearch { newest: None, wrong: Vec::new() };
         for named in self.list()?.into_iter().take(CANDIDATES) {
             let position = named.position;
@@ -92,7 +91,7 @@ impl Snapshots {
     }
 
     /// The oldest of the `keep` newest that look whole, without those that are known to be damaged. `None`: there are not so many.
-    pub(in crate::zookeeper) fn oldest_of_newest(&self, keep: usize, damaged: &[Position]) -> Result<Option<Position>, Fault> {
+    pub(crate) fn oldest_of_newest(&self, keep: usize, damaged: &[Position]) -> Result<Option<Position>, Fault> {
         let mut left = keep.max(1);
         for named in self.list()? {
             left -= usize::from(!damaged.contains(&named.position) && looks_whole(&named));
@@ -104,29 +103,29 @@ impl Snapshots {
     }
 
     /// The path of the oldest of all, if it is older than `position`.
-    pub(in crate::zookeeper) fn first_before(&self, position: Position) -> Result<Option<String>, Fault> {
+    pub(crate) fn first_before(&self, position: Position) -> Result<Option<String>, Fault> {
         Ok(self.list()?.pop().filter(|oldest| oldest.position < position).map(|oldest| oldest.path))
     }
 
     /// Removes what is newer than a durable snapshot of `position`, which takes its place.
-    pub(in crate::zookeeper) fn remove_newer(&self, position: Position) -> Result<(), Fault> {
+    pub(crate) fn remove_newer(&self, position: Position) -> Result<(), Fault> {
         let newer: Vec<CatalogEntry> = self.list()?.into_iter().filter(|named| named.position > position).collect();
         if newer.is_empty() {
             return Ok(());
         }
         // From the newest, together: whichever of them a crash leaves, a start finds one of them or this one.
         newer.iter().try_for_each(CatalogEntry::remove)?;
-        folder::sync_folder(&self.disk)
+        directory::sync_folder(&self.disk)
     }
 
     pub(super) fn begin(&self, name: &str, position: Position) -> CatalogEntry {
         let number = self.begun.fetch_add(1, Ordering::Relaxed);
-        let path = folder::unfinished(&format!("{name}-{number}"));
+        let path = directory::unfinished(&format!("{name}-{number}"));
         CatalogEntry { disk: self.disk.clone(), path, packing: SnapshotCompression::Plain, position }
     }
 
     /// What snapshots there are, whole or not, oldest first.
-    pub(in crate::zookeeper) fn positions(&self) -> Result<Vec<Position>, Fault> {
+    pub(crate) fn positions(&self) -> Result<Vec<Position>, Fault> {
         Ok(self.list()?.iter().rev().map(|named| named.position).collect())
     }
 
@@ -134,8 +133,13 @@ impl Snapshots {
     fn list(&self) -> Result<Vec<CatalogEntry>, Fault> {
         let names = self.disk.list(FOLDER).map_err(fault(&self.disk, DiskOperation::List, FOLDER))?;
         let named = |name: &String| {
-            let (zxid, packing) = folder::snapshot_zxid(name)?;
-            Some(CatalogEntry { disk: self.disk.clone(), path: folder::path(name), packing, position: Position::from_zxid(zxid) })
+            let (zxid, packing) = directory::snapshot_zxid(name)?;
+            Some(CatalogEntry {
+                disk: self.disk.clone(),
+                path: directory::path(name),
+                packing,
+                position: Position::from_zxid(zxid),
+            })
         };
         let mut all: Vec<CatalogEntry> = names.iter().filter_map(named).collect();
         all.sort_by_key(|named| (std::cmp::Reverse(named.position), named.packing));
@@ -175,7 +179,7 @@ pub(super) struct CatalogEntry {
 
 impl CatalogEntry {
     pub(super) fn remove(&self) -> Result<(), Fault> {
-        folder::remove(&self.disk, &self.path)
+        directory::remove(&self.disk, &self.path)
     }
 }
 
@@ -200,12 +204,12 @@ impl SyncedTemporarySnapshot {
     }
 
     /// Gives it its name, durably. For a snapshot of this server's own; a peer's goes through
-    /// [`Log::install`](crate::zookeeper::Log::install).
+    /// [`Log::install`](crate::Log::install).
     pub fn publish(self) -> Result<PublishedSnapshot, Fault> {
         let CatalogEntry { disk, path, position, .. } = &self.named;
-        let name = folder::snapshot_path(position.zxid());
+        let name = directory::snapshot_path(position.zxid());
         disk.rename(path, &name).map_err(fault(disk, DiskOperation::Rename, path))?;
-        folder::sync_folder(disk)?;
+        directory::sync_folder(disk)?;
         Ok(PublishedSnapshot { named: CatalogEntry { path: name, ..self.named } })
     }
 

@@ -4,10 +4,9 @@ use super::catalog::{CatalogEntry, PublishedSnapshot};
 use super::reader::ReadPurpose;
 use super::writer::SYNC_BYTES;
 use super::{SnapshotError, SnapshotReader, Snapshots};
-use crate::disk::{File, fault};
-use crate::fault::{DiskOperation, Fault};
-use crate::zookeeper::folder;
+use crate::directory;
 use bytes::Bytes;
+use storage::{DiskOperation, Fault, File, fault};
 
 /// Bytes read at a time.
 const PIECE: usize = 256 << 10;
@@ -57,7 +56,7 @@ pub struct UploadedSnapshot {
 impl Snapshots {
     /// Begins to write such a file.
     pub fn upload(&self) -> Result<UploadedSnapshot, Fault> {
-        folder::make_if_gone(self.disk())?;
+        directory::make_if_gone(self.disk())?;
         let named = self.begin("uploaded", consensus::Position::ZERO);
         let file = named.disk.create(&named.path).map_err(fault(&named.disk, DiskOperation::Create, &named.path))?;
         Ok(UploadedSnapshot { named, file, length: 0 })

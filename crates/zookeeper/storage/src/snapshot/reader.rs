@@ -5,10 +5,9 @@ use super::catalog::CatalogEntry;
 use super::outline::BodyScanner;
 use super::seal::{DIGEST, HEAD, RunningChecksum, TAIL_MAX};
 use super::source::{DecompressingReader, nonsense};
-use crate::disk::fault;
-use crate::fault::DiskOperation;
 use bytes::Bytes;
 use std::io;
+use storage::{DiskOperation, fault};
 
 /// Bytes read at a time.
 const CHUNK: usize = 256 << 10;

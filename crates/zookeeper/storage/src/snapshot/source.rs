@@ -1,9 +1,9 @@
 //! Reads the bytes of a snapshot, whether Java compressed them or not.
 
-use super::super::folder::SnapshotCompression;
-use crate::disk::File;
+use super::super::directory::SnapshotCompression;
 use flate2::read::MultiGzDecoder;
 use std::io::{self, BufReader, Read};
+use storage::File;
 
 /// What every snappy stream of Java's begins with: magic, then two versions.
 const SNAPPY_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];

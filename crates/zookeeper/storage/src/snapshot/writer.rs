@@ -4,8 +4,7 @@ use super::catalog::{CatalogEntry, SyncedTemporarySnapshot};
 use super::outline::BodyScanner;
 use super::seal::{DIGEST, HEAD, RunningChecksum};
 use super::{ReceiveProgress, SnapshotError};
-use crate::disk::{File, fault};
-use crate::fault::{DiskOperation, Fault};
+use storage::{DiskOperation, Fault, File, fault};
 
 /// After so many bytes, what was written is synced: a sync of gigabytes at the end would hold up the log's.
 pub(super) const SYNC_BYTES: u64 = 8 << 20;

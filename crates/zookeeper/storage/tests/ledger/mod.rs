@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use consensus::{Append, Chance, Entry, EntryKind, Persist, Position, Promise, Ticket};
 use storage::Disk;
-use storage::zookeeper::{self, OpenError, OpenedStoreParts, Options, SnapshotError, SnapshotReader, SnapshotWriter};
+use zookeeper_storage::{OpenError, OpenedStoreParts, Options, SnapshotError, SnapshotReader, SnapshotWriter};
 
 /// Small enough that a short story fills several files.
 pub(crate) const SMALL: Options = Options {
@@ -79,7 +79,7 @@ pub(crate) fn lines(mut reader: SnapshotReader) -> Result<Vec<Line>, SnapshotErr
 }
 
 pub(crate) fn open(disk: &Disk, options: Options) -> Result<OpenedStoreParts, OpenError> {
-    zookeeper::open(disk.clone(), disk.clone(), options, || vec![Bytes::from(stream(Position::ZERO, &[]))])
+    zookeeper_storage::open(disk.clone(), disk.clone(), options, || vec![Bytes::from(stream(Position::ZERO, &[]))])
 }
 
 /// Everything in the log, read back a little at a time.

@@ -6,9 +6,9 @@ use consensus::{Position, StateMachine};
 use simd_adler32::adler32;
 use std::fs;
 use std::path::{Path, PathBuf};
-use storage::zookeeper::{LogError, OpenError, Options, Warning};
 use tempfile::TempDir;
 use znodes::{Acl, Change, Header, Id, Permissions, Txn, TxnOpCode};
+use zookeeper_storage::{LogError, OpenError, Options, Warning};
 
 /// What a server writes that stands alone.
 const ALONE: Options = Options {

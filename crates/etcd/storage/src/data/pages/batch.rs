@@ -4,9 +4,9 @@
 //! Pages wait in memory until the next sync at the latest. That is safe: without a sync, a power failure may lose any of them anyway.
 
 use super::{CheckedPages, Failure, PAGE, offset_of};
-use crate::fault::DiskOperation;
 use std::ops::Range;
 use std::sync::MutexGuard;
+use storage::DiskOperation;
 
 /// A batch holds at most so many bytes: all pages of one group.
 const BATCH_BYTES: usize = 4 << 20;
@@ -67,9 +67,9 @@ impl CheckedPages {
 mod tests {
     use super::super::GROUP;
     use super::*;
-    use crate::{Disk, Identity};
     use consensus::NodeId;
     use redb::StorageBackend;
+    use storage::{Disk, Identity};
 
     #[test]
     fn the_newest_contents_of_a_page_are_read_before_and_after_the_sync() {

@@ -1,7 +1,6 @@
 //! Blocks of zeros that redb writes into free pages while space is released. They are noted, and do not reach the disk.
 
-use super::super::release::{BLOCK_HEAD, BLOCKS};
-use super::{CheckedPages, PAGE};
+use super::{BLOCK_HEAD, BLOCKS, CheckedPages, PAGE};
 use std::collections::HashMap;
 use std::ops::Range;
 

@@ -6,6 +6,7 @@ use crate::member_change::MemberChange;
 use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterAnswer, RegisterMachine, mix};
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, StateMachine, WallTime};
+use etcd_storage::DataValues;
 use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
     Answer, AnswerOrError, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Member, MembersAnswer,
@@ -14,7 +15,6 @@ use keyspace::{
 use std::convert::Infallible;
 use std::fmt;
 use std::rc::Rc;
-use storage::DataValues;
 
 /// A command with the id of its request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,7 +28,7 @@ const DIGEST_EVERY: u64 = 32;
 
 /// The keyspace of a member.
 pub(crate) struct CheckedKeyspace {
-    pub(super) inner: storage::Machine,
+    pub(super) inner: etcd_storage::Machine,
     member: usize,
     founders: Configuration,
     listener: Option<Rc<dyn ApplyListener>>,
@@ -54,7 +54,7 @@ struct ApplyInProgress {
 const KEYS_PER_PART: usize = 2;
 
 impl CheckedKeyspace {
-    pub(super) fn new(mut inner: storage::Machine) -> CheckedKeyspace {
+    pub(super) fn new(mut inner: etcd_storage::Machine) -> CheckedKeyspace {
         inner.set_keys_per_part(KEYS_PER_PART);
         inner.defer_reads_above(KEYS_PER_PART);
         CheckedKeyspace {
@@ -276,11 +276,11 @@ fn value(bytes: &[u8]) -> Option<u64> {
 impl etcd_member::HasKeyspace for CheckedKeyspace {
     type Values = DataValues;
 
-    fn keyspace(&self) -> &storage::Machine {
+    fn keyspace(&self) -> &etcd_storage::Machine {
         &self.inner
     }
 
-    fn keyspace_mut(&mut self) -> &mut storage::Machine {
+    fn keyspace_mut(&mut self) -> &mut etcd_storage::Machine {
         &mut self.inner
     }
 }

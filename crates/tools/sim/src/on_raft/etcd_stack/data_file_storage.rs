@@ -5,10 +5,11 @@ use crate::on_raft::machine_storage::{MachineStorage, OpenedFolder, OutgoingSnap
 use crate::on_raft::store::CLUSTER;
 use bytes::Bytes;
 use consensus::{NodeId, Position, Promise, Snapshot, StateMachine};
-use storage::{
-    BlankOrKeyspaceFolder, DataError, DataFile, DataFileCacheSizes, DataFolder, DurablePosition, Fault, Identity, Log,
-    LogOptions, OpenError, OpenedMemberFolder, ReceiveError, SealedData,
+use etcd_storage::{
+    BlankOrKeyspaceFolder, DataError, DataFile, DataFileCacheSizes, DataFolder, OpenError, OpenedMemberFolder, ReceiveError,
+    SealedData,
 };
+use storage::{DurablePosition, Fault, Identity, Log, LogOptions};
 
 /// Small caches, so that much is read from the file.
 const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 4 << 10 };
@@ -37,7 +38,7 @@ impl MachineStorage for DataFileStorage {
         id: NodeId,
         may_create: bool,
     ) -> Result<Option<OpenedFolder<Self>>, OpenError> {
-        let store = match storage::open_keyspace(disk, options, SMALL_CACHES)? {
+        let store = match etcd_storage::open_keyspace(disk, options, SMALL_CACHES)? {
             BlankOrKeyspaceFolder::Member(store) => *store,
             BlankOrKeyspaceFolder::Blank(_) if !may_create => return Ok(None),
             BlankOrKeyspaceFolder::Blank(blank) => {
@@ -98,7 +99,7 @@ impl MachineStorage for DataFileStorage {
         _: usize,
     ) -> Result<(SnapshotMeta, CheckedKeyspace), StorageFailure> {
         let position = sealed.position();
-        let machine = log.install_data(sealed)?;
+        let machine = sealed.install(log)?;
         self.file = machine.values().file().clone();
         (self.file_number, self.applied_at_open) = (self.file_number + 1, position);
         self.durable = None;

@@ -7,10 +7,10 @@ use crate::invariant::Invariant;
 use crate::member::Process;
 use consensus::{Snapshot, StateMachine};
 use etcd_member::DataFileId;
+use etcd_storage::DataFile;
 use keyspace::FlushBatch;
 use replica::Event;
 use std::time::Duration;
-use storage::DataFile;
 
 /// A flush that has begun.
 pub(super) struct PendingFlush {

@@ -11,12 +11,13 @@ use crate::on_raft::Raft;
 use crate::system_under_test::SystemUnderTest;
 use consensus::{Instant, Position, SmallMap};
 use etcd_member::{DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher};
+use etcd_storage::DataFile;
 use keyspace::{
     Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
 };
 use replica::RequestToken;
 use std::time::Duration;
-use storage::{DataFile, DurablePosition};
+use storage::DurablePosition;
 
 /// A scheduled event of the clients or servers.
 pub(super) enum EtcdEvent {

@@ -7,10 +7,10 @@ use super::EtcdWorld;
 use super::server::EtcdEvent;
 use crate::invariant::Invariant;
 use consensus::Position;
+use etcd_storage::FrozenValues;
 use keyspace::{Answer, KeyspaceError, Query, RangeCursor, ReadView};
 use std::rc::Rc;
 use std::time::Duration;
-use storage::FrozenValues;
 
 pub(super) type View = Rc<ReadView<FrozenValues>>;
 

@@ -1,0 +1,50 @@
+//! The data directory of an etcd member.
+//!
+//! ```text
+//!   quorate                       identifies the member; completed last when a member is created
+//!   births                        the data directory ids of known members
+//!   lock                          held by the process that has the directory open
+//!   log/0000000000000001.log …    the WAL: hard state and entries
+//!   data/keyspace.data            the keyspace as of some entry: redb over checksummed pages
+//!   journal, journal.old          recent events
+//! ```
+//!
+//! [`layout`] maps these names to paths in a data directory. The WAL may be in a separate directory ([`Folders`]).
+//!
+//! [`open_keyspace`] recovers the directory and returns an [`OpenedMemberFolder`], whose parts the caller distributes: the
+//! [`storage::Log`] to the WAL thread, the [`Machine`] and its [`DataFile`] to the replica and the flusher, and the [`DataFolder`] to
+//! the snapshot receiver. This crate starts no threads, so the simulator runs the same code.
+//!
+//! # Invariants
+//!
+//! - The WAL is compacted only up to the [`storage::DurablePosition`] that [`DataFile::write`] returned.
+//! - A peer's snapshot is installed in this order: write, sync, rename, directory sync, WAL reset ([`SealedData::install`]). A crash
+//!   leaves the old state, or the next start completes the new one.
+//! - A gap between the data file and the start of the WAL is an error.
+//! - Reads return the data that was written, or report corruption.
+
+mod births;
+mod copy;
+mod data;
+mod directory;
+mod error;
+mod file_names;
+pub mod layout;
+mod lock;
+mod marker;
+mod open;
+mod permissions;
+mod wal_directory;
+
+pub use births::{BirthsFile, FILE as BIRTHS};
+pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_log_folder};
+pub use data::{
+    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileExportReader, DataFolder, DataValues, FrozenValues,
+    HistoryReader, Machine, ReceiveError, SealedData, SnapshotStream, is_data_file,
+};
+pub use directory::BlankFolder;
+pub use error::OpenError;
+pub use file_names::{LOG_MARKER, MARKER};
+pub use open::{BlankOrKeyspaceFolder, OpenedMemberFolder, open_keyspace};
+pub use permissions::{LoosePermissions, keep_private};
+pub use wal_directory::{ConfiguredLogFolder, Folders};

@@ -1,0 +1,16 @@
+//! Tests of ZooKeeper's transaction log and snapshots.
+
+mod corruption;
+mod crash;
+mod install;
+mod originals;
+mod purge;
+mod set_aside;
+mod store;
+
+// Test support.
+mod java_server;
+mod ledger;
+#[path = "../../../common/storage/tests/memory/mod.rs"]
+mod memory;
+mod trees;
