@@ -1,8 +1,8 @@
 #!/bin/sh
-# Installs the package in the place of etcd and ZooKeeper, and sees that their settings and data go on.
+# Replaces Debian's etcd and ZooKeeper with the package, and checks that configuration and data are preserved.
 #
-# `cargo xtask` runs this as root of a Debian of its own, without a network and without systemd:
-# a program that answers as systemctl would stands in its place, and servers are started as their units say.
+# `cargo xtask` runs this as root in an isolated Debian system, without a network or systemd:
+# systemctl is a stub, and servers are started from their unit files.
 #
 #   /trial/quorate.deb      the package
 #   /trial/peers            Java, ZooKeeper and etcdctl
@@ -18,14 +18,14 @@ fail() {
     exit 1
 }
 
-expect() { # WHAT COMMAND…: the command prints that
+expect() { # TEXT COMMAND…: asserts that the command prints TEXT
     what=$1
     shift
     said=$("$@" 2>&1) || true
     [ "$said" = "$what" ] || fail "$*: '$said', not '$what'"
 }
 
-soon() { # COMMAND…: it succeeds within a minute
+soon() { # COMMAND…: retries for up to a minute
     end=$(($(date +%s) + 60))
     until "$@" >/tmp/soon.log 2>&1; do
         [ "$(date +%s)" -lt $end ] || fail "$*"
@@ -33,7 +33,7 @@ soon() { # COMMAND…: it succeeds within a minute
     done
 }
 
-as_unit() { # NAME: becomes that service
+as_unit() { # NAME: executes the service as its unit specifies
     unit=$(find /usr/lib/systemd/system /lib/systemd/system -name "$1.service" | head -n 1)
     value() { sed -n "s/^$1=//p" "$unit"; }
     set -a
@@ -55,20 +55,20 @@ stop() {
     wait "$server" || true
 }
 
-java() { # CLASS ARGUMENT…: runs that part of ZooKeeper
+java() { # CLASS ARGUMENT…: runs a Java ZooKeeper class
     cd /trial/peers/zookeeper-3.9.3
     java=/trial/peers/java/bin/java
     [ -x $java ] || java=/usr/bin/java
-    # Debian's zookeeper.jar brings /usr/share/java/zookeeper-jute.jar, which is of another version: the first one counts.
+    # Debian's zookeeper.jar loads another version of /usr/share/java/zookeeper-jute.jar; class path order decides.
     jars=$( (grep jute classpath && grep -v jute classpath) | tr '\n' :)
     exec setpriv --reuid=zookeeper --regid=zookeeper --init-groups $java -cp "$jars" "org.apache.zookeeper.$@"
 }
 
-client_of_java() { # who comes before the server is ready is never answered, and must ask again
+client_of_java() { # retries, because a client that connects before the server is ready gets no response
     (java ZooKeeperMain -timeout 10000 -server 127.0.0.1:12481 "$@")
 }
 
-asked() { # WHAT…: that is all that systemd was asked since the last time
+asked() { # CALL…: asserts the systemctl calls since the last check
     sed 's/^--[a-z]* *//; s/--[a-z]* *//g' /tmp/units | sort >/tmp/asked
     expect "$(printf '%s\n' "$@" | sort)" cat /tmp/asked
     : >/tmp/units
@@ -77,7 +77,7 @@ asked() { # WHAT…: that is all that systemd was asked since the last time
 export HOME=/tmp ETCDCTL_API=3
 etcdctl=/trial/peers/etcdctl-3.5.16/etcdctl
 
-# systemctl, as if systemd ran: /tmp/units has what was asked of it.
+# A systemctl stub that records its calls in /tmp/units.
 mkdir -p /run/systemd/system
 real=$(command -v systemctl)
 mv "$real" "$real.real"
@@ -93,17 +93,17 @@ esac
 EOF
 chmod 755 "$real"
 : >/tmp/units
-# Images of containers forbid that packages start anything. And nobody reads manuals here.
+# Container images prevent packages from starting services. Man pages are not needed.
 rm -f /usr/sbin/policy-rc.d /var/lib/man-db/auto-update
 
-install_originals() { # ZooKeeper also without Debian's Java; and settings stay
+install_originals() { # skips the Java dependency, and keeps the configuration
     dpkg --force-depends --force-confold --install /trial/originals/*.deb
     : >/tmp/units
 }
 
 [ -e /var/lib/dpkg/info/etcd-server.list ] || install_originals
 
-echo "== the originals write"
+echo "== write data with Debian's packages"
 echo 'ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12479
 ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:12479' >>/etc/default/etcd
 start as_unit etcd
@@ -116,7 +116,7 @@ start java server.quorum.QuorumPeerMain /etc/zookeeper/conf/zoo.cfg
 soon client_of_java create /greeting hello
 stop
 
-echo "== the package takes their place"
+echo "== install Quorate"
 if [ "${1:-}" = apt ]; then
     apt-get --yes install /trial/quorate.deb
 else
@@ -131,7 +131,7 @@ case $(dpkg-query --show --showformat '${Depends}' quorate) in
 esac
 expect "" systemd-analyze verify --man=no /usr/lib/systemd/system/etcd.service /usr/lib/systemd/system/zookeeper.service
 
-echo "== settings and data went along"
+echo "== configuration and data are preserved"
 start as_unit etcd
 soon $etcdctl --endpoints 127.0.0.1:12479 endpoint health
 expect hello $etcdctl --endpoints 127.0.0.1:12479 get --print-value-only greeting
@@ -142,7 +142,7 @@ expect hello quorate zk --servers 127.0.0.1:12481 get /greeting
 stop
 grep -q extendedTypesEnabled /tmp/zookeeper.log || fail "JAVA_OPTS were not read"
 
-echo "== to purge the others harms nothing"
+echo "== purge the replaced packages"
 dpkg --purge etcd-server zookeeperd zookeeper
 start as_unit etcd
 soon $etcdctl --endpoints 127.0.0.1:12479 endpoint health
@@ -152,7 +152,7 @@ start as_unit zookeeper
 soon quorate zk --servers 127.0.0.1:12481 get /greeting
 stop
 
-echo "== the way back"
+echo "== roll back"
 setpriv --reuid=etcd --regid=etcd --init-groups quorate to-etcd /var/lib/etcd/default
 dpkg --remove quorate
 install_originals
@@ -181,7 +181,7 @@ for path in /var/lib/etcd /var/lib/zookeeper /etc/default/etcd /etc/default/zook
 done
 expect "" getent passwd etcd zookeeper
 
-echo "== a machine that had neither"
+echo "== fresh installation"
 dpkg --install /trial/quorate.deb
 asked
 expect disabled systemctl is-enabled etcd
@@ -200,4 +200,4 @@ rm -r /run/systemd/system
 dpkg --install /trial/quorate.deb
 dpkg --purge quorate
 asked
-echo "== well"
+echo "== passed"

@@ -1,4 +1,4 @@
-# Three etcd members on one machine, for trials: a machine that fails takes all of them along.
+# Three etcd members on one machine, for evaluation only: the machine is a single point of failure.
 x-etcd: &etcd
   image: quorate:0.1.0
   restart: unless-stopped

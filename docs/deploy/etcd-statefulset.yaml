@@ -1,4 +1,4 @@
-# Three etcd members in a namespace. Clients in it use http://etcd:2379.
+# Three etcd members in one namespace. Clients in that namespace connect to http://etcd:2379.
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,7 +10,7 @@ spec:
   - name: client
     port: 2379
 ---
-# Gives each member a name of its own, which the others have to find before it is ready.
+# Gives each member a DNS name that peers can resolve before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,7 +26,7 @@ spec:
   - name: peer
     port: 2380
 ---
-# Of three members one may be away.
+# Three members tolerate one failure.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -44,7 +44,7 @@ metadata:
 spec:
   serviceName: etcd-members
   replicas: 3
-  # Members found the cluster together.
+  # Members must start together to bootstrap the cluster.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -54,7 +54,7 @@ spec:
       labels:
         app: etcd
     spec:
-      # Else each service would set variables that look like settings.
+      # Service links would inject variables that look like configuration.
       enableServiceLinks: false
       affinity:
         podAntiAffinity:
@@ -99,14 +99,14 @@ spec:
           containerPort: 2380
         - name: metrics
           containerPort: 2381
-        # Its log may be long when it starts again.
+        # Replaying a long WAL takes time.
         startupProbe:
           httpGet:
             path: /livez
             port: metrics
           failureThreshold: 60
           periodSeconds: 5
-        # Only the member itself: one without a quorum is not mended by a restart.
+        # Checks only this member: a restart does not fix quorum loss.
         livenessProbe:
           httpGet:
             path: /livez

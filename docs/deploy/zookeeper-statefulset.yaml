@@ -1,4 +1,4 @@
-# Three ZooKeeper servers in a namespace. Clients in it use zookeeper:2181.
+# Three ZooKeeper servers in one namespace. Clients in that namespace connect to zookeeper:2181.
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,7 +10,7 @@ spec:
   - name: client
     port: 2181
 ---
-# Gives each server a name of its own, which the others have to find before it is ready.
+# Gives each server a DNS name that peers can resolve before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -28,7 +28,7 @@ spec:
   - name: election
     port: 3888
 ---
-# Of three servers one may be away.
+# Three servers tolerate one failure.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -55,7 +55,7 @@ spec:
       labels:
         app: zookeeper
     spec:
-      # Else each service would set variables that look like settings.
+      # Service links would inject variables that look like configuration.
       enableServiceLinks: false
       affinity:
         podAntiAffinity:
@@ -101,7 +101,7 @@ spec:
           containerPort: 2888
         - name: election
           containerPort: 3888
-        # Only the server itself: one without a quorum is not mended by a restart.
+        # Checks only this server: a restart does not fix quorum loss.
         livenessProbe:
           exec:
             command:
@@ -112,7 +112,7 @@ spec:
           initialDelaySeconds: 10
           periodSeconds: 10
           timeoutSeconds: 10
-        # Ends well only while it serves.
+        # Succeeds only while the server is serving.
         readinessProbe:
           exec:
             command:

@@ -1,6 +1,6 @@
-# etcd's alert rules, for Prometheus: the names and expressions of etcd 3.5's own mixin (contrib/mixin), with its defaults
-# (instance labels: instance; scraped every 30 seconds). They work for Quorate members, for Go etcd members, and for both in one cluster.
-# What each means, and what to do, is in docs/etcd.md. If you have etcd's rules already, keep yours.
+# Prometheus alert rules for Quorate, Go etcd and mixed clusters. If you already have etcd's rules, keep them.
+# Names and expressions come from the etcd 3.5 mixin (contrib/mixin), with its defaults: label `instance`, 30 s scrape interval.
+# Each runbook_url is relative to the repository or release archive. Prefix it with the URL of your copy.
 groups:
   - name: etcd
     rules:
@@ -17,8 +17,9 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: Members of an etcd cluster do not answer.
-          description: 'Cluster "{{ $labels.job }}": {{ $value }} members are down or cannot be reached by the others.'
+          summary: etcd members are down.
+          description: 'Cluster "{{ $labels.job }}": {{ $value }} members are down or unreachable from their peers.'
+          runbook_url: docs/etcd/troubleshooting.md#a-member-is-down
 
       - alert: etcdInsufficientMembers
         expr: |
@@ -26,16 +27,18 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: An etcd cluster has lost its quorum.
-          description: 'Cluster "{{ $labels.job }}": only {{ $value }} members answer, which is no majority.'
+          summary: The etcd cluster has lost quorum.
+          description: 'Cluster "{{ $labels.job }}": only {{ $value }} members are up, which is not a majority.'
+          runbook_url: docs/etcd/disaster-recovery.md#quorum-loss
 
       - alert: etcdNoLeader
         expr: etcd_server_has_leader{job=~".*etcd.*"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A member of an etcd cluster knows no leader.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} knows no leader.'
+          summary: An etcd member has no leader.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has no leader.'
+          runbook_url: docs/etcd/troubleshooting.md#no-leader
 
       - alert: etcdHighNumberOfLeaderChanges
         expr: |
@@ -43,8 +46,9 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: An etcd cluster changes its leader often.
-          description: 'Cluster "{{ $labels.job }}": {{ $value }} changes of leader within 15 minutes. Every member says why in its log.'
+          summary: The etcd leader changes frequently.
+          description: 'Cluster "{{ $labels.job }}": {{ $value }} leader changes in 15 minutes. Each member logs the cause.'
+          runbook_url: docs/etcd/troubleshooting.md#frequent-leader-changes
 
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
@@ -55,8 +59,9 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Requests to an etcd cluster fail.
-          description: 'Cluster "{{ $labels.job }}": {{ $value }} % of calls of {{ $labels.grpc_method }} fail at {{ $labels.instance }}.'
+          summary: Over 1% of etcd requests fail.
+          description: 'Cluster "{{ $labels.job }}": {{ $value }}% of {{ $labels.grpc_method }} calls fail on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#requests-fail
 
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
@@ -67,8 +72,9 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Many requests to an etcd cluster fail.
-          description: 'Cluster "{{ $labels.job }}": {{ $value }} % of calls of {{ $labels.grpc_method }} fail at {{ $labels.instance }}.'
+          summary: Over 5% of etcd requests fail.
+          description: 'Cluster "{{ $labels.job }}": {{ $value }}% of {{ $labels.grpc_method }} calls fail on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#requests-fail
 
       - alert: etcdGRPCRequestsSlow
         expr: |
@@ -77,8 +83,9 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: Requests to an etcd cluster are slow.
-          description: 'Cluster "{{ $labels.job }}": calls of {{ $labels.grpc_method }} take {{ $value }} s at {{ $labels.instance }}.'
+          summary: etcd request latency is high.
+          description: 'Cluster "{{ $labels.job }}": p99 latency of {{ $labels.grpc_method }} is {{ $value }} s on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#high-latency
 
       - alert: etcdMemberCommunicationSlow
         expr: |
@@ -87,16 +94,18 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Members of an etcd cluster are far from each other.
-          description: 'Cluster "{{ $labels.job }}": from {{ $labels.instance }} to {{ $labels.To }} and back takes {{ $value }} s.'
+          summary: etcd peer latency is high.
+          description: 'Cluster "{{ $labels.job }}": p99 round-trip time from {{ $labels.instance }} to {{ $labels.To }} is {{ $value }} s.'
+          runbook_url: docs/etcd/troubleshooting.md#slow-network
 
       - alert: etcdHighNumberOfFailedProposals
         expr: rate(etcd_server_proposals_failed_total{job=~".*etcd.*"}[15m]) > 5
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: Writes to an etcd cluster fail.
-          description: 'Cluster "{{ $labels.job }}": {{ $value }} proposals fail every second at {{ $labels.instance }}.'
+          summary: etcd proposals are failing.
+          description: 'Cluster "{{ $labels.job }}": {{ $value }} proposals per second fail on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#requests-fail
 
       - alert: etcdHighFsyncDurations
         expr: |
@@ -105,8 +114,9 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: A member of an etcd cluster has a slow disk.
-          description: 'Cluster "{{ $labels.job }}": syncs of the log take {{ $value }} s at {{ $labels.instance }}.'
+          summary: etcd WAL fsync latency is high.
+          description: 'Cluster "{{ $labels.job }}": p99 WAL fsync latency is {{ $value }} s on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#slow-disk
 
       - alert: etcdHighFsyncDurations
         expr: |
@@ -115,8 +125,9 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: A member of an etcd cluster has a very slow disk.
-          description: 'Cluster "{{ $labels.job }}": syncs of the log take {{ $value }} s at {{ $labels.instance }}.'
+          summary: etcd WAL fsync latency is critical.
+          description: 'Cluster "{{ $labels.job }}": p99 WAL fsync latency is {{ $value }} s on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#slow-disk
 
       - alert: etcdHighCommitDurations
         expr: |
@@ -125,21 +136,24 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: A member of an etcd cluster writes its data slowly.
-          description: 'Cluster "{{ $labels.job }}": commits of the data file take {{ $value }} s at {{ $labels.instance }}.'
+          summary: etcd data file commits are slow.
+          description: 'Cluster "{{ $labels.job }}": p99 commit latency is {{ $value }} s on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#slow-disk
 
       - alert: etcdBackendQuotaLowSpace
         expr: (etcd_mvcc_db_total_size_in_bytes/etcd_server_quota_backend_bytes)*100 > 95
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: A member of an etcd cluster is near its quota.
-          description: 'Cluster "{{ $labels.job }}": {{ $value }} % of the quota is used at {{ $labels.instance }}. Compact, or raise it.'
+          summary: An etcd member is near its quota.
+          description: 'Cluster "{{ $labels.job }}": {{ $value }}% of the quota is used on {{ $labels.instance }}. Compact, or raise the quota.'
+          runbook_url: docs/etcd/troubleshooting.md#database-space-exceeded
 
       - alert: etcdExcessiveDatabaseGrowth
         expr: increase(((etcd_mvcc_db_total_size_in_bytes/etcd_server_quota_backend_bytes)*100)[240m:1m]) > 50
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: The data of an etcd cluster grows fast.
-          description: 'Cluster "{{ $labels.job }}": within four hours {{ $value }} % of the quota were filled at {{ $labels.instance }}.'
+          summary: The etcd database is growing rapidly.
+          description: 'Cluster "{{ $labels.job }}": usage grew by {{ $value }}% of the quota in four hours on {{ $labels.instance }}.'
+          runbook_url: docs/etcd/troubleshooting.md#rapid-database-growth

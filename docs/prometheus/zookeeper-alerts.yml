@@ -1,5 +1,5 @@
-# Alert rules for ZooKeeper ensembles, for Prometheus. They work for Quorate servers, for Java servers, and for both in one ensemble.
-# What each means, and what to do, is in docs/zookeeper.md.
+# Prometheus alert rules for Quorate, Java ZooKeeper and mixed ensembles.
+# Each runbook_url is relative to the repository or release archive. Prefix it with the URL of your copy.
 groups:
   - name: zookeeper
     rules:
@@ -8,68 +8,77 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A ZooKeeper server does not answer.
-          description: '{{ $labels.instance }} of "{{ $labels.job }}" does not answer.'
+          summary: A ZooKeeper server is down.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} is unreachable.'
+          runbook_url: docs/zookeeper/troubleshooting.md#a-server-is-down
 
       - alert: ZooKeeperNoLeader
-        # One server alone has no leader.
+        # A standalone server has no leader.
         expr: count by (job) (up{job=~".*zookeeper.*"}) > 1 unless on (job) count by (job) (leader_uptime{job=~".*zookeeper.*"})
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: A ZooKeeper ensemble has no leader.
-          description: 'No server of "{{ $labels.job }}" leads.'
+          summary: The ZooKeeper ensemble has no leader.
+          description: 'Ensemble "{{ $labels.job }}": no server is the leader.'
+          runbook_url: docs/zookeeper/troubleshooting.md#no-leader
 
       - alert: ZooKeeperFollowersMissing
         expr: synced_followers{job=~".*zookeeper.*"} < on (instance, job) quorum_size{job=~".*zookeeper.*"} - 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Followers of a ZooKeeper ensemble are missing.
-          description: 'The leader {{ $labels.instance }} of "{{ $labels.job }}" has only {{ $value }} followers that are up to date.'
+          summary: ZooKeeper followers are missing.
+          description: 'Ensemble "{{ $labels.job }}": leader {{ $labels.instance }} has only {{ $value }} synced followers.'
+          runbook_url: docs/zookeeper/troubleshooting.md#followers-are-missing
 
       - alert: ZooKeeperManyElections
         expr: increase(election_time_count{job=~".*zookeeper.*"}[15m]) > 3
         labels: { severity: warning }
         annotations:
-          summary: A ZooKeeper server often looks for a leader.
-          description: '{{ $labels.instance }} of "{{ $labels.job }}" looked for a leader {{ $value }} times in 15 minutes.'
+          summary: ZooKeeper elections are frequent.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} took part in {{ $value }} elections in 15 minutes.'
+          runbook_url: docs/zookeeper/troubleshooting.md#frequent-elections
 
       - alert: ZooKeeperSlowDisk
         expr: rate(fsynctime_sum{job=~".*zookeeper.*"}[5m]) / rate(fsynctime_count{job=~".*zookeeper.*"}[5m]) > 100
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The disk of a ZooKeeper server is slow.
-          description: '{{ $labels.instance }} of "{{ $labels.job }}" needs {{ $value }} ms to sync its log.'
+          summary: ZooKeeper fsync latency is high.
+          description: 'Ensemble "{{ $labels.job }}": average fsync latency is {{ $value }} ms on {{ $labels.instance }}.'
+          runbook_url: docs/zookeeper/troubleshooting.md#high-latency
 
       - alert: ZooKeeperSlowWrites
         expr: rate(updatelatency_sum{job=~".*zookeeper.*"}[5m]) / rate(updatelatency_count{job=~".*zookeeper.*"}[5m]) > 200
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Writes to a ZooKeeper server are slow.
-          description: 'A write at {{ $labels.instance }} of "{{ $labels.job }}" takes {{ $value }} ms.'
+          summary: ZooKeeper write latency is high.
+          description: 'Ensemble "{{ $labels.job }}": average write latency is {{ $value }} ms on {{ $labels.instance }}.'
+          runbook_url: docs/zookeeper/troubleshooting.md#high-latency
 
       - alert: ZooKeeperRequestsWait
         expr: outstanding_requests{job=~".*zookeeper.*"} > 500
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: Many requests to a ZooKeeper server wait.
-          description: '{{ $value }} requests wait at {{ $labels.instance }} of "{{ $labels.job }}".'
+          summary: A ZooKeeper server has a request backlog.
+          description: 'Ensemble "{{ $labels.job }}": {{ $value }} requests are outstanding on {{ $labels.instance }}.'
+          runbook_url: docs/zookeeper/troubleshooting.md#request-backlog
 
       - alert: ZooKeeperFewFilesLeft
         expr: open_file_descriptor_count{job=~".*zookeeper.*"} / max_file_descriptor_count{job=~".*zookeeper.*"} > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A ZooKeeper server has almost no files left to open.
-          description: '{{ $labels.instance }} of "{{ $labels.job }}" has opened {{ $value | humanizePercentage }} of the files that it may open.'
+          summary: A ZooKeeper server is running out of file descriptors.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.'
+          runbook_url: docs/zookeeper/troubleshooting.md#too-many-open-files
 
       - alert: ZooKeeperDataDiffers
         expr: increase(digest_mismatches_count{job=~".*zookeeper.*"}[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: The data of a ZooKeeper server differs from the leader's.
-          description: '{{ $labels.instance }} of "{{ $labels.job }}" computed another digest than the leader.'
+          summary: A ZooKeeper server's data differs from the leader's.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} reported a digest mismatch.'
+          runbook_url: docs/zookeeper/troubleshooting.md#digest-mismatch

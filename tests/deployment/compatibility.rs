@@ -165,7 +165,7 @@ fn every_alert_asks_for_metrics_of_the_reference_and_is_explained_in_the_manual(
     let text = |name: String| fs::read_to_string(docs.join(name)).expect("a file");
     let asked = regex::Regex::new(r"\b(\w+)\{\w*job").expect("a good pattern");
     for system in ["etcd", "zookeeper"] {
-        let (rules, manual) = (text(format!("prometheus/{system}-alerts.yml")), text(format!("{system}.md")));
+        let (rules, manual) = (text(format!("prometheus/{system}-alerts.yml")), text(format!("{system}/monitoring.md")));
         let known: BTreeSet<String> = rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
         for name in asked.captures_iter(&rules).map(|found| found[1].to_owned()).filter(|name| name != "up") {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
@@ -174,7 +174,28 @@ fn every_alert_asks_for_metrics_of_the_reference_and_is_explained_in_the_manual(
         let alerts: BTreeSet<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
         assert!(alerts.len() > 8, "{alerts:?}");
         for alert in alerts {
-            assert!(manual.contains(&format!("\n| {alert} |")), "docs/{system}.md does not explain {alert}");
+            assert!(manual.contains(&format!("\n| {alert} |")), "docs/{system}/monitoring.md does not explain {alert}");
+        }
+    }
+}
+
+#[test]
+fn every_alert_links_to_an_existing_procedure() {
+    let read = |path: &str| fs::read_to_string(reference().join("../..").join(path)).expect(path);
+    for product in ["etcd", "zookeeper"] {
+        let directory = format!("docs/{product}/");
+        let monitoring = read(&format!("{directory}monitoring.md"));
+        for rule in read(&format!("docs/prometheus/{product}-alerts.yml")).split("- alert: ").skip(1) {
+            let alert = rule.lines().next().expect("an alert name");
+            let url = rule.lines().find_map(|line| line.trim().strip_prefix("runbook_url: "));
+            let url = url.unwrap_or_else(|| panic!("{alert} has no runbook_url"));
+            let (path, anchor) = url.split_once('#').expect("a link to a heading");
+            let page = read(path).to_lowercase();
+            let mut headings = page.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
+            assert!(headings.any(|(_, title)| title.replace(' ', "-") == anchor), "{alert}: {url} does not exist");
+            let row = monitoring.lines().find(|line| line.starts_with(&format!("| {alert} |"))).expect(alert);
+            let link = format!("]({})", url.trim_start_matches(&directory));
+            assert!(row.contains(&link), "{alert}: monitoring.md does not link to {url}");
         }
     }
 }

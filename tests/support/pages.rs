@@ -37,16 +37,31 @@ const PROGRAMS: [&str; 20] = [
     "zkServer.sh",
 ];
 
-/// The pages whose commands are tested: README.md and all of docs/.
+/// README.md and the pages in docs/ and both operations guides, as (name, text). Names in docs/ are relative to it.
 pub fn pages() -> Vec<(String, String)> {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let docs = fs::read_dir(root.join("docs")).expect("the folder docs");
-    let mut paths: Vec<PathBuf> =
-        docs.flatten().map(|entry| entry.path()).filter(|path| path.extension() == Some("md".as_ref())).collect();
-    paths.sort();
-    paths.insert(0, root.join("README.md"));
-    let name = |path: &Path| path.file_name().expect("a file").to_string_lossy().into_owned();
-    paths.iter().map(|path| (name(path), fs::read_to_string(path).expect("a page"))).collect()
+    let read = |path: PathBuf| fs::read_to_string(path).expect("a readable page");
+    let mut pages = vec![("README.md".to_owned(), read(root.join("README.md")))];
+    for directory in ["", "etcd/", "zookeeper/"] {
+        let entries = fs::read_dir(root.join("docs").join(directory)).expect("a documentation directory").flatten();
+        for entry in entries.filter(|entry| entry.path().extension() == Some("md".as_ref())) {
+            pages.push((format!("{directory}{}", entry.file_name().to_string_lossy()), read(entry.path())));
+        }
+    }
+    pages.sort();
+    pages
+}
+
+/// A product's operations guide as one text, in the order of its table of contents, which must list every page.
+pub fn guide(product: &str) -> String {
+    let prefix = format!("{product}/");
+    let mut remaining: BTreeMap<String, String> =
+        pages().into_iter().filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?.to_owned(), text))).collect();
+    let index = remaining.remove("README.md").expect("an index page");
+    let row = Regex::new(r"(?m)^\| \[[^\]]+\]\(([\w-]+\.md)\)").expect("a valid pattern");
+    let text: String = row.captures_iter(&index).map(|row| remaining.remove(&row[1]).expect("a listed page")).collect();
+    assert!(remaining.is_empty(), "docs/{product}/README.md does not list {:?}", remaining.keys());
+    index + &text
 }
 
 pub fn page(name: &str) -> String {

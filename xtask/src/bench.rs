@@ -45,11 +45,9 @@ enum Better {
 }
 
 /// The end of a page about a release, and about another build.
-const OF_RELEASE: &str = "Quorate was built as for a release (`cargo xtask dist`), with profile-guided optimization. It was trained on most of \
-    the kinds of load that are measured here, so others may gain less.\n\
-    A build with `cargo build --release` is optimized less, and takes more processor time.\n";
-const OF_SOURCE_BUILD: &str =
-    "Quorate was built from source. A release (`cargo xtask dist`) is optimized more, and takes less processor time.\n";
+const OF_RELEASE: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\n\
+    The profile covers most of these workloads, so others may benefit less. `cargo build --release` does not use a profile.\n";
+const OF_SOURCE_BUILD: &str = "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
 
 /// The most rounds of any load.
 const ROUNDS: usize = 5;

@@ -1,8 +1,7 @@
-//! What docs/etcd.md and docs/zookeeper.md tell their readers to type does what it says, on data of every shape; and so do README.md's lines
-//! for the original clients.
+//! Runs the commands in docs/etcd and docs/zookeeper on unusual keys and values, and README.md's etcdctl and zkCli commands.
 
 use crate::deployment::manual::is_left_out;
-use crate::support::pages::{Shell, commands, file, page};
+use crate::support::pages::{Shell, commands, file, guide, page};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
 use crate::support::{Cluster, Kind, Member, http_get, peer, wait};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -109,7 +108,7 @@ fn wait_healthy(url: &str) {
     });
 }
 
-/// A reader of docs/etcd.md.
+/// A reader of docs/etcd.
 struct Operator {
     page: String,
     shell: Shell,
@@ -120,7 +119,7 @@ struct Operator {
 
 impl Operator {
     fn new(etcdctl: &Path) -> Operator {
-        let page = page("etcd.md");
+        let page = guide("etcd");
         let mut shell = Shell::open(&page);
         shell.program("etcdctl", etcdctl);
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
@@ -134,7 +133,7 @@ impl Operator {
     fn start_members(&mut self, line: &str) {
         for (name, ports) in [("m1", None), ("m2", Some(("2479", "2480"))), ("m3", Some(("2579", "2580")))] {
             let shown = file(&self.page, "m1.yml");
-            // The page: "have their own name, folder and ports".
+            // The files differ only in the name, the data directory and the ports.
             let own = shown.lines().map(|text| match (ports, text.starts_with("initial-cluster:")) {
                 (Some((client, peer)), false) => {
                     text.replace("m1", name).replace(":2379", &format!(":{client}")).replace(":2380", &format!(":{peer}"))
@@ -163,12 +162,22 @@ impl Operator {
 
     fn type_all(&mut self) {
         let lines = commands(&self.page);
-        let mut restored = 0;
+        let (mut restored, mut before_recovery) = (0, None);
         for line in &lines {
-            if is_left_out("etcd.md", line, &LEFT_OUT) {
+            if is_left_out("docs/etcd", line, &LEFT_OUT) {
                 continue;
             }
             match line.as_str() {
+                "quorate recover m1" => {
+                    before_recovery = Some(store(&self.members[0]));
+                    self.stop_members();
+                    self.shell.run(line);
+                }
+                line if line.starts_with("quorate etcd --config-file") && before_recovery.is_some() => {
+                    self.shell.go("m1", line);
+                    wait_healthy(&self.members[0]);
+                    assert!(Some(store(&self.members[0])) == before_recovery, "recovery changed the data or the revision");
+                }
                 line if line.starts_with("quorate etcd --config-file") => {
                     self.start_members(line);
                     let data = self.data.clone();
@@ -191,7 +200,6 @@ impl Operator {
                 }
                 line if line.starts_with("cp -a m1 ") => {
                     self.stop_members();
-                    // The page: "each on its own machine".
                     for name in ["m1", "m2", "m3"] {
                         self.shell.run(&line.replace("m1", name));
                     }
@@ -232,7 +240,7 @@ impl Operator {
                 line => drop(self.shell.run(line)),
             }
         }
-        assert!(lines.len() > 25 && restored == 3, "{lines:#?}");
+        assert!(lines.len() > 25 && restored == 3 && before_recovery.is_some(), "{lines:#?}");
     }
 
     /// The new cluster holds what the old one does, and lives by itself.
@@ -320,7 +328,7 @@ fn know_zk_cli(shell: &Shell) {
     std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("its mode");
 }
 
-/// A reader of docs/zookeeper.md.
+/// A reader of docs/zookeeper.
 struct Keeper {
     page: String,
     shell: Shell,
@@ -328,7 +336,7 @@ struct Keeper {
 
 impl Keeper {
     fn new() -> Keeper {
-        let page = page("zookeeper.md");
+        let page = guide("zookeeper");
         let mut shell = Shell::open(&page);
         know_zk_cli(&shell);
         shell.program("zkServer.sh", Path::new(env!("CARGO_BIN_EXE_quorate")));
@@ -338,7 +346,7 @@ impl Keeper {
         Keeper { page, shell }
     }
 
-    /// The page's file for the first server, for this one: "the same, except for `dataDir` and the first three ports".
+    /// Writes the guide's `z1.cfg` with this server's `dataDir` and first three ports.
     fn write_file(&self, server: u16) {
         let moved =
             self.shell.here("127.0.0.1:2181").rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("a port")
@@ -367,7 +375,7 @@ impl Keeper {
         self.shell.replace("old1:2181,old2:2181", &old.hosts());
         let mut restored = false;
         for line in &lines {
-            if is_left_out("zookeeper.md", line, &LEFT_OUT) {
+            if is_left_out("docs/zookeeper", line, &LEFT_OUT) {
                 continue;
             }
             match line.as_str() {

@@ -24,19 +24,19 @@ const SPAN: Duration = Duration::from_secs(3);
 /// So many connections for each thread that serves clients.
 const CONNECTIONS: usize = 4;
 
-const HEAD: &str = "# One server on more cores\n\n\
-    Reads of one Quorate server alone, pinned to the first cores. `cargo xtask bench cores` writes this page anew, with a row for 1, 2, 4, … cores.\n\
-    It needs `taskset` and `openssl`.\n\n\
-    The load generators replay encoded reads of 256 bytes, 128 at a time on each connection. Each connection has its own keys or node. The generators\n\
-    run on the cores that the server leaves, or share the server's. A server on all cores has to share, so one core is measured both ways.\n\
-    Where the CPU time for a request falls, part of the speed-up comes from that, and not from the added cores.\n\
-    Where generators and serving threads are equally many, each generator feeds one thread. That is the best case: feeding several costs the server more.\n\
-    With TLS the generators also decrypt each answer, and so leave less of shared cores to the server.\n\n\
-    The last row has a separate server on each core. They share nothing, so their speed-up is what the machine's cores give.\n\
-    A speed-up compares runs of the same round, because a machine's speed varies.\n\n\
-    With three threads or more the server's own thread has no clients. Its share of the server's processor time is then the serial part: by Amdahl's\n\
-    law the server can use at most 100 % divided by that share of cores. A thread sleeps when it has no work or waits long for a lock. Shorter waits,\n\
-    also for shared cache lines, show as more CPU for a request.\n";
+const HEAD: &str = "# Multi-core scaling\n\n\
+    This measures the read throughput of a single Quorate server pinned to the first 1, 2, 4, … cores.\n\
+    `cargo xtask bench cores` regenerates this page, and requires `taskset` and `openssl`.\n\n\
+    Load generators replay pre-encoded reads of 256 bytes, with 128 in flight per connection. Each connection has its own keys\n\
+    or node. Generators run on the remaining cores, or share the server's. A server on all cores must share, so the single-core\n\
+    baseline is measured both ways. Speed-ups compare runs of the same round, because machine speed varies.\n\n\
+    - If CPU time per request falls, that accounts for part of the speed-up, rather than the added cores.\n\
+    - With as many generators as serving threads, each generator feeds one thread, which is the best case for the server.\n\
+    - With TLS, generators also decrypt responses, and leave less of a shared core to the server.\n\
+    - The last row runs an independent server on each core, and shows how well the hardware scales.\n\
+    - With three or more threads, the main thread serves no clients. Its share of CPU time is then the serial fraction, whose\n\
+    reciprocal is the maximum speed-up by Amdahl's law.\n\
+    - A thread sleeps when it is idle or blocked on a lock. Shorter waits, including cache-line contention, appear as CPU time.\n";
 
 /// The title of each table, its server, and whether clients use TLS.
 const TABLES: [(&str, Product, bool); 4] = [
@@ -104,9 +104,9 @@ pub(super) fn measure(program: &Path) -> Result<(), String> {
     for (title, product, has_tls) in TABLES {
         let _ = write!(
             text,
-            "\n## {title}\n\n| cores | threads | generators | requests a second | speed-up over one core | of each round | over one shared core | \
-             server's CPU a request, µs | of that its own thread, % | \
-             sleeps in 1000 requests | generators' CPU a request, µs |\n|---:|---:|---|---:|---:|---|---:|---:|---:|---:|---:|\n"
+            "\n## {title}\n\n| cores | threads | generators | requests per second | speed-up over one core | per round | over one shared core | \
+             server CPU per request, µs | main thread share, % | \
+             sleeps per 1000 requests | generator CPU per request, µs |\n|---:|---:|---|---:|---:|---|---:|---:|---:|---:|---:|\n"
         );
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {

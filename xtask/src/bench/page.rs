@@ -25,7 +25,7 @@ impl Page {
         let mut text = self.head.to_owned();
         for compared in compared {
             let load = compared.load;
-            write!(text, "\n## {}\n\n| | {} | Quorate | ratio | of each round |\n", load.title, self.original)
+            write!(text, "\n## {}\n\n| | {} | Quorate | ratio | per round |\n", load.title, self.original)
                 .expect("a string takes everything");
             text.push_str("|---|---:|---:|---:|---|\n");
             for (index, figure) in load.figures.iter().enumerate() {
@@ -38,7 +38,7 @@ impl Page {
             }
         }
         let cores = std::thread::available_parallelism().map_or(0, std::num::NonZero::get);
-        write!(text, "\nA ratio above 1 is in Quorate's favour. The figures are the medians of the rounds, on {cores} cores.\n")
+        write!(text, "\nA ratio above 1 favors Quorate. Results are medians of the rounds, measured on {cores} cores.\n")
             .expect("a string takes everything");
         text
     }

@@ -110,7 +110,7 @@ pub(super) fn page() -> String {
         "# etcd's metrics\n\n\
          `/metrics` of each member has these, under etcd's names. etcd's alert rules and its dashboard work unchanged. Metrics of the \
          Go runtime, of bbolt and of the v2 store do not exist here, nor do some of single steps. An empty last column: the metric is there from the start.\n\n\
-         [What each alert means, and what to do](../etcd.md#alerts)\n\n{}",
+         [What each alert means, and what to do](../etcd/monitoring.md#alerts)\n\n{}",
         table(["metric", "type", "meaning", "there from"], rows)
     )
 }

@@ -91,7 +91,7 @@ pub(super) fn page() -> String {
         "# ZooKeeper's metrics\n\n\
          The names are ZooKeeper's, with ZooKeeper's meaning. Java has more: of its queues, threads and steps, of quotas, and `jvm_*`. \
          The same values are in:\n\n\
-         - `/metrics` on `metricsProvider.httpPort`, for Prometheus. [How to switch it on](../zookeeper.md#configure)\n\
+         - `/metrics` on `metricsProvider.httpPort`, for Prometheus. [How to switch it on](../zookeeper/setup.md#configure)\n\
          - the four-letter word `mntr`. Names begin with `zk_` there, and a summary is several lines: `zk_avg_fsynctime`, `zk_min_fsynctime`, \
          `zk_max_fsynctime`, `zk_cnt_fsynctime`, `zk_sum_fsynctime`\n\
          - the admin command `monitor`, with the names of `mntr` without `zk_`\n\n{}",
