@@ -13,7 +13,7 @@ mod unread;
 mod watch;
 
 use crate::args::etcd::{Consistency, WorkloadCommand};
-use load::etcd::Kind;
+use crate::load::etcd::Kind;
 
 pub(super) async fn measure(load: &WorkloadCommand) -> Result<String, String> {
     // Clients are tasks that share their counts without locks.

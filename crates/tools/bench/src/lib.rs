@@ -10,6 +10,7 @@ mod cluster;
 mod etcd;
 mod failover;
 mod figures;
+mod load;
 mod measured;
 mod member;
 mod puts;

@@ -1,7 +1,7 @@
 //! The results and resource usage of a load, formatted for people and for programs.
 
 use super::usage::Usage;
-use load::RequestStats;
+use crate::load::RequestStats;
 use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};

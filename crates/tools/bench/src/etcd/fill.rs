@@ -3,15 +3,15 @@
 use super::requests::connect;
 use super::servers::{Servers, whose};
 use crate::args::etcd::FillArgs;
+use crate::load::etcd::Connection;
+use crate::load::etcd::keys;
+use crate::load::etcd::{LoadClient, drive};
 use crate::measured::line;
 use crate::usage::Usage;
 use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;
-use load::etcd::Connection;
-use load::etcd::keys;
-use load::etcd::{LoadClient, drive};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tonic::{Code, Status};

@@ -3,10 +3,10 @@
 use super::servers::{Servers, connect_all, whose};
 use super::streams::{ClientWatchStream, dealt};
 use crate::args::etcd::IdleArgs;
+use crate::load::etcd::keys::key;
 use crate::measured::line;
 use crate::usage::Usage;
 use bytes::Bytes;
-use load::etcd::keys::key;
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -11,6 +11,9 @@
 use super::servers::{Servers, connect_all, whose};
 use super::streams::ClientWatchStream;
 use crate::args::etcd::KubernetesArgs;
+use crate::load::etcd::Connection;
+use crate::load::etcd::keys::{self, PREFIX, clean};
+use crate::load::etcd::{LoadClient, drive};
 use crate::measured::{LoadResult, UsageMeter};
 use crate::{moving, progress};
 use bytes::Bytes;
@@ -22,9 +25,6 @@ use etcd_wire::pb::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp,
     TxnRequest, WatchCreateRequest,
 };
-use load::etcd::Connection;
-use load::etcd::keys::{self, PREFIX, clean};
-use load::etcd::{LoadClient, drive};
 use serde_json::{Value, json};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;

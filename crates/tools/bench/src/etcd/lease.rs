@@ -3,6 +3,8 @@
 use super::requests::connect;
 use super::servers::{Servers, whose};
 use crate::args::etcd::LeaseArgs;
+use crate::load::etcd::Connection;
+use crate::load::etcd::{LoadClient, drive};
 use crate::measured::UsageMeter;
 use crate::{moving, progress};
 use etcd_wire::grpc::Streaming;
@@ -10,8 +12,6 @@ use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
 };
-use load::etcd::Connection;
-use load::etcd::{LoadClient, drive};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -5,13 +5,13 @@ use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
 use super::unread::Writer;
 use crate::args::etcd::ListArgs;
+use crate::load::RequestStats;
+use crate::load::etcd::keys::{self, clean, key};
+use crate::load::etcd::{BackgroundListLoad, drive};
 use crate::measured::{LoadResult, UsageMeter, line};
 use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
-use load::RequestStats;
-use load::etcd::keys::{self, clean, key};
-use load::etcd::{BackgroundListLoad, drive};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 

@@ -3,14 +3,14 @@
 use super::fill::fill;
 use super::servers::{Servers, connect_all, whose};
 use crate::args::etcd::{ClientArgs, KeyWorkloadArgs};
+use crate::load::etcd::Connection;
+use crate::load::etcd::Kind;
+use crate::load::etcd::keys::{self, clean};
 use crate::measured::{LoadResult, UsageMeter};
 use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_client::client::MemberUrlAndTls;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
-use load::etcd::Connection;
-use load::etcd::Kind;
-use load::etcd::keys::{self, clean};
 use serde_json::{Value, json};
 
 /// The maximum number of connections that clients share, unless the user gives a number.
@@ -43,7 +43,7 @@ async fn with(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Resul
         fill(&connections, options.keys, clients.key_size, &value, BATCH, &progress(options.keys)).await?;
     }
     let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
-    let load = load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };
+    let load = crate::load::etcd::RequestWorkload { kind, clients: clients.clients, total, keys, key_size, value };
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
     let counts = load.run(&connections, moving(&bar)).await?;

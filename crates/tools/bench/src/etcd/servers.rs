@@ -2,9 +2,9 @@
 
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
+use crate::load::etcd::Connection;
 use crate::usage::processes;
 use etcd_client::client::MemberUrlAndTls;
-use load::etcd::Connection;
 
 /// The members under test.
 pub(super) struct Servers {

@@ -3,12 +3,12 @@
 use super::fill::{keyspace_bytes, started, write};
 use super::servers::{Servers, whose};
 use crate::args::etcd::FillArgs;
+use crate::load::etcd::Connection;
+use crate::load::etcd::keys::{self, key};
 use crate::measured::line;
 use crate::usage::{Usage, processes};
 use etcd_client::client::MemberUrlAndTls;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
-use load::etcd::Connection;
-use load::etcd::keys::{self, key};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};

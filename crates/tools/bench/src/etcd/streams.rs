@@ -1,11 +1,11 @@
 //! Streams of watchers.
 
+use crate::load::etcd::Connection;
 use bytes::Bytes;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use load::etcd::Connection;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;

@@ -6,14 +6,14 @@ use super::requests::{connect, told_clients};
 use super::servers::{Servers, whose};
 use super::streams::ClientWatchStream;
 use crate::args::etcd::WatchArgs;
+use crate::load::etcd::Connection;
+use crate::load::etcd::keys::{self, PREFIX, RANGE_END, clean, key};
+use crate::load::etcd::{LoadClient, drive};
 use crate::measured::{LoadResult, UsageMeter, line};
 use crate::{moving, progress};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use load::etcd::Connection;
-use load::etcd::keys::{self, PREFIX, RANGE_END, clean, key};
-use load::etcd::{LoadClient, drive};
 use serde_json::{Value, json};
 use tonic::Status;
 

@@ -3,12 +3,12 @@
 mod bodies;
 mod connection;
 mod drive;
-pub mod keys;
+pub(crate) mod keys;
 mod lists;
 mod requests;
 
-pub use bodies::AnswerBody;
-pub use connection::Connection;
-pub use drive::{LoadClient, drive};
-pub use lists::BackgroundListLoad;
-pub use requests::{Kind, RequestWorkload};
+pub(crate) use bodies::AnswerBody;
+pub(crate) use connection::Connection;
+pub(crate) use drive::{LoadClient, drive};
+pub(crate) use lists::BackgroundListLoad;
+pub(crate) use requests::{Kind, RequestWorkload};

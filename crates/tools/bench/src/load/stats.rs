@@ -8,13 +8,13 @@ const LONGEST: u64 = 600_000_000_000;
 
 /// How long requests took, in nanoseconds, and how many failed.
 #[derive(Clone)]
-pub struct RequestStats {
+pub(crate) struct RequestStats {
     /// Of those that succeeded.
-    pub latency: Histogram<u64>,
+    pub(crate) latency: Histogram<u64>,
     /// How many did not.
-    pub failed: u64,
+    pub(crate) failed: u64,
     /// The error message of the first failed request.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
 }
 
 impl Default for RequestStats {
@@ -26,18 +26,18 @@ impl Default for RequestStats {
 
 impl RequestStats {
     /// A request has succeeded.
-    pub fn took(&mut self, span: Duration) {
+    pub(crate) fn took(&mut self, span: Duration) {
         self.latency.saturating_record(u64::try_from(span.as_nanos()).unwrap_or(LONGEST));
     }
 
     /// A request has failed.
-    pub fn failed(&mut self, why: &str) {
+    pub(crate) fn failed(&mut self, why: &str) {
         self.failed += 1;
         self.failure.get_or_insert_with(|| why.to_owned());
     }
 
     /// Takes in what others have counted.
-    pub fn add(&mut self, other: &RequestStats) {
+    pub(crate) fn add(&mut self, other: &RequestStats) {
         self.latency.add(&other.latency).expect("both have the same bounds");
         self.failed += other.failed;
         self.failure = self.failure.take().or_else(|| other.failure.clone());

@@ -1,6 +1,6 @@
 //! A load for ZooKeeper: one client with a given number of requests in flight.
 
-use crate::{BoxedResultFuture, PROGRESS_EVERY, ProgressCallback, RequestStats};
+use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ const OTHER_BYTES: usize = 4 << 10;
 
 /// The kind of request that a client sends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// To read its node.
     Get,
     /// To write its node.
@@ -28,35 +28,24 @@ pub enum Kind {
 }
 
 /// The requests of one client.
-pub struct ClientWorkload {
+pub(crate) struct ClientWorkload {
     /// Which.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The client's node.
-    pub node: String,
+    pub(crate) node: String,
     /// So many in all.
-    pub count: u64,
+    pub(crate) count: u64,
     /// So many at a time.
-    pub window: usize,
+    pub(crate) window: usize,
     /// What is written.
-    pub value: Bytes,
+    pub(crate) value: Bytes,
 }
 
 impl ClientWorkload {
     /// Makes them in a session that has begun on `stream`. `received` is what was read from there and not used.
-    pub fn run<'a>(
+    pub(crate) async fn run(
         self,
-        (stream, received): (&'a mut Stream, &'a mut BytesMut),
-        counts: &'a RefCell<RequestStats>,
-        progress: ProgressCallback,
-    ) -> BoxedResultFuture<'a, ()> {
-        Box::pin(self.drive(stream, received, counts, progress))
-    }
-
-    /// Keeps the window full until all are answered.
-    async fn drive(
-        self,
-        stream: &mut Stream,
-        received: &mut BytesMut,
+        (stream, received): (&mut Stream, &mut BytesMut),
         counts: &RefCell<RequestStats>,
         progress: ProgressCallback,
     ) -> Result<(), String> {
@@ -120,7 +109,7 @@ impl ClientWorkload {
 }
 
 /// Creates a node that everybody may change.
-pub fn create(path: String, value: &Bytes) -> WriteOp {
+pub(crate) fn create(path: String, value: &Bytes) -> WriteOp {
     let anyone = Id { scheme: "world".to_owned(), id: "anyone".to_owned() };
     WriteOp::Create {
         path,

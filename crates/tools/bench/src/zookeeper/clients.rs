@@ -1,11 +1,11 @@
 //! Runs many clients, each with a given number of requests in flight.
 
 use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
+use crate::load::RequestStats;
+use crate::load::zookeeper::{ClientWorkload, Kind, create};
 use crate::moving;
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use load::RequestStats;
-use load::zookeeper::{ClientWorkload, Kind, create};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

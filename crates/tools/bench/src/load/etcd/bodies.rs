@@ -45,7 +45,7 @@ async fn send_rest(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), 
 }
 
 /// The body of an answer. The server may send more only as this is read.
-pub struct AnswerBody(pub(super) RecvStream);
+pub(crate) struct AnswerBody(pub(super) RecvStream);
 
 impl http_body::Body for AnswerBody {
     type Data = Bytes;

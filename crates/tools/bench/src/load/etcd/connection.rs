@@ -4,7 +4,6 @@
 //! it shares the processors with the servers that it measures. So requests go straight to the `h2` crate.
 
 use super::bodies::{self, AnswerBody};
-use crate::BoxedResultFuture;
 use bytes::Bytes;
 use h2::client::{Builder, SendRequest};
 use std::task::{Context, Poll};
@@ -24,15 +23,15 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A connection to one member.
 #[derive(Clone)]
-pub struct Connection {
+pub(crate) struct Connection {
     sender: SendRequest<Bytes>,
     origin: Uri,
 }
 
 impl Connection {
     /// To a member.
-    pub fn open<'a>(url: &'a str, tls: Option<&'a Connector>) -> BoxedResultFuture<'a, Connection> {
-        Box::pin(Connection::connect(url, tls, None))
+    pub(crate) async fn open(url: &str, tls: Option<&Connector>) -> Result<Connection, String> {
+        Connection::connect(url, tls, None).await
     }
 
     /// `window`: of the connection and of each stream, if it is not the usual one.
@@ -63,12 +62,12 @@ impl Connection {
     }
 
     /// The member's address, for people.
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         self.origin.authority().map_or("", |authority| authority.as_str())
     }
 
     /// The member's URL, which generated clients put before the names of their methods.
-    pub fn origin(&self) -> Uri {
+    pub(crate) fn origin(&self) -> Uri {
         self.origin.clone()
     }
 }

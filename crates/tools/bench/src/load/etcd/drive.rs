@@ -1,13 +1,13 @@
 //! Runs many clients, each with one request in flight.
 
-use crate::{PROGRESS_EVERY, ProgressCallback, RequestStats};
+use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Instant;
 use tonic::Status;
 
 /// One client that the load generator drives.
-pub trait LoadClient: 'static {
+pub(crate) trait LoadClient: 'static {
     /// Makes the load's request number `number`, and waits for its answer.
     fn ask(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;
 
@@ -18,7 +18,11 @@ pub trait LoadClient: 'static {
 }
 
 /// Makes `total` requests, each by whichever client is free.
-pub async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: ProgressCallback) -> Result<RequestStats, String> {
+pub(crate) async fn drive<A: LoadClient>(
+    clients: Vec<A>,
+    total: u64,
+    progress: ProgressCallback,
+) -> Result<RequestStats, String> {
     let next = Rc::new(Cell::new(0));
     let counts = Rc::new(RefCell::new(RequestStats::default()));
     let mut running = Vec::new();

@@ -6,18 +6,18 @@ use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op};
 
 /// How they begin.
-pub const PREFIX: &str = "quorate-bench/";
+pub(crate) const PREFIX: &str = "quorate-bench/";
 /// The first key that does not begin so.
-pub const RANGE_END: &str = "quorate-bench0";
+pub(crate) const RANGE_END: &str = "quorate-bench0";
 
 /// The key with this number, so many bytes long.
-pub fn key(number: u64, size: u16) -> Bytes {
+pub(crate) fn key(number: u64, size: u16) -> Bytes {
     let width = usize::from(size) - PREFIX.len();
     format!("{PREFIX}{number:0width$}").into()
 }
 
 /// Puts of several keys in one transaction.
-pub fn batch(numbers: std::ops::Range<u64>, size: u16, value: &Bytes) -> TxnRequest {
+pub(crate) fn batch(numbers: std::ops::Range<u64>, size: u16, value: &Bytes) -> TxnRequest {
     let put = |number| {
         let put = PutRequest { key: key(number, size), value: value.clone(), ..Default::default() };
         RequestOp { request: Some(request_op::Request::RequestPut(put)) }
@@ -26,12 +26,12 @@ pub fn batch(numbers: std::ops::Range<u64>, size: u16, value: &Bytes) -> TxnRequ
 }
 
 /// A client of the keyspace.
-pub fn client(connection: &Connection) -> KvClient<Connection> {
+pub(crate) fn client(connection: &Connection) -> KvClient<Connection> {
     KvClient::with_origin(connection.clone(), connection.origin())
 }
 
 /// Deletes them all.
-pub async fn clean(connection: &Connection) {
+pub(crate) async fn clean(connection: &Connection) {
     let all = DeleteRangeRequest { key: PREFIX.into(), range_end: RANGE_END.into(), prev_kv: false };
     if client(connection).delete_range(all).await.is_err() {
         eprintln!("quorate bench: the keys that begin with {PREFIX} are left there");

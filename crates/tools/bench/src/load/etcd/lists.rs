@@ -18,14 +18,14 @@ use tonic::codegen::http::Request;
 const WINDOW: u32 = 16 << 20;
 
 /// A handle to the running list clients.
-pub struct BackgroundListLoad {
+pub(crate) struct BackgroundListLoad {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<Result<u64, String>>,
 }
 
 impl BackgroundListLoad {
     /// One client for each of these members.
-    pub fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> BackgroundListLoad {
+    pub(crate) fn start(members: Vec<(String, Option<Connector>)>, range: RangeRequest) -> BackgroundListLoad {
         let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
@@ -38,7 +38,7 @@ impl BackgroundListLoad {
     }
 
     /// Ends them at once. Returns how many bytes they have received.
-    pub fn stop(self) -> Result<u64, String> {
+    pub(crate) fn stop(self) -> Result<u64, String> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().expect("a client does not panic")
     }

@@ -2,7 +2,7 @@
 
 use super::keys::{self, key};
 use super::{Connection, LoadClient, drive};
-use crate::{BoxedResultFuture, ProgressCallback, RequestStats};
+use crate::load::{ProgressCallback, RequestStats};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -11,7 +11,7 @@ use tonic::Status;
 
 /// The kind of request that clients send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// To write a key.
     Put,
     /// To read a key that is there.
@@ -23,24 +23,24 @@ pub enum Kind {
 }
 
 /// A load of requests of one kind.
-pub struct RequestWorkload {
+pub(crate) struct RequestWorkload {
     /// Which.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// So many clients, each with one request under way.
-    pub clients: u32,
+    pub(crate) clients: u32,
     /// So many requests in all.
-    pub total: u64,
+    pub(crate) total: u64,
     /// So many different keys …
-    pub keys: u64,
+    pub(crate) keys: u64,
     /// … of so many bytes.
-    pub key_size: u16,
+    pub(crate) key_size: u16,
     /// What is written.
-    pub value: Bytes,
+    pub(crate) value: Bytes,
 }
 
 impl RequestWorkload {
     /// Runs it, with the clients spread over these connections.
-    pub fn run(&self, connections: &[Connection], progress: ProgressCallback) -> BoxedResultFuture<'static, RequestStats> {
+    pub(crate) async fn run(&self, connections: &[Connection], progress: ProgressCallback) -> Result<RequestStats, String> {
         let clients = (0..self.clients as usize).map(|index| RequestClient {
             kind: self.kind,
             client: keys::client(&connections[index % connections.len()]),
@@ -50,7 +50,7 @@ impl RequestWorkload {
             own: key(index as u64, self.key_size),
             written: 0,
         });
-        Box::pin(drive(clients.collect(), self.total, progress))
+        drive(clients.collect(), self.total, progress).await
     }
 }
 
