@@ -7,7 +7,6 @@ pub(crate) mod keys;
 mod lists;
 mod requests;
 
-pub(crate) use bodies::AnswerBody;
 pub(crate) use connection::Connection;
 pub(crate) use drive::{LoadClient, drive};
 pub(crate) use lists::BackgroundListLoad;
