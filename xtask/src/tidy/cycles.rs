@@ -1,6 +1,6 @@
 //! Rejects import cycles between the top-level modules of a server crate.
 //!
-//! The check is textual: it follows `crate::module` paths outside of comments and tests.
+//! The check is textual: it follows `crate::` and `super::` paths outside of comments and tests.
 
 use crate::shell::{read, root};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
         let mut imports = Imports::new();
         for file in files.lines().filter(|file| !file.contains("tests")) {
             let (module, source) = (identifier(file), fs::read_to_string(path.join(file)).unwrap_or_default());
+            let source = source.replace(&"super::".repeat(file.split('/').count()), "crate::");
             imports.entry(module.clone()).or_default().extend(imported_modules(&source).filter(|import| *import != module));
         }
         if imports.is_empty() {
