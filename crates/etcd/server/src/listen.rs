@@ -46,6 +46,7 @@ mod request_buffer;
 mod router;
 mod rpcs;
 mod startup;
+mod stream_budget;
 mod unary;
 mod watch;
 
@@ -69,6 +70,7 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use stream_budget::StreamBudget;
 use tls::Connector;
 use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
@@ -117,6 +119,7 @@ struct ConnectionServer {
     connected: mpsc::Sender<Infallible>,
     places: Arc<ConnectionSlots>,
     request_budget: RequestBudget,
+    stream_budget: StreamBudget,
 }
 
 impl Listeners {
@@ -156,6 +159,7 @@ impl Listeners {
             connected,
             places: ConnectionSlots::for_clients(),
             request_budget: RequestBudget::new(),
+            stream_budget: StreamBudget::new(),
         };
         let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
         for port in clients.extract_if(.., |port| port.offer == ClientPortApis::MetricsOnly) {

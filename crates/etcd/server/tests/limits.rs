@@ -1,8 +1,11 @@
 //! The documented limits on requests, at their boundaries and on each transport.
 
 use crate::support::Cluster;
-use crate::support::transports::{Outcome, PUT, TRANSPORTS, TXN, Transport, WATCH};
+use crate::support::transports::{LOCK, Outcome, PUT, TRANSPORTS, TXN, Transport, WATCH};
 use bytes::Bytes;
+use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use etcd_wire::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchRequest};
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
@@ -134,5 +137,57 @@ async fn a_stream_releases_each_message_after_handling_it() {
         let mut response = Transport::GrpcGzip.send(cluster.address(0), request.clone()).await.unwrap();
         assert!(response.frame().await.unwrap().unwrap().is_data());
         open.push(response);
+    }
+}
+
+#[tokio::test]
+async fn one_connection_cannot_exhaust_the_stream_memory() {
+    // With its stream and its watcher, each call counts exactly 1 MiB.
+    let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros((1 << 20) - (8 << 10) - 512));
+    for transport in TRANSPORTS.into_iter().filter(|transport| transport.is_http2()) {
+        let cluster = Cluster::start(1, |_| {}).await;
+        let socket = TcpStream::connect(cluster.address(0)).await.unwrap();
+        socket.set_nodelay(true).unwrap();
+        let (mut sender, connection) =
+            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
+        tokio::spawn(connection);
+        let (request, mut open) = (transport.request(WATCH, &watch, &[]), Vec::new());
+        for _ in 0..128 {
+            let mut response = sender.send_request(request.clone()).await.unwrap();
+            let created = response.frame().await.unwrap().unwrap().into_data().unwrap();
+            assert!(!String::from_utf8_lossy(&created).contains("too many"), "{transport:?}");
+            open.push(response);
+        }
+        let small = format!(r#"{{"create_request":{KEY}}}"#);
+        for (rpc, json) in [(WATCH, &small[..]), (LOCK, r#"{"name":"bA=="}"#)] {
+            let rejected = sender.send_request(transport.request(rpc, json, &[])).await.unwrap();
+            assert!(rejected.status() == 429 || rejected.headers()["grpc-status"] == "8", "{transport:?}");
+            assert_eq!(transport.call(cluster.address(0), rpc, json, &[]).await, Outcome::Served);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_watcher_counts_as_stream_memory_until_it_ends() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let (requests, mut queue) = tokio::sync::mpsc::unbounded_channel();
+    let mut client = WatchClient::new(cluster.client(0).channel);
+    let mut responses = client.watch(stream::poll_fn(move |cx| queue.poll_recv(cx))).await.unwrap().into_inner();
+    let mut rejection = async |request| {
+        requests.send(WatchRequest { request_union: Some(request) }).unwrap();
+        responses.message().await.unwrap().unwrap().cancel_reason
+    };
+    let create = |watch_id, bytes: usize| {
+        RequestUnion::CreateRequest(WatchCreateRequest { watch_id, key: vec![7; bytes - 512].into(), ..Default::default() })
+    };
+    for id in 1..128 {
+        assert_eq!(rejection(create(id, 1 << 20)).await, "");
+    }
+    let left = (1 << 20) - (8 << 10);
+    assert!(rejection(create(1, left)).await.contains("duplicate"));
+    for _ in 0..2 {
+        assert_eq!(rejection(create(128, left + 1)).await, "etcdserver: too many requests");
+        assert_eq!(rejection(create(128, left)).await, "");
+        assert_eq!(rejection(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 128 })).await, "");
     }
 }

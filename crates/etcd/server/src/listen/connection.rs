@@ -48,7 +48,7 @@ pub(super) async fn serve(
     (offer, speech): (ClientPortApis, Schemes),
     reception: ConnectionServer,
 ) {
-    let ConnectionServer { entrance, config, services, mut closing, connected, request_budget, .. } = reception;
+    let ConnectionServer { entrance, config, services, mut closing, connected, request_budget, stream_budget, .. } = reception;
     let patience = if place.is_over_limit { OVER_LIMIT_PATIENCE } else { FIRST_WORD_PATIENCE };
     // Boxed, as is HTTP/1.1 below: an open connection of gRPC keeps the memory of neither.
     let entering = Box::pin(async {
@@ -65,7 +65,7 @@ pub(super) async fn serve(
     let user = user.filter(|_| config.client_tls.require_client_certificate);
     let guards =
         Guards { offer, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: place.is_over_limit };
-    let router = Arc::new(PerConnectionRouter::new(services, guards, user));
+    let router = Arc::new(PerConnectionRouter::new(services, guards, user, stream_budget.for_new_connection()));
     let ended = if first == PREFACE {
         serve_http2(stream, &config, request_budget.connection(), &router, &mut closing).await
     } else {

@@ -18,6 +18,7 @@ pub(super) use long_json::UnreadKeysSlot;
 
 use super::deadline::Deadline;
 use super::grpc::Services;
+use super::stream_budget::StreamBudget;
 use crate::workers::make;
 use answers::{GrpcResponseReader, failure, lines};
 use bytes::Bytes;
@@ -64,7 +65,8 @@ async fn call(
     deadline: Deadline,
 ) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let permit = services.request_budget.call(method.takes_many)?;
+    let streams = StreamBudget::of(&head.extensions);
+    let permit = services.request_budget.call(method.takes_many, streams)?;
     // Bytes are a third longer in base64, and fields have names.
     let limit = services.request_bytes_max(method.about_leases).saturating_mul(3) / 2;
     let requests = JsonRequestReader::new(body, &services.request_budget, method.input, limit);
@@ -75,6 +77,7 @@ async fn call(
     *inner.headers_mut() = metadata(&head.headers);
     let unread = UnreadKeysSlot::default();
     inner.extensions_mut().insert(unread.clone());
+    inner.extensions_mut().insert(streams.clone());
     let place = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
     // The inner call takes its own permit.
     drop(permit);

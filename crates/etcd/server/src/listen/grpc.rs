@@ -14,6 +14,7 @@ use super::messages::MessageCounter;
 use super::metered::weigh;
 use super::request_buffer::RequestBudget;
 use super::rpcs::{CallMetricsGuard, MethodMetrics, RpcTable};
+use super::stream_budget::StreamBudget;
 use super::watch::WatchService;
 use etcd_wire::grpc::server::CallHandler;
 use etcd_wire::pb::NOT_BUILT;
@@ -121,7 +122,8 @@ impl Services {
             return Err(Status::unimplemented(format!("malformed method name: \"{path:.128}\"")));
         };
         let method = self.method(service, name)?;
-        let permit = self.request_budget.call(rpc.is_some_and(|rpc| rpc.is_long_lived()))?;
+        let permit =
+            self.request_budget.call(rpc.is_some_and(|rpc| rpc.is_long_lived()), StreamBudget::of(request.extensions()))?;
         let (head, body) = request.into_parts();
         let reader = MessageReader {
             buffer: self.request_budget.buffer(body),

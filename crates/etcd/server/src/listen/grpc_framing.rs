@@ -1,6 +1,6 @@
 //! Splits a request body into gRPC messages, and joins messages into a response body.
 
-use super::request_buffer::{RequestBudget, RequestBuffer};
+use super::request_buffer::{CallPermit, RequestBudget, RequestBuffer};
 use super::rpcs::MethodMetrics;
 use crate::budget::{BudgetShare, shared};
 use bytes::Bytes;
@@ -125,7 +125,7 @@ pub(super) fn counted(message: Bytes, share: Option<BudgetShare>) -> Bytes {
 /// The HTTP response of a call. It holds the call's reservations until it ends.
 pub(super) fn response(
     messages: tonic::Response<BoxStream<OutgoingMessage>>,
-    reservations: (BudgetShare, Option<BudgetShare>),
+    reservations: (CallPermit, Option<BudgetShare>),
 ) -> Response<Body> {
     let (metadata, messages, extensions) = messages.into_parts();
     let mut response =
@@ -140,7 +140,7 @@ struct ResponseBody {
     messages: Option<BoxStream<OutgoingMessage>>,
     /// The final status, until it is sent.
     status: Option<Status>,
-    _reservations: (BudgetShare, Option<BudgetShare>),
+    _reservations: (CallPermit, Option<BudgetShare>),
 }
 
 impl HttpBody for ResponseBody {

@@ -14,6 +14,7 @@
 use super::deadline::Deadline;
 use super::gateway::{self, websocket};
 use super::grpc::Services;
+use super::stream_budget::StreamBudget;
 use super::{ClientPortApis, access, http, startup};
 use hyper::header::{CONTENT_TYPE, ORIGIN};
 use hyper::{Method, Request, Response, Version};
@@ -59,7 +60,7 @@ impl Guards {
         let (config, path) = (&services.port.config, request.uri().path());
         if self.offers_grpc() && is_grpc(request) {
             return self
-                .admit_rpc(path, services)
+                .admit_rpc(path, services, StreamBudget::of(request.extensions()))
                 .await
                 .map_or_else(|status| Route::Rejected(status.into_http()), |()| Route::Grpc);
         }
@@ -93,7 +94,7 @@ impl Guards {
             return Ok(Route::Rejected(websocket::foreign_page()));
         }
         let deadline = Deadline::of_gateway(request.headers())?;
-        deadline.limit(self.admit_rpc(request.uri().path(), services)).await?;
+        deadline.limit(self.admit_rpc(request.uri().path(), services, StreamBudget::of(request.extensions()))).await?;
         // Only a member that serves knows whether authentication is on.
         if self.has_certificate_user && services.port.logins.are_needed() {
             return Err(Status::invalid_argument(CERTIFICATE_NAMES_USER));
@@ -101,11 +102,11 @@ impl Guards {
         Ok(if is_websocket { Route::WebSocket } else { Route::Gateway(deadline) })
     }
 
-    async fn admit_rpc(&self, path: &str, services: &Services) -> Result<(), Status> {
+    async fn admit_rpc(&self, path: &str, services: &Services, streams: &StreamBudget) -> Result<(), Status> {
         if self.is_over_limit && path != PROBE {
             return Err(Status::unavailable(NO_ROOM));
         }
-        startup::admit(services, path).await
+        startup::admit(services, path, streams).await
     }
 
     pub(super) fn offers_grpc(&self) -> bool {

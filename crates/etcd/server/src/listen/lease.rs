@@ -6,14 +6,16 @@ use super::super::quota::LEASE_BYTES;
 use super::caller::ContextWithCredentials;
 use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
 use super::leaderless::led;
+use super::stream_budget::{StreamBudget, StreamReservation};
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::lease_server::Lease;
 use etcd_wire::request_id::RequestIdGenerator;
-use futures_util::StreamExt;
+use futures_util::stream::{self, FuturesOrdered, Stream, StreamExt};
 use keyspace::{Answer, Command, LeaseGrantRequest, PermissionQuery, Query};
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
@@ -83,11 +85,12 @@ impl Lease for LeaseService {
     ) -> Result<Response<BoxStream<pb::LeaseKeepAliveResponse>>, Status> {
         let needs_leader = self.port.admit_stream(request.metadata())?;
         let port = ContextWithCredentials::of(&self.port, &request);
+        let reservation = StreamBudget::of(request.extensions()).reserve(0)?;
         let renewals = request.into_inner().map(move |request| {
             let port = port.clone();
             async move { LeaseService::keep_alive(&port, request?.id).await }
         });
-        let renewals = renewals.buffered(RENEWED_AT_A_TIME);
+        let renewals = run_in_order(renewals, reservation);
         Ok(Response::new(if needs_leader { led(&self.port, renewals) } else { Box::pin(renewals) }))
     }
 
@@ -130,10 +133,54 @@ impl Lease for LeaseService {
     }
 }
 
+/// Runs renewals concurrently. All but the first count as stream memory, so an exhausted budget slows a stream but expires no lease.
+fn run_in_order<F: Future>(
+    renewals: impl Stream<Item = F> + Unpin,
+    mut reservation: StreamReservation,
+) -> impl Stream<Item = F::Output> {
+    let (mut renewals, mut running, mut waiting) = (renewals.fuse(), FuturesOrdered::new(), None);
+    stream::poll_fn(move |cx| {
+        while running.len() < RENEWED_AT_A_TIME
+            && let Poll::Ready(Some(renewal)) =
+                waiting.take().map_or_else(|| renewals.poll_next_unpin(cx), |renewal: Box<F>| Poll::Ready(Some(*renewal)))
+        {
+            if !reservation.resize(running.len() * size_of::<F>()) {
+                waiting = Some(Box::new(renewal));
+                break;
+            }
+            running.push_back(renewal);
+        }
+        let next = running.poll_next_unpin(cx);
+        if running.is_empty() && reservation.bytes() > 0 {
+            // An idle stream must not keep the queue of its largest burst.
+            running = FuturesOrdered::new();
+            reservation.resize(0);
+        }
+        if matches!(next, Poll::Ready(None)) && !renewals.is_done() { Poll::Pending } else { next }
+    })
+}
+
 fn unknown(why: LeaseQueryError) -> Status {
     known(match why {
         LeaseQueryError::NoLeader => KnownError::NoLeader,
         LeaseQueryError::TimedOut => KnownError::Timeout,
         LeaseQueryError::Stopped => KnownError::Stopped,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn concurrent_renewals_are_counted_and_continue_when_the_budget_is_exhausted() {
+        let budget = StreamBudget::new();
+        let renewals = || run_in_order(stream::iter(0..300).map(std::future::ready), budget.reserve(0).unwrap());
+        let mut unread = renewals();
+        assert_eq!(unread.next().await, Some(0));
+        assert!(budget.reserve(128 << 20).is_err());
+        assert_eq!(unread.by_ref().count().await, 299);
+        let _all = budget.reserve(128 << 20).unwrap();
+        assert_eq!(renewals().collect::<Vec<_>>().await, Vec::from_iter(0..300));
+    }
 }

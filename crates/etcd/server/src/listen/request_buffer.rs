@@ -2,6 +2,7 @@
 
 use super::metered::too_many;
 use super::rpcs::MethodMetrics;
+use super::stream_budget::{STREAM_BYTES, StreamBudget, StreamReservation};
 use crate::budget::{BudgetShare, ByteBudget};
 use bytes::Bytes;
 use etcd_wire::transcode::count_list_items;
@@ -18,8 +19,6 @@ const HEADROOM_BYTES: usize = 16 << 20;
 const SMALL_BUFFER_BYTES: usize = 64 << 10;
 /// Maximum total size of complete, uncompressed KV requests: the capacity of the replica's queue, in which they wait.
 const KV_BYTES_MAX: usize = 512 << 20;
-/// Maximum number of long-lived calls. They have their own budget, because a large fleet opens a hundred thousand watch streams.
-const LONG_CALLS_MAX: usize = 1 << 18;
 /// Approximate memory of an open call.
 pub(super) const CALL_BYTES: usize = 4 << 10;
 /// Maximum size of a message that is not counted. Small calls share no counter between threads, and work when the budget is exhausted.
@@ -34,21 +33,31 @@ const KV_ITEMS_MAX: usize = 16 << 10;
 pub(super) struct RequestBudget {
     requests: ByteBudget,
     kv: ByteBudget,
-    long_calls: ByteBudget,
+}
+
+/// The reservation for an open call, released on drop.
+pub(super) enum CallPermit {
+    Short { _share: BudgetShare },
+    LongLived { _reservation: StreamReservation },
 }
 
 impl RequestBudget {
     pub(super) fn new() -> RequestBudget {
-        RequestBudget {
-            requests: ByteBudget::new(REQUEST_BYTES_MAX),
-            kv: ByteBudget::new(KV_BYTES_MAX),
-            long_calls: ByteBudget::new(LONG_CALLS_MAX),
-        }
+        RequestBudget { requests: ByteBudget::new(REQUEST_BYTES_MAX), kv: ByteBudget::new(KV_BYTES_MAX) }
     }
 
     /// The permit for one open call.
-    pub(super) fn call(&self, is_long_lived: bool) -> Result<BudgetShare, Status> {
-        if is_long_lived { self.long_calls.take(1) } else { self.requests.take(CALL_BYTES) }.ok_or_else(too_many)
+    pub(super) fn call(&self, is_long_lived: bool, streams: &StreamBudget) -> Result<CallPermit, Status> {
+        Ok(if is_long_lived {
+            CallPermit::LongLived { _reservation: streams.reserve(STREAM_BYTES)? }
+        } else {
+            CallPermit::Short { _share: self.short_call()? }
+        })
+    }
+
+    /// The reservation for a call that is not long-lived.
+    pub(super) fn short_call(&self) -> Result<BudgetShare, Status> {
+        self.requests.take(CALL_BYTES).ok_or_else(too_many)
     }
 
     /// The reservation for a message and its decoded form, to be taken before decoding. A request that is much larger in memory than on
@@ -132,13 +141,12 @@ mod tests {
     #[test]
     fn each_budget_ends_at_its_limit_and_leaves_the_others_untouched() {
         let budget = RequestBudget::new();
-        let streams: Vec<BudgetShare> = std::iter::from_fn(|| budget.call(true).ok()).collect();
-        assert_eq!(streams.len(), 262_144);
         let _full = [(512 << 20, true), (128 << 20, false)].map(|(limit, is_kv)| {
             assert!(budget.message(limit + 1, is_kv).is_err());
             budget.message(limit, is_kv).unwrap()
         });
-        assert!(budget.call(false).is_err() && budget.message(UNCOUNTED_BYTES, false).is_ok());
+        assert!(budget.short_call().is_err() && budget.message(UNCOUNTED_BYTES, false).is_ok());
+        assert!(budget.call(true, &StreamBudget::new()).is_ok());
         let mut connection = budget.connection();
         assert!(connection(16 << 20) && !connection((16 << 20) + 1) && connection(0));
     }

@@ -8,6 +8,7 @@ use super::grpc::Services;
 use super::guards::{Guards, Route, is_grpc};
 use super::metered::ANSWER_BYTES;
 use super::request_buffer::CALL_BYTES;
+use super::stream_budget::StreamBudget;
 use super::{access, gateway, http, unary};
 use crate::status::StatusBoard;
 use http_body_util::BodyExt;
@@ -27,6 +28,7 @@ pub(super) struct PerConnectionRouter {
     /// See [`PerConnectionRouter::own_port`].
     port: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
+    pub(super) streams: StreamBudget,
     /// Whom the connection's certificate names.
     pub(super) user: Option<ClientCertificateUser>,
     /// A client over the limit has asked something.
@@ -40,9 +42,10 @@ impl PerConnectionRouter {
         services: Arc<OnceLock<Services>>,
         guards: Guards,
         user: Option<ClientCertificateUser>,
+        streams: StreamBudget,
     ) -> PerConnectionRouter {
         let (port, asked, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
-        PerConnectionRouter { services, port, guards, user, asked, upgrade }
+        PerConnectionRouter { services, port, guards, streams, user, asked, upgrade }
     }
 
     /// The services, if this client may call them by gRPC now.
@@ -106,6 +109,7 @@ impl PerConnectionRouter {
         self.asked.notify_one();
         let (head, mut body) = request.into_parts();
         let mut request = Request::from_parts(head, ());
+        request.extensions_mut().insert(self.streams.clone());
         Box::pin(async move {
             // Only metrics ports accept connections this early.
             let Some(services) = self.services.get() else { return http::answer_early(&request).await };

@@ -1,6 +1,7 @@
 //! Holds clients' requests until the member serves ([`etcd_member::Startup`]).
 
 use super::grpc::Services;
+use super::stream_budget::StreamBudget;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
@@ -9,13 +10,13 @@ use tonic::Status;
 const STATUS_WAIT: Duration = Duration::from_millis(500);
 
 /// Returns when the gRPC or gateway request for `path` may proceed.
-pub(super) async fn admit(services: &Services, path: &str) -> Result<(), Status> {
+pub(super) async fn admit(services: &Services, path: &str, streams: &StreamBudget) -> Result<(), Status> {
     let ctx = &services.port;
     if ctx.board.is_serving() {
         return Ok(());
     }
     let is_watch = path == "/etcdserverpb.Watch/Watch" || path.ends_with("/watch");
-    let _permit = services.request_budget.call(is_watch)?;
+    let _permit = services.request_budget.call(is_watch, streams)?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
         let _ = timeout(STATUS_WAIT, ctx.board.serving()).await;
         return Ok(());

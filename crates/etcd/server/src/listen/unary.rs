@@ -84,7 +84,7 @@ pub(super) async fn recognize<'a>(router: &'a PerConnectionRouter, head: &Head, 
         Some(prefix) => prefix?,
         None => {
             // A call that never sends its message holds a place, too.
-            let _place = services.request_budget.call(false).ok()?;
+            let _place = services.request_budget.short_call().ok()?;
             prefix.await?
         }
     };
@@ -127,7 +127,7 @@ impl FastPathCall<'_> {
 
     async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<WholeOrLongReply, Status> {
         let budget = &self.services.request_budget;
-        let _permit = self.rpc.is_long_lived().then(|| budget.call(true)).transpose()?;
+        let _permit = self.rpc.is_long_lived().then(|| budget.call(true, &self.router.streams)).transpose()?;
         let message = self.read(body).await?;
         let _share = budget.decoded(Some(self.rpc), &message, self.is_compressed)?;
         let request = self.request(head, message);
@@ -173,7 +173,7 @@ impl FastPathCall<'_> {
         };
         let mut message = next().await?;
         if message.len() < self.bytes {
-            let (mut share, mut whole, mut piece) = (self.services.request_budget.call(false)?, BytesMut::new(), message);
+            let (mut share, mut whole, mut piece) = (self.services.request_budget.short_call()?, BytesMut::new(), message);
             loop {
                 if !share.grow(piece.len()) {
                     return Err(too_many());

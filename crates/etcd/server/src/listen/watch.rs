@@ -9,6 +9,7 @@ use super::caller::ContextWithCredentials;
 use super::campaign::watch_for;
 use super::context::{ClientServiceContext, known};
 use super::leaderless::led;
+use super::stream_budget::{StreamBudget, StreamReservation, WATCHER_BYTES};
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;
@@ -17,6 +18,7 @@ use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::watch_server::Watch;
 use etcd_wire::watch::{fragments, watch_request, watch_response};
 use keyspace::{StreamId, WatchPayload, WatchRefusal, WatchResponse, WatchServerSettings};
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -44,12 +46,13 @@ impl Watch for WatchService {
         // Catch up if needed: the client may have logged in at a member that is ahead of this one. If the token is still unknown,
         // each watch request gets an error.
         let _ = port.identify().await;
+        let reservation = StreamBudget::of(request.extensions()).reserve(0)?;
         let (id, hears) = port.open_watch()?;
         let watching = WatchStream {
             id,
             wants: Some(request.into_inner()),
             hears,
-            unanswered: 0,
+            memory: WatcherMemory { reservation, pending: VecDeque::new(), watchers: BTreeMap::new() },
             fragments: None,
             untold: 0,
             told_every: WatchServerSettings::default().room_min / 4,
@@ -67,7 +70,7 @@ struct WatchStream {
     /// What the client asks for, until it has nothing more to ask.
     wants: Option<Streaming<pb::WatchRequest>>,
     hears: mpsc::UnboundedReceiver<MessageToWatchStream>,
-    unanswered: usize,
+    memory: WatcherMemory,
     /// The rest of a response that is split.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
     /// What the client has taken since that was last reported, which it is in larger steps.
@@ -79,10 +82,50 @@ struct WatchStream {
     port: ContextWithCredentials,
 }
 
+/// Charges a stream's watchers to the stream budget, from their create request until they end.
+struct WatcherMemory {
+    reservation: StreamReservation,
+    /// Bytes reserved for each request in flight, in order.
+    pending: VecDeque<usize>,
+    /// Bytes reserved for each watcher, by id.
+    watchers: BTreeMap<i64, usize>,
+}
+
+impl WatcherMemory {
+    /// Returns the request to pass on: a rejection, if it would create a watcher that exceeds the budget.
+    fn admit(&mut self, request: WatchStreamRequest) -> WatchStreamRequest {
+        let bytes = match &request {
+            WatchStreamRequest::CreateFor { request, .. } => WATCHER_BYTES + request.key.len() + request.range_end.len(),
+            _ => 0,
+        };
+        let fits = self.reservation.resize(self.reservation.bytes() + bytes);
+        self.pending.push_back(if fits { bytes } else { 0 });
+        if fits { request } else { WatchStreamRequest::Refuse(WatchRefusal::TooManyKeys) }
+    }
+
+    /// Records the outcome of the oldest request in flight.
+    fn settle(&mut self, response: Option<&WatchResponse>) {
+        let bytes = self.pending.pop_front().expect("each reply has a request");
+        if let Some(WatchResponse { watch_id, what: WatchPayload::Created, .. }) = response {
+            self.watchers.insert(*watch_id, bytes);
+        } else {
+            self.reservation.resize(self.reservation.bytes() - bytes);
+        }
+    }
+
+    fn release_if_ended(&mut self, response: &WatchResponse) {
+        if matches!(response.what, WatchPayload::Canceled | WatchPayload::Compacted { .. })
+            && let Some(bytes) = self.watchers.remove(&response.watch_id)
+        {
+            self.reservation.resize(self.reservation.bytes() - bytes);
+        }
+    }
+}
+
 impl WatchStream {
     /// Passes on what the client wants, as far as there is room for answers.
     fn listen(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
-        while self.unanswered < UNANSWERED_MAX
+        while self.memory.pending.len() < UNANSWERED_MAX
             && let Some(wants) = &mut self.wants
         {
             match Pin::new(wants).poll_next(cx) {
@@ -92,7 +135,7 @@ impl WatchStream {
                 Poll::Ready(Some(Err(status))) => return Err(broken(status)),
                 Poll::Ready(Some(Ok(request))) => {
                     let Some(wanted) = self.wanted(request) else { continue };
-                    self.unanswered += 1;
+                    let wanted = self.memory.admit(wanted);
                     self.handle.tell(WatchCommand::Request(self.id, wanted));
                 }
             }
@@ -114,6 +157,7 @@ impl WatchStream {
 
     /// Makes a response into the first of its messages.
     fn message(&mut self, response: WatchResponse) -> pb::WatchResponse {
+        self.memory.release_if_ended(&response);
         self.untold += response.weight();
         if self.untold >= self.told_every {
             self.handle.tell(WatchCommand::Request(self.id, WatchStreamRequest::Took(std::mem::take(&mut self.untold))));
@@ -156,7 +200,7 @@ impl Stream for WatchStream {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Some(MessageToWatchStream::News(response))) => return Poll::Ready(Some(Ok(this.message(response)))),
                 Poll::Ready(Some(MessageToWatchStream::Answer(answer))) => {
-                    this.unanswered -= 1;
+                    this.memory.settle(answer.as_ref());
                     if let Some(response) = answer {
                         return Poll::Ready(Some(Ok(this.message(response))));
                     }

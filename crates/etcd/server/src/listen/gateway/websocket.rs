@@ -6,6 +6,7 @@ use super::super::deadline::Deadline;
 use super::super::grpc::Services;
 use super::super::metered_reader::BufferedBytes;
 use super::super::router::boxed;
+use super::super::stream_budget::StreamBudget;
 use super::{JSON, answer, methods, words};
 use bytes::{Buf, Bytes};
 use futures_util::future::{join, pending};
@@ -52,6 +53,7 @@ const CONTROL_HEADER_BYTES: usize = 6;
 pub(in super::super) struct WebSocketCall {
     upgrade: OnUpgrade,
     path: PathAndQuery,
+    streams: StreamBudget,
     authorization: Option<HeaderValue>,
 }
 
@@ -94,7 +96,8 @@ pub(in super::super) fn accept(mut request: Request<()>) -> (Response<Body>, Opt
     }
     let authorization = token.or_else(|| headers.get(AUTHORIZATION).cloned());
     let path = request.uri().path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
-    (agreed, Some(WebSocketCall { upgrade: on(&mut request), path, authorization }))
+    let streams = StreamBudget::of(request.extensions()).clone();
+    (agreed, Some(WebSocketCall { upgrade: on(&mut request), path, streams, authorization }))
 }
 
 impl WebSocketCall {
@@ -115,7 +118,11 @@ impl WebSocketCall {
         let (mut told, mut heard) = socket.split();
 
         let (near, far) = duplex(PIPE_BYTES);
-        let service = service_fn(|request| async { Ok::<_, Infallible>(answer(boxed(request), services, Deadline::NONE).await) });
+        let service = service_fn(|request| async {
+            let mut request = boxed(request);
+            request.extensions_mut().insert(self.streams.clone());
+            Ok::<_, Infallible>(answer(request, services, Deadline::NONE).await)
+        });
         let server = server::Builder::new().serve_connection(TokioIo::new(far), service);
         let Ok((mut sender, connection)) = client::handshake(TokioIo::new(near)).await else { return };
         let (requests, body) = mpsc::channel::<Bytes>(1);
