@@ -207,3 +207,21 @@ fn long_questions_wait_in_bounded_memory() {
     cluster.deliver();
     assert_eq!(given(&cluster, follower).iter().filter(|(_, items)| items.is_ok()).count(), 4);
 }
+
+#[test]
+fn at_most_65_536_reads_wait() {
+    let (mut cluster, follower) = cluster(&Options::default());
+    cluster.tell(follower, looks(65_537));
+    assert_eq!(given(&cluster, follower), [(RequestToken(1000 + 65_536), Err(Refusal::TooManyRequests))]);
+}
+
+#[test]
+fn reads_are_rejected_once_more_than_64_mib_wait() {
+    for excess in [0, 1] {
+        let (mut cluster, follower) = cluster(&Options::default());
+        // Each read counts 256 bytes more than its query.
+        let large = Look::Long(vec![0; (64 << 20) - 256 + excess].into());
+        cluster.tell(follower, Event::Queries(tokens(2).zip([large, Look::Items]).collect()));
+        assert_eq!(given(&cluster, follower), vec![(RequestToken(1001), Err(Refusal::TooManyRequests)); excess]);
+    }
+}

@@ -315,4 +315,17 @@ mod tests {
         assert_eq!(look(100), (false, true, false));
         assert_eq!(look(100), (false, true, true));
     }
+
+    #[test]
+    fn writes_are_rejected_once_more_than_256_mib_wait_for_the_data_file() {
+        for excess in [0, 1] {
+            let Member { mut machine, flusher } = Member::new(1);
+            put(&mut machine, b"key", 1);
+            let first = machine.values().unwritten_bytes();
+            let overhead = first - 1;
+            put(&mut machine, b"key", (256 << 20) - first - overhead + excess);
+            assert_eq!(machine.values().unwritten_bytes(), (256 << 20) + excess);
+            assert_eq!(flusher.refuses_writes(&machine), excess > 0);
+        }
+    }
 }

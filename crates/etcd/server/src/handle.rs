@@ -272,4 +272,13 @@ mod tests {
         drop(queue.try_recv().unwrap());
         assert_eq!(put_and_leave(), None);
     }
+
+    #[test]
+    fn the_queue_and_the_waiting_reads_end_exactly_at_their_limits() {
+        let handle = ReplicaHandle::new(mpsc::unbounded_channel().0);
+        let (queue, reads) = ((512 << 20) - 1024, (128 << 20) - 1024);
+        assert!(handle.place(queue + 1).is_err() && handle.read_place(reads + 1).is_err());
+        let _full = (handle.place(queue).unwrap(), handle.read_place(reads).unwrap());
+        assert!(handle.place(0).is_err() && handle.read_place(0).is_err());
+    }
 }

@@ -82,7 +82,6 @@ async fn headers_are_limited_in_number_and_size() {
         let own = transport.request(PUT, KEY, &[]).headers().len();
         let headers: Vec<_> = names[own..].iter().map(|name| (&name[..], "v")).collect();
         assert!(is_served(&headers[1..]).await && !is_served(&headers).await, "{transport:?}");
-        // The `http2` crate tests the boundary of its larger limit.
         for (bytes, fits) in [(1 << 20, true), ((1 << 20) + (20 << 10), transport.is_http2())] {
             let outcome = transport.call(cluster.address(0), PUT, KEY, &[("x", &"a".repeat(bytes))]).await;
             assert_eq!(outcome == Outcome::Served, fits, "{transport:?} {bytes}");
@@ -189,5 +188,20 @@ async fn a_watcher_counts_as_stream_memory_until_it_ends() {
         assert_eq!(rejection(create(128, left + 1)).await, "etcdserver: too many requests");
         assert_eq!(rejection(create(128, left)).await, "");
         assert_eq!(rejection(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 128 })).await, "");
+    }
+}
+
+#[tokio::test]
+async fn http2_headers_may_have_exactly_16_mib() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    for transport in [Transport::Grpc, Transport::JsonHttp2] {
+        // Each field counts 32 bytes more than its name and value (RFC 9113 §6.5.2).
+        let request = transport.request(PUT, KEY, &[("x", "")]);
+        let pseudo = ":methodPOST:schemehttp:authoritylocalhost:path".len() + request.uri().path().len() + 4 * 32;
+        let fields: usize = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
+        for (bytes, outcome) in [(16 << 20, Outcome::Served), ((16 << 20) + 1, Outcome::Reset)] {
+            let padding = "a".repeat(bytes - pseudo - fields);
+            assert_eq!(transport.call(cluster.address(0), PUT, KEY, &[("x", &padding)]).await, outcome, "{transport:?}");
+        }
     }
 }
