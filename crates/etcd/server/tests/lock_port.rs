@@ -1,5 +1,6 @@
 //! Locks and elections that the server keeps for clients.
 
+use crate::support::transports::{LOCK, Outcome, Transport};
 use crate::support::{Client, Cluster};
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
@@ -7,6 +8,7 @@ use etcd_wire::pb::v3electionpb::election_client::ElectionClient;
 use etcd_wire::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
 use etcd_wire::pb::v3lockpb::lock_client::LockClient;
 use etcd_wire::pb::v3lockpb::{LockRequest, UnlockRequest};
+use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -143,4 +145,28 @@ async fn who_observes_and_needs_a_leader_is_told_that_there_is_none() {
     }
     let ended = soon(observed.message()).await.unwrap_err();
     assert_eq!((ended.code(), ended.message()), (Code::Unavailable, "etcdserver: no leader"));
+}
+
+#[tokio::test]
+async fn a_waiter_that_is_cancelled_during_its_first_write_leaves_no_key() {
+    // With three members and concurrent calls, a write outlasts the shorter timeouts.
+    let cluster = Cluster::start(3, |_| {}).await;
+    let (client, address) = (cluster.client(0), cluster.address(0));
+    join_all((1..=64).map(|lease| grant(&client, lease))).await;
+    soon(lock(&client, 1)).await.unwrap().unwrap();
+    let barrier = async || client.put("barrier", "").await.unwrap().header.unwrap().revision;
+    for rpc in [LOCK, ("v3electionpb.Election/Campaign", "v3/election/campaign")] {
+        let before = barrier().await;
+        join_all((2..=64).map(|lease| async move {
+            let (request, limit) = (format!(r#"{{"name":"ZG9vcg==","lease":{lease}}}"#), format!("{}u", lease * lease * 10));
+            let outcome = Transport::Grpc.call(address, rpc, &request, &[("grpc-timeout", &limit)]).await;
+            assert_eq!(outcome, Outcome::Failed(Code::DeadlineExceeded));
+        }))
+        .await;
+        assert!(barrier().await > before + 1, "some keys were written");
+        for lease in 2..=64 {
+            soon(async { while !client.get(&format!("door/{lease:x}")).await.unwrap().kvs.is_empty() {} }).await;
+        }
+    }
+    assert_eq!(client.get("door/1").await.unwrap().kvs.len(), 1);
 }

@@ -25,8 +25,8 @@ use etcd_wire::error::KnownError;
 use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
     Answer, Command, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest, DeleteRangeRequest, KeyChange, KeyValue,
-    LeaseGrantRequest, Op, OpAnswer, PermissionQuery, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget, StreamId,
-    TxnAnswer, TxnRequest, WatchEvent, WatchPayload, WatchRefusal, check_txn,
+    LeaseGrantRequest, Op, OpAnswer, PermissionQuery, PutRequest, Query, RangeAnswer, RangeRequest, SortOrder, SortTarget,
+    StreamId, TxnAnswer, TxnRequest, WatchEvent, WatchPayload, WatchRefusal, check_txn,
 };
 use runtime::task::spawn;
 use std::collections::VecDeque;
@@ -44,6 +44,18 @@ pub(super) struct LockOrElectionHandle {
     prefix: Bytes,
 }
 
+/// A caller whose key is in the queue.
+pub(super) struct Candidate {
+    /// The revision of the enqueuing transaction.
+    pub(super) revision: i64,
+    /// The key's create revision.
+    pub(super) created: i64,
+    /// The key's value, if the key already existed.
+    pub(super) existing_value: Option<Bytes>,
+    /// Present if an older key exists, so that the candidate must wait.
+    pub(super) waiting: Option<CampaignKeyGuard>,
+}
+
 impl LockOrElectionHandle {
     pub(super) fn new(port: ContextWithCredentials, name: &[u8]) -> LockOrElectionHandle {
         LockOrElectionHandle { port, prefix: [name, b"/"].concat().into() }
@@ -54,6 +66,23 @@ impl LockOrElectionHandle {
         // Go's %x of a negative number has a sign.
         let sign = if lease < 0 { "-" } else { "" };
         [&self.prefix[..], format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into()
+    }
+
+    /// Creates the candidate's key unless it exists. The write runs in a task, so that a waiter's key gets its guard even if the caller
+    /// cancels meanwhile. A key that wins at once stays, as after a lost response: a retry with the same lease may already rely on it.
+    pub(super) async fn enqueue(&self, key: Bytes, lease: i64, value: Bytes) -> Result<Candidate, Status> {
+        let (ctx, oldest) = (self.port.clone(), Op::Range(self.oldest()));
+        let write = tokio::spawn(async move {
+            let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
+            let txn = if_created(&ctx, &key, 0, vec![put, oldest.clone()], vec![Op::Range(one(&key)), oldest]).await?;
+            let existing = found(&txn, 0);
+            let created = existing.map_or(txn.revision, |kv| kv.create_revision);
+            // The first candidate sees its own key, or none if its lease has just expired.
+            let must_wait = found(&txn, 1).is_some_and(|owner| owner.create_revision != created);
+            let waiting = must_wait.then(|| CampaignKeyGuard::taken(&ctx, key, created));
+            Ok(Candidate { revision: txn.revision, created, existing_value: existing.map(|kv| kv.value.clone()), waiting })
+        });
+        write.await.map_err(|error| unknown(error.to_string()))?
     }
 
     /// Asks for the one who has won.
@@ -153,7 +182,7 @@ pub(super) fn one(key: &Bytes) -> RangeRequest {
 }
 
 /// The first key that a step of a transaction found.
-pub(super) fn found(answer: &TxnAnswer, step: usize) -> Option<&KeyValue> {
+fn found(answer: &TxnAnswer, step: usize) -> Option<&KeyValue> {
     match answer.responses.get(step) {
         Some(OpAnswer::Range(range)) => range.kvs.first(),
         _ => None,

@@ -1,7 +1,7 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
 use super::caller::ContextWithCredentials;
-use super::campaign::{CampaignKeyGuard, LocalWatch, LockOrElectionHandle, found, if_created, lease, one, range, unknown};
+use super::campaign::{CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, range, unknown};
 use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
 use bytes::Bytes;
@@ -53,12 +53,10 @@ impl Election for ElectionService {
         let lease = lease(port, &self.ids, given).await?;
         let key = campaign.key(lease);
 
-        let put = Op::Put(PutRequest { key: key.clone(), value: value.clone(), lease, ..PutRequest::default() });
-        let txn = if_created(port, &key, 0, vec![put], vec![Op::Range(one(&key))]).await?;
-        let before = found(&txn, 0);
-        let rev = before.map_or(txn.revision, |before| before.create_revision);
-        let place = CampaignKeyGuard::taken(port, key.clone(), rev);
-        if before.is_some_and(|before| before.value != value) {
+        let Candidate { revision, created: rev, existing_value, waiting } =
+            campaign.enqueue(key.clone(), lease, value.clone()).await?;
+        let place = waiting.unwrap_or_else(|| CampaignKeyGuard::taken(port, key.clone(), rev));
+        if existing_value.is_some_and(|existing| existing != value) {
             say(port, &key, rev, lease, value).await?;
         }
         let waited = campaign.wait_for_older(rev).await;
@@ -66,7 +64,7 @@ impl Election for ElectionService {
         place.keep();
         waited?;
         let leader = Some(pb::LeaderKey { name, key, rev, lease });
-        Ok(Response::new(pb::CampaignResponse { header: self.header(txn.revision), leader }))
+        Ok(Response::new(pb::CampaignResponse { header: self.header(revision), leader }))
     }
 
     async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {

@@ -1,13 +1,12 @@
 //! v3lockpb.Lock: see [`super::campaign`].
 
 use super::caller::ContextWithCredentials;
-use super::campaign::{CampaignKeyGuard, LockOrElectionHandle, delete, found, if_created, lease, one, range, unknown};
+use super::campaign::{Candidate, LockOrElectionHandle, delete, lease, one, range, unknown};
 use super::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
 use etcd_wire::pb::v3lockpb as pb;
 use etcd_wire::pb::v3lockpb::lock_server::Lock;
 use etcd_wire::request_id::RequestIdGenerator;
-use keyspace::{Op, PutRequest};
 use std::sync::{Arc, Mutex};
 use tonic::{Request, Response, Status};
 
@@ -33,25 +32,11 @@ impl Lock for LockService {
         let lease = lease(port, &self.ids, given).await?;
         let key = campaign.key(lease);
 
-        let put = Op::Put(PutRequest { key: key.clone(), lease, ..PutRequest::default() });
-        let oldest = Op::Range(campaign.oldest());
-        // In a task, so that a waiter's key also gets its guard if the caller cancels during the write.
-        let enqueue = tokio::spawn({
-            let (port, key) = (port.clone(), key.clone());
-            async move {
-                let txn = if_created(&port, &key, 0, vec![put, oldest.clone()], vec![Op::Range(one(&key)), oldest]).await?;
-                let mine =
-                    if txn.succeeded { txn.revision } else { found(&txn, 0).map_or(txn.revision, |kv| kv.create_revision) };
-                // The first caller sees its own key, or none if its lease has just ended.
-                let must_wait = found(&txn, 1).is_some_and(|owner| owner.create_revision != mine);
-                Ok::<_, Status>((txn.revision, mine, must_wait.then(|| CampaignKeyGuard::taken(&port, key, mine))))
-            }
-        });
-        let (revision, mine, place) = enqueue.await.map_err(|error| unknown(error.to_string()))??;
+        let Candidate { revision, created, waiting, .. } = campaign.enqueue(key.clone(), lease, Bytes::new()).await?;
         let locked =
             |revision: i64, key: Bytes| Ok(Response::new(pb::LockResponse { header: Some(port.header().at(revision)), key }));
-        let Some(place) = place else { return locked(revision, key) };
-        campaign.wait_for_older(mine).await?;
+        let Some(place) = waiting else { return locked(revision, key) };
+        campaign.wait_for_older(created).await?;
         // The lease may have ended meanwhile, and the key with it.
         let held = range(port, one(&key)).await?;
         place.keep();
