@@ -1,8 +1,8 @@
 //! Accepts connections on a port: plaintext, TLS, or either one as the caller chooses.
 
-use super::super::config::Config;
-use super::super::error::StartError;
-use super::caller::ClientCertificateUser;
+use crate::config::Config;
+use crate::error::StartError;
+use bytes::Bytes;
 use etcd_wire::url::{Address, Url};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -18,6 +18,11 @@ const HANDSHAKE: u8 = 0x16;
 /// Between two lines of the log about who was refused; and before the same is said again.
 const PAUSE: Duration = Duration::from_millis(100);
 const REPEAT: Duration = Duration::from_secs(10);
+
+/// The user named by a connection's certificate. The code that accepts connections puts it into the extensions of each request. A
+/// token takes precedence over it. As in etcd, it is not used for requests through the JSON gateway.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ClientCertificateUser(pub(crate) Bytes);
 
 /// The schemes that a port accepts: plaintext, TLS or both.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,7 +1,7 @@
 //! Lease renewals and time-to-live queries. Only the leader can answer them, so they go to the leader, which may be this member.
 //!
 //! ```text
-//!   client ──▶ listen/lease ──▶ LeaseQueryForwarder ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
+//!   client ──▶ LeaseService ──▶ LeaseQueryForwarder ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
 //!                                                  └──▶ another member does:  POST /leases, /leases/internal (peer/lease)
 //!   peer ────▶ peer/lease ────▶ LeaseQueryForwarder::ask_here
 //! ```

@@ -5,6 +5,7 @@
 #[macro_use]
 extern crate cli;
 
+mod acceptor;
 mod address;
 mod announce;
 mod assemble;
@@ -15,6 +16,7 @@ mod codec;
 pub mod command;
 mod compactor;
 mod config;
+mod connection_slots;
 mod corruption;
 mod data_dir;
 mod decision_log;

@@ -1,90 +1,49 @@
-//! The ports of a member, and the client port in particular: gRPC and plain HTTP on one.
+//! Binds a member's ports and serves the client API.
 //!
 //! ```text
-//!   socket ──▶ threads (which one serves it) ──▶ entrance (in the clear, or encrypted: then a handshake on another thread)
-//!          ──▶ connection (HTTP/1.1 or HTTP/2, whichever the client speaks) ──▶ guards ──▶ router
-//!                ├─ one request, one answer ──▶ unary ─┬─▶ kv, watch, lease, cluster, maintenance, auth, health
-//!                ├─ other gRPC ───────────────▶ grpc ──┘
-//!                ├─ /v3/… ────────────────────▶ gateway ──▶ the same services, with JSON
-//!                └─ anything else ────────────▶ http ──▶ /health, /livez, /readyz, /version, /metrics, /quorate/
+//!   socket ──▶ transport ──▶ services ──▶ reads
 //! ```
+//!
+//! - [`transport`] turns gRPC, JSON and WebSocket requests into protobuf messages, and serves the plain HTTP endpoints.
+//! - [`services`] dispatches each call to its handler, whichever transport carried it.
+//! - [`reads`] reads keys from the published view, and streams responses that are too large to buffer.
+//!
+//! Each layer imports only those to its right. All share [`context`], [`caller`] and [`limits`].
 
-pub(crate) mod acceptor;
-mod access;
-mod auth;
 mod caller;
-mod campaign;
-mod cluster;
-mod connection;
 mod context;
-mod deadline;
-pub(crate) mod descriptors;
-mod election;
-mod encoded_keys;
-mod gateway;
-mod grpc;
-mod grpc_framing;
-mod grpc_health;
-mod guards;
-mod health;
-mod http;
-mod kv;
-mod leaderless;
-mod lease;
-mod lock;
-mod long_grpc;
-mod long_range;
-mod long_write;
-mod maintenance;
-mod messages;
-mod metered;
-mod metered_reader;
-mod page;
-mod range_stream;
+mod limits;
 mod reads;
-mod request_buffer;
-mod router;
-mod rpcs;
-mod startup;
-mod stream_budget;
-mod unary;
-mod watch;
+mod services;
+mod transport;
 
 pub(crate) use context::{ClientServiceContext, ClientServiceDependencies};
 
+use super::acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
 use super::address::{Listener, listen};
 use super::config::Config;
+use super::connection_slots::ConnectionSlots;
 use super::data_dir::inspect_data_dir;
 use super::error::StartError;
 use super::peer::{self, PeerPortState, StartGate};
-use acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
-use descriptors::ConnectionSlots;
 use etcd_storage::layout::Contents;
 use etcd_wire::url::Url;
-use grpc::Services;
-use request_buffer::RequestBudget;
+use limits::requests::RequestBudget;
+use limits::streams::StreamBudget;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
 use runtime::threads::ClientThreads;
+use services::Services;
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use stream_budget::StreamBudget;
 use tls::Connector;
 use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
 use tracing::warn;
-
-/// The services that a client port offers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum ClientPortApis {
-    Everything,
-    GrpcOnly,
-    HttpOnly,
-    /// `/metrics` and the health checks.
-    MetricsOnly,
-}
+use transport::ClientPortApis;
+use transport::connection::{self, ConnectionServer, closed};
 
 /// All sockets on which a member listens.
 pub(crate) struct Listeners {
@@ -106,20 +65,6 @@ struct ClientPortListener {
     listener: Listener,
     offer: ClientPortApis,
     speech: Schemes,
-}
-
-/// Serves clients' connections.
-#[derive(Clone)]
-struct ConnectionServer {
-    entrance: PortAcceptor,
-    config: Arc<Config>,
-    /// Once the member takes part.
-    services: Arc<OnceLock<Services>>,
-    closing: signal::Receiver<bool>,
-    connected: mpsc::Sender<Infallible>,
-    places: Arc<ConnectionSlots>,
-    request_budget: RequestBudget,
-    stream_budget: StreamBudget,
 }
 
 impl Listeners {
@@ -259,9 +204,4 @@ async fn accept(port: ClientPortListener, reception: ConnectionServer, threads: 
             }
         }
     }
-}
-
-async fn closed(closing: &mut signal::Receiver<bool>) {
-    // Listeners that are gone take no more clients either.
-    let _ = closing.wait_for(|closing| *closing).await;
 }

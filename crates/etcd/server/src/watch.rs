@@ -1,7 +1,7 @@
 //! Connects clients' watch streams to the replica's task.
 //!
 //! ```text
-//!   listen/watch ─ WatchCommand ▶ Streams, beside the replica ─ MessageToWatchStream ▶ listen/watch ──▶ HTTP/2
+//!   WatchService ─ WatchCommand ▶ Streams, beside the replica ─ MessageToWatchStream ▶ WatchService ──▶ HTTP/2
 //!    one per client stream        keyspace::WatchDispatcher                            a queue per stream, as long as its room
 //!         ╰────────────────────── took ◀─────────────────────────────────────────────────╯
 //! ```

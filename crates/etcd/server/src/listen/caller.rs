@@ -9,11 +9,12 @@
 //!
 //! Rare branches are boxed: a future is as large as its largest branch, and every call moves and keeps all of it.
 
-use super::super::auth::TokenLookup;
-use super::super::handle::Operation;
-use super::super::unread::AnswerReservation;
-use super::super::views::ViewSender;
 use super::context::{ClientServiceContext, known};
+use crate::acceptor::ClientCertificateUser;
+use crate::auth::TokenLookup;
+use crate::handle::Operation;
+use crate::unread::AnswerReservation;
+use crate::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use keyspace::{Answer, Caller, Command, PermissionQuery, Query};
@@ -24,11 +25,6 @@ use tonic::{Extensions, Request, Status};
 
 /// The metadata in which clients bring their token: Go's, and that of plain HTTP.
 pub(super) const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
-
-/// The user named by a connection's certificate. The code that accepts connections puts it into the extensions of each request. A
-/// token takes precedence over it. As in etcd, it is not used for requests through the JSON gateway.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ClientCertificateUser(pub(crate) Bytes);
 
 /// The unverified credentials that a call carries.
 #[derive(Clone, Default)]
@@ -58,7 +54,7 @@ impl CallerIdentity {
 
 /// The client port together with the caller's credentials.
 #[derive(Clone)]
-pub(super) struct ContextWithCredentials {
+pub(crate) struct ContextWithCredentials {
     port: Arc<ClientServiceContext>,
     credentials: Credentials,
 }
@@ -127,7 +123,7 @@ impl ContextWithCredentials {
         }
     }
 
-    /// Has a command carried out, in the caller's name. One that may read spans needs `view`: see [`super::long_write`].
+    /// Has a command carried out, in the caller's name. One that may read spans needs `view`: see [`super::reads::deferred`].
     pub(super) async fn write(&self, command: Command, view: Option<ViewSender>) -> Result<(Answer, AnswerReservation), Status> {
         let command = if self.logins.are_needed() { Box::pin(self.check_and_sign(command)).await? } else { command };
         let what = match view {

@@ -1,22 +1,22 @@
 //! Shared state and helpers for answering clients.
 
-use super::super::auth::{Authenticator, PasswordWorkers};
-use super::super::config::Config;
-use super::super::disk::SnapshotTransfers;
-use super::super::handle::{NoAnswer, Operation, ReplicaHandle};
-use super::super::lessor::LeaseQueryForwarder;
-use super::super::membership::MembershipChangeHandle;
-use super::super::metrics::Metrics;
-use super::super::quota::{self, Quota};
-use super::super::rejected_peers::RejectedPeers;
-use super::super::status::StatusBoard;
-use super::super::unread::{AnswerReservation, UnreadAnswers};
-use super::super::views::PublishedView;
-use super::super::watch::{MessageToWatchStream, WatchHandle};
-use super::super::workers::Workers;
-use super::leaderless::is_abandoned;
-use super::metered::ClientBudgets;
+use super::limits::responses::ClientBudgets;
+use crate::auth::{Authenticator, PasswordWorkers};
+use crate::config::Config;
+use crate::disk::SnapshotTransfers;
+use crate::handle::{NoAnswer, Operation, ReplicaHandle};
+use crate::lessor::LeaseQueryForwarder;
+use crate::membership::MembershipChangeHandle;
+use crate::metrics::Metrics;
+use crate::quota::{self, Quota};
+use crate::rejected_peers::RejectedPeers;
+use crate::status::StatusBoard;
+use crate::unread::{AnswerReservation, UnreadAnswers};
+use crate::views::PublishedView;
+use crate::watch::{MessageToWatchStream, WatchHandle};
+use crate::workers::Workers;
 use consensus::{NodeId, Role};
+use etcd_member::Options;
 use etcd_wire::error::{ClientError, KnownError};
 use etcd_wire::kv::ResponseHeaderWithoutRevision;
 use keyspace::{Answer, KeyspaceError, Query, StreamId};
@@ -247,4 +247,10 @@ pub(super) fn refused(error: KeyspaceError) -> Status {
 /// The state machine returned the wrong kind of answer. This is a bug, and the client gets an internal error.
 pub(super) fn mixed_up(answer: &Answer) -> Status {
     Status::internal(format!("quorate: an answer of another kind than was asked for: {answer:?}"))
+}
+
+/// Whether the member has been without a leader for too long to serve streams that require one.
+fn is_abandoned(port: &ClientServiceContext) -> bool {
+    let leaderless = port.board.leadership().borrow().leaderless;
+    leaderless.is_some_and(|since| Options::default().ends_led_streams(since.elapsed(), port.config.election_timeout))
 }

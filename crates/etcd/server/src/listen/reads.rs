@@ -3,8 +3,14 @@
 //!
 //! A quick read is answered on its connection's thread. Any other goes to a worker, so quick ones never wait behind it.
 
+pub(super) mod deferred;
+mod encoding;
+pub(super) mod range_stream;
+pub(super) mod reply;
+pub(super) mod streamed;
+
 use super::context::{ClientServiceContext, known, no_answer, refused};
-use super::metered::too_many;
+use super::limits::too_many;
 use crate::handle::Operation;
 use crate::unread::{AnswerReservation, UnreadAnswers};
 use crate::views::{BorrowedView, ReadView};

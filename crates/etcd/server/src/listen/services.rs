@@ -1,48 +1,60 @@
-//! Routes a request to its gRPC service.
+//! etcd's gRPC services, and the dispatcher through which every transport calls them.
+//!
+//! A transport looks up a [`Method`], and passes protobuf messages to [`Services::unary`] or [`Services::streaming`].
 
-use super::auth::AuthService;
-use super::cluster::ClusterService;
+mod auth;
+pub(super) mod call_metrics;
+mod campaign;
+mod cluster;
+mod election;
+mod health;
+mod kv;
+mod leaderless;
+mod lease;
+mod lock;
+pub(super) mod maintenance;
+pub(super) mod methods;
+pub(super) mod response_stream;
+mod watch;
+
 use super::context::ClientServiceContext;
-use super::election::ElectionService;
-use super::grpc_framing::{self, ENCODING, MessageReader, is_gzip};
-use super::grpc_health::HealthService;
-use super::kv::KvService;
-use super::lease::LeaseService;
-use super::lock::LockService;
-use super::maintenance::MaintenanceService;
-use super::messages::MessageCounter;
-use super::metered::weigh;
-use super::request_buffer::RequestBudget;
-use super::rpcs::{CallMetricsGuard, MethodMetrics, RpcTable};
-use super::stream_budget::StreamBudget;
-use super::watch::WatchService;
-use etcd_wire::grpc::server::CallHandler;
+use super::limits::check_message_size;
+use super::limits::requests::RequestBudget;
+use super::limits::streams::{STREAM_BYTES, StreamBudget};
+use super::reads::reply::Reply;
+use crate::budget::{BudgetShare, shared};
+use auth::AuthService;
+use bytes::Bytes;
+use call_metrics::CallMetricsGuard;
+use cluster::ClusterService;
+use election::ElectionService;
+use etcd_wire::grpc::OutgoingMessage;
+use etcd_wire::grpc::server::{CallHandler, typed};
 use etcd_wire::pb::NOT_BUILT;
 use etcd_wire::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server};
 use etcd_wire::pb::health::health_server;
 use etcd_wire::pb::v3electionpb::election_server;
 use etcd_wire::pb::v3lockpb::lock_server;
 use etcd_wire::request_id::RequestIdGenerator;
-use http_body_util::BodyExt;
-use hyper::{Request, Response};
+use futures_util::stream::{self, StreamExt};
+use health::HealthService;
+use kv::KvService;
+use lease::LeaseService;
+use lock::LockService;
+use maintenance::MaintenanceService;
+use methods::{Method, MethodTable, unknown_method};
+use response_stream::{Reservations, ResponseStream};
 use runtime::clock::wall;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Semaphore;
-use tonic::body::Body;
-use tonic::metadata::MetadataMap;
-use tonic::{Code, Status};
+use tonic::codegen::BoxStream;
+use tonic::{Code, Request, Status};
+use watch::WatchService;
 
-/// What a message may be longer than the largest request that is taken: then it is refused by us, with etcd's words.
-const OVERHEAD: usize = 512 << 10;
-
-/// The longest request about a lease that is read: two numbers are the most that one says.
-const LEASE_BYTES_MAX: usize = 4 << 10;
-
-/// The service whose requests are that short.
-pub(super) const LEASE: &str = "etcdserverpb.Lease";
+const KV: &str = "etcdserverpb.KV";
 
 /// All gRPC services.
-pub(super) struct Services {
+pub(crate) struct Services {
     pub(super) port: Arc<ClientServiceContext>,
     kv: Arc<KvService>,
     cluster: Arc<ClusterService>,
@@ -53,7 +65,7 @@ pub(super) struct Services {
     lock: Arc<LockService>,
     election: Arc<ElectionService>,
     health: Arc<HealthService>,
-    pub(super) rpcs: RpcTable,
+    pub(super) methods: MethodTable,
     pub(super) request_budget: RequestBudget,
     /// As many calls of the JSON gateway go on at a time as of one client's connection: in etcd they share one (`--max-concurrent-streams`).
     pub(super) gateway_calls: Arc<Semaphore>,
@@ -74,99 +86,117 @@ impl Services {
             lock: Arc::new(LockService::new(port.clone(), ids.clone())),
             election: Arc::new(ElectionService::new(port.clone(), ids)),
             health: Arc::new(HealthService(port.clone())),
-            rpcs: RpcTable::new(&port.metrics),
+            methods: MethodTable::new(&port.metrics, port.config.max_request_bytes),
             request_budget,
             port,
         }
     }
 
-    pub(super) async fn call(&self, request: Request<Body>) -> Response<Body> {
-        let Some(rpc) = self.rpcs.find(request.uri().path().as_bytes()) else { return self.call_inside(request).await };
-        let (bytes, mut messages) = (self.port.metrics.grpc_received_bytes().clone(), MessageCounter::new(rpc.received.clone()));
-        let request = request.map(|body| {
-            Body::new(body.map_frame(move |frame| {
-                if let Some(data) = frame.data_ref() {
-                    bytes.inc_by(data.len() as u64);
-                    messages.pass(data);
-                }
-                frame
-            }))
-        });
-        self.call_inside(request).await
-    }
-
-    /// How long a message may be that is read at all.
-    pub(super) fn request_bytes_max(&self, about_lease: bool) -> usize {
-        if about_lease { LEASE_BYTES_MAX } else { message_bytes_max(&self.port) }
-    }
-
-    /// A call of this member's own, made of something that is not gRPC.
-    pub(super) async fn call_inside(&self, request: Request<Body>) -> Response<Body> {
-        let path = request.uri().path().to_owned();
-        let rpc = self.rpcs.find(path.as_bytes());
-        let call = rpc.map(|rpc| CallMetricsGuard::begin(rpc.clone(), self.port.config.extensive_metrics));
-        let response = self.route(&path, rpc, request).await.unwrap_or_else(Status::into_http);
-        match call {
-            Some(call) => call.follow(weigh(response).await),
-            None => name_method(response, &path),
+    /// Runs a unary call. `ctx` may be a connection's own copy of the context. The transport holds the call's permit and records its
+    /// metrics, because both also cover receiving the request.
+    pub(super) async fn unary(
+        &self,
+        ctx: &Arc<ClientServiceContext>,
+        method: &Method,
+        request: Request<Bytes>,
+        was_compressed: bool,
+    ) -> Result<Reply, Status> {
+        let is_kv = method.name.grpc_service == KV;
+        let _share = admit_message(&self.request_budget, method, request.get_ref(), is_kv && !was_compressed)?;
+        // Each branch is boxed, so that a call keeps only the memory of its own handler.
+        match method.name.grpc_method {
+            "Range" if is_kv => Box::pin(kv::range(ctx, typed(request)?)).await,
+            "Put" if is_kv => Box::pin(kv::put(ctx, typed(request)?)).await,
+            "Txn" if is_kv => Box::pin(kv::txn(ctx, typed(request)?)).await,
+            "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, typed(request)?)).await,
+            _ => {
+                let CallHandler::Unary(handler) = self.handler(method)? else {
+                    unreachable!("{} is listed as unary", method.path)
+                };
+                let response = handler(request).await.map_err(|status| name_if_unsupported(status, method))?;
+                Ok(Reply::Complete(response.get_ref().framed(), None))
+            }
         }
     }
 
-    async fn route(
+    /// Starts a streaming call, and charges it to its connection's budget.
+    pub(super) async fn streaming(
         &self,
-        path: &str,
-        rpc: Option<&Arc<MethodMetrics>>,
-        request: Request<Body>,
-    ) -> Result<Response<Body>, Status> {
-        let Some((service, name)) = path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) else {
-            return Err(Status::unimplemented(format!("malformed method name: \"{path:.128}\"")));
-        };
-        let method = self.method(service, name)?;
-        let permit =
-            self.request_budget.call(rpc.is_some_and(|rpc| rpc.is_long_lived()), StreamBudget::of(request.extensions()))?;
-        let (head, body) = request.into_parts();
-        let reader = MessageReader {
-            buffer: self.request_budget.buffer(body),
-            budget: self.request_budget.clone(),
-            limit: self.request_bytes_max(service == LEASE),
-            is_gzip: is_gzip(head.headers.get(ENCODING))?,
-            rpc: rpc.cloned(),
-        };
-        let (messages, share) =
-            if rpc.is_some_and(|rpc| rpc.is_stream()) { (reader.all(), None) } else { reader.first().await? };
-        let request = tonic::Request::from_parts(MetadataMap::from_headers(head.headers), head.extensions, messages);
-        let response = grpc_framing::response(method.call(request).await?, (permit, share));
-        // Other methods limit their responses before they read them.
-        Ok(if matches!(name, "Watch" | "Observe") { response.map(|body| self.port.meter.clone().stream(body)) } else { response })
+        method: &Arc<Method>,
+        request: Request<BoxStream<Bytes>>,
+        streams: &StreamBudget,
+    ) -> Result<ResponseStream, Status> {
+        let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.port.config.extensive_metrics);
+        let (messages, reservations) =
+            self.open_stream(method, request, streams).await.inspect_err(|status| call.finish(status.code()))?;
+        let budgets = method.is_subscription().then(|| self.port.meter.clone());
+        Ok(ResponseStream { messages: Ok(messages), call, budgets, _reservations: reservations })
     }
 
-    /// A method, for one call.
-    pub(super) fn method(&self, service: &str, name: &str) -> Result<CallHandler, Status> {
-        let method = match service {
-            "etcdserverpb.KV" => kv_server::method(&self.kv, name),
+    async fn open_stream(
+        &self,
+        method: &Arc<Method>,
+        mut request: Request<BoxStream<Bytes>>,
+        streams: &StreamBudget,
+    ) -> Result<(BoxStream<OutgoingMessage>, Reservations), Status> {
+        let (reservation, mut share) = (streams.reserve(STREAM_BYTES)?, None);
+        request.extensions_mut().insert(streams.clone());
+        if method.name.is_stream() {
+            // Each message counts until the last slice of it is dropped.
+            let (budget, method) = (self.request_budget.clone(), method.clone());
+            let admit = move |message: Bytes| {
+                Ok(match admit_message(&budget, &method, &message, false)? {
+                    Some(share) => shared(message, Arc::new(share)),
+                    None => message,
+                })
+            };
+            request = request.map(|messages| messages.map(move |message| message.and_then(&admit)).boxed());
+        } else {
+            // The only message counts until the call ends, because handlers keep copies of its fields.
+            let message = request.get_mut().next().await.ok_or_else(missing_message)??;
+            share = admit_message(&self.request_budget, method, &message, false)?;
+            *request.get_mut() = Box::pin(stream::iter([Ok(message)]));
+        }
+        Ok((self.handler(method)?.call(request).await?.into_inner(), (reservation, share)))
+    }
+
+    fn handler(&self, method: &Method) -> Result<CallHandler, Status> {
+        let name = method.name.grpc_method;
+        let handler = match method.name.grpc_service {
+            KV => kv_server::method(&self.kv, name),
             "etcdserverpb.Cluster" => cluster_server::method(&self.cluster, name),
             "etcdserverpb.Maintenance" => maintenance_server::method(&self.maintenance, name),
             "etcdserverpb.Watch" => watch_server::method(&self.watch, name),
-            LEASE => lease_server::method(&self.lease, name),
+            "etcdserverpb.Lease" => lease_server::method(&self.lease, name),
             "etcdserverpb.Auth" => auth_server::method(&self.auth, name),
             "v3lockpb.Lock" => lock_server::method(&self.lock, name),
             "v3electionpb.Election" => election_server::method(&self.election, name),
             "grpc.health.v1.Health" => health_server::method(&self.health, name),
-            unknown => return Err(Status::unimplemented(format!("unknown service {unknown:.128}"))),
+            _ => None,
         };
-        method.ok_or_else(|| Status::unimplemented(format!("unknown method {name:.128} for service {service}")))
+        handler.ok_or_else(|| unknown_method(method.path))
     }
 }
 
-fn message_bytes_max(port: &ClientServiceContext) -> usize {
-    port.config.max_request_bytes.saturating_add(OVERHEAD)
+/// Checks a request message's size, and reserves the memory to decode it.
+fn admit_message(
+    budget: &RequestBudget,
+    method: &Method,
+    message: &[u8],
+    is_uncompressed_kv: bool,
+) -> Result<Option<BudgetShare>, Status> {
+    check_message_size(message.len(), method.message_bytes_max)?;
+    budget.decoded(method.descriptor.map(|descriptor| descriptor.input), message, is_uncompressed_kv)
 }
 
-/// Says which method it is that is not served.
-fn name_method(answer: Response<Body>, path: &str) -> Response<Body> {
-    let Some(status) = Status::from_header_map(answer.headers()) else { return answer };
-    if status.code() != Code::Unimplemented || status.message() != NOT_BUILT {
-        return answer;
+/// The error for a request that ends without a message.
+pub(super) fn missing_message() -> Status {
+    Status::internal("Missing request message.")
+}
+
+fn name_if_unsupported(status: Status, method: &Method) -> Status {
+    if status.code() == Code::Unimplemented && status.message() == NOT_BUILT {
+        return Status::unimplemented(format!("{}: {NOT_BUILT}", &method.path[1..]));
     }
-    Status::unimplemented(format!("{}: {NOT_BUILT}", path.trim_start_matches('/'))).into_http()
+    status
 }

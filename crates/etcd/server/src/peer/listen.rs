@@ -3,13 +3,13 @@
 //! What it answers, and how it refuses, is etcd's to the letter: Go members match the texts, and take 410 on a stream and 403 on
 //! a POST for "you were removed", upon which they stop. "Unknown yet" is therefore always 404.
 
+use super::super::acceptor::{PortAcceptor, Schemes};
 use super::super::address::Listener;
 use super::super::budget::ByteBudget;
 use super::super::codec;
+use super::super::connection_slots::ConnectionSlots;
 use super::super::disk::SnapshotTransfers;
 use super::super::lessor::LeaseQueryForwarder;
-use super::super::listen::acceptor::{PortAcceptor, Schemes};
-use super::super::listen::descriptors::ConnectionSlots;
 use super::super::membership::{MembershipChangeHandle, MembershipRefusal};
 use super::super::status::StatusBoard;
 use super::caller;

@@ -1,11 +1,10 @@
 //! Limits the memory that clients' requests hold, on all transports and from the first byte to the end of the call.
 
-use super::metered::too_many;
-use super::rpcs::MethodMetrics;
-use super::stream_budget::{STREAM_BYTES, StreamBudget, StreamReservation};
+use super::streams::{STREAM_BYTES, StreamBudget, StreamReservation};
+use super::too_many;
 use crate::budget::{BudgetShare, ByteBudget};
 use bytes::Bytes;
-use etcd_wire::transcode::count_list_items;
+use etcd_wire::transcode::{MessageType, count_list_items};
 use http_body_util::BodyExt;
 use http2::MemoryReservation;
 use tonic::Status;
@@ -20,7 +19,7 @@ const SMALL_BUFFER_BYTES: usize = 64 << 10;
 /// Maximum total size of complete, uncompressed KV requests: the capacity of the replica's queue, in which they wait.
 const KV_BYTES_MAX: usize = 512 << 20;
 /// Approximate memory of an open call.
-pub(super) const CALL_BYTES: usize = 4 << 10;
+pub(crate) const CALL_BYTES: usize = 4 << 10;
 /// Maximum size of a message that is not counted. Small calls share no counter between threads, and work when the budget is exhausted.
 const UNCOUNTED_BYTES: usize = 1 << 10;
 /// Approximate memory of a decoded list item, such as an operation of a transaction.
@@ -30,24 +29,24 @@ const KV_ITEMS_MAX: usize = 16 << 10;
 
 /// The member's budgets for requests. Clones share them.
 #[derive(Clone)]
-pub(super) struct RequestBudget {
+pub(crate) struct RequestBudget {
     requests: ByteBudget,
     kv: ByteBudget,
 }
 
 /// The reservation for an open call, released on drop.
-pub(super) enum CallPermit {
+pub(crate) enum CallPermit {
     Short { _share: BudgetShare },
     LongLived { _reservation: StreamReservation },
 }
 
 impl RequestBudget {
-    pub(super) fn new() -> RequestBudget {
+    pub(crate) fn new() -> RequestBudget {
         RequestBudget { requests: ByteBudget::new(REQUEST_BYTES_MAX), kv: ByteBudget::new(KV_BYTES_MAX) }
     }
 
     /// The permit for one open call.
-    pub(super) fn call(&self, is_long_lived: bool, streams: &StreamBudget) -> Result<CallPermit, Status> {
+    pub(crate) fn call(&self, is_long_lived: bool, streams: &StreamBudget) -> Result<CallPermit, Status> {
         Ok(if is_long_lived {
             CallPermit::LongLived { _reservation: streams.reserve(STREAM_BYTES)? }
         } else {
@@ -56,45 +55,45 @@ impl RequestBudget {
     }
 
     /// The reservation for a call that is not long-lived.
-    pub(super) fn short_call(&self) -> Result<BudgetShare, Status> {
+    pub(crate) fn short_call(&self) -> Result<BudgetShare, Status> {
         self.requests.take(CALL_BYTES).ok_or_else(too_many)
     }
 
     /// The reservation for a message and its decoded form, to be taken before decoding. A request that is much larger in memory than on
     /// the wire cannot use the KV budget.
-    pub(super) fn decoded(
+    pub(crate) fn decoded(
         &self,
-        rpc: Option<&MethodMetrics>,
+        input: Option<&'static MessageType>,
         message: &[u8],
-        was_compressed: bool,
+        is_uncompressed_kv: bool,
     ) -> Result<Option<BudgetShare>, Status> {
         if message.len() <= UNCOUNTED_BYTES {
             return Ok(None);
         }
-        let items = rpc.and_then(|rpc| rpc.input).map_or(0, |input| count_list_items(input, message));
-        let is_kv = rpc.is_some_and(MethodMetrics::is_unary_kv) && !was_compressed && items <= KV_ITEMS_MAX;
+        let items = input.map_or(0, |input| count_list_items(input, message));
+        let is_kv = is_uncompressed_kv && items <= KV_ITEMS_MAX;
         self.message(items.saturating_mul(ITEM_BYTES).saturating_add(message.len()), is_kv)
     }
 
     /// The reservation for a complete message, if it needs one.
-    pub(super) fn message(&self, bytes: usize, is_kv: bool) -> Result<Option<BudgetShare>, Status> {
+    pub(crate) fn message(&self, bytes: usize, is_kv: bool) -> Result<Option<BudgetShare>, Status> {
         let budget = if is_kv { &self.kv } else { &self.requests };
         (bytes > UNCOUNTED_BYTES).then(|| budget.take(bytes).ok_or_else(too_many)).transpose()
     }
 
     /// The reservation for the buffers of one connection.
-    pub(super) fn connection(&self) -> MemoryReservation {
+    pub(crate) fn connection(&self) -> MemoryReservation {
         let mut share = self.requests.overdraw(0);
         Box::new(move |bytes| share.resize(bytes, HEADROOM_BYTES))
     }
 
-    pub(super) fn buffer(&self, body: Body) -> RequestBuffer {
+    pub(crate) fn buffer(&self, body: Body) -> RequestBuffer {
         RequestBuffer { body, bytes: Vec::new(), start: 0, share: self.requests.overdraw(0) }
     }
 }
 
 /// Collects a request body until a message is complete. It frees its memory as messages are consumed.
-pub(super) struct RequestBuffer {
+pub(crate) struct RequestBuffer {
     body: Body,
     bytes: Vec<u8>,
     /// Offset of the first unread byte.
@@ -103,12 +102,12 @@ pub(super) struct RequestBuffer {
 }
 
 impl RequestBuffer {
-    pub(super) fn unread(&self) -> &[u8] {
+    pub(crate) fn unread(&self) -> &[u8] {
         &self.bytes[self.start..]
     }
 
     /// Appends the next chunk. Returns false at the end of the body.
-    pub(super) async fn fill(&mut self) -> Result<bool, Status> {
+    pub(crate) async fn fill(&mut self) -> Result<bool, Status> {
         let Some(frame) = self.body.frame().await.transpose()? else {
             self.body = Body::empty();
             return Ok(false);
@@ -121,7 +120,7 @@ impl RequestBuffer {
         Ok(true)
     }
 
-    pub(super) fn consume(&mut self, count: usize) {
+    pub(crate) fn consume(&mut self, count: usize) {
         self.start += count;
         if self.start >= self.unread().len() {
             (self.bytes, self.start) = (self.unread().to_vec(), 0);

@@ -1,6 +1,6 @@
 //! Limits the memory of long-lived calls: open streams, their watchers, and waiting `Lock` and `Campaign` calls.
 
-use super::metered::too_many;
+use super::too_many;
 use crate::budget::{BudgetShare, ByteBudget};
 use tonic::{Extensions, Status};
 
@@ -9,51 +9,51 @@ const MEMBER_BYTES_MAX: usize = 2 << 30;
 /// Maximum stream memory of one connection.
 const CONNECTION_BYTES_MAX: usize = 128 << 20;
 /// Approximate memory of an idle stream.
-pub(super) const STREAM_BYTES: usize = 8 << 10;
+pub(crate) const STREAM_BYTES: usize = 8 << 10;
 /// Approximate memory of a watcher, without its keys.
-pub(super) const WATCHER_BYTES: usize = 512;
+pub(crate) const WATCHER_BYTES: usize = 512;
 
 /// The stream memory that one connection may use. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct StreamBudget {
+pub(crate) struct StreamBudget {
     member: ByteBudget,
     connection: ByteBudget,
 }
 
 /// A part of a [`StreamBudget`], released on drop.
-pub(super) struct StreamReservation {
+pub(crate) struct StreamReservation {
     member: BudgetShare,
     connection: BudgetShare,
 }
 
 impl StreamBudget {
-    pub(super) fn new() -> StreamBudget {
+    pub(crate) fn new() -> StreamBudget {
         StreamBudget { member: ByteBudget::new(MEMBER_BYTES_MAX), connection: ByteBudget::new(CONNECTION_BYTES_MAX) }
     }
 
     /// The budget of another connection to the same member.
-    pub(super) fn for_new_connection(&self) -> StreamBudget {
+    pub(crate) fn for_new_connection(&self) -> StreamBudget {
         StreamBudget { member: self.member.clone(), connection: ByteBudget::new(CONNECTION_BYTES_MAX) }
     }
 
-    /// The budget of the connection that carries a streaming or gateway request.
-    pub(super) fn of(extensions: &Extensions) -> &StreamBudget {
-        extensions.get().expect("the transport attaches the connection's budget")
+    /// The budget of the connection that carries a streaming call.
+    pub(crate) fn of(extensions: &Extensions) -> &StreamBudget {
+        extensions.get().expect("the dispatcher attaches the connection's budget")
     }
 
-    pub(super) fn reserve(&self, bytes: usize) -> Result<StreamReservation, Status> {
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<StreamReservation, Status> {
         let mut reservation = StreamReservation { member: self.member.overdraw(0), connection: self.connection.overdraw(0) };
         if reservation.resize(bytes) { Ok(reservation) } else { Err(too_many()) }
     }
 }
 
 impl StreamReservation {
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.member.bytes()
     }
 
     /// Returns false, and changes nothing, if either limit would be exceeded. Shrinking always succeeds.
-    pub(super) fn resize(&mut self, bytes: usize) -> bool {
+    pub(crate) fn resize(&mut self, bytes: usize) -> bool {
         let fits = self.connection.resize(bytes, 0) && self.member.resize(bytes, 0);
         if !fits {
             self.connection.resize(self.member.bytes(), 0);

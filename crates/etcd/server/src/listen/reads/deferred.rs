@@ -1,19 +1,19 @@
 //! Transactions and deletions whose answer may have any size.
 //!
 //! The state machine defers their large reads (`keyspace::DeferredAnswer`). A worker begins those in a view, and the rest goes as for a
-//! [long range](super::long_range).
+//! [long range](super::streamed).
 
-use super::caller::ContextWithCredentials;
-use super::long_range::{BegunAnswer, PIECE_BYTES, begun, incomplete_answer};
-use super::metered::too_many;
-use super::reads::checked;
+use super::checked;
+use super::streamed::{BegunAnswer, PIECE_BYTES, begun, incomplete_answer};
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::limits::too_many;
 use keyspace::{Answer, Command, TxnRequest};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
 
 /// Has a command carried out, and reads about `first_bytes` of its deferred keys. `None`: all of them.
-pub(super) async fn write(
+pub(crate) async fn write(
     port: &ContextWithCredentials,
     command: Command,
     first_bytes: Option<usize>,
@@ -54,7 +54,7 @@ async fn write_and_read(
 }
 
 /// The same for a transaction, in the form that all members read alike.
-pub(super) async fn write_txn(
+pub(crate) async fn write_txn(
     port: &ContextWithCredentials,
     request: TxnRequest,
     first_bytes: Option<usize>,

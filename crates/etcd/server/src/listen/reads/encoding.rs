@@ -1,26 +1,64 @@
 //! Encodes answers with many keys a key at a time, so that a worker can yield its core in between. The bytes are prost's.
 
+use crate::listen::context::mixed_up;
 use etcd_wire::grpc::{Message as _, PREFIX_BYTES};
+use etcd_wire::kv::{self, ResponseHeaderWithoutRevision};
 use etcd_wire::pb::etcdserverpb::response_op::Response;
 use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
 use etcd_wire::pb::mvccpb;
-use keyspace::KeyValue;
+use keyspace::{Answer, KeyValue};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 use storage::pace;
+use tonic::Status;
 
 /// The numbers of `RangeResponse.kvs`, `DeleteRangeResponse.prev_kvs` and `KeyValue.value`.
 const KVS: u32 = 2;
 const PREV_KVS: u32 = 3;
 const VALUE: u32 = 5;
 /// The numbers of `TxnResponse.responses`, and of three kinds of `ResponseOp`.
-const RESPONSES: u32 = 3;
-const RANGE: u32 = 1;
-const DELETION: u32 = 3;
-const TXN: u32 = 4;
+pub(super) const RESPONSES: u32 = 3;
+pub(super) const RANGE: u32 = 1;
+pub(super) const DELETION: u32 = 3;
+pub(super) const TXN: u32 = 4;
+
+/// A response that may contain many keys.
+pub(super) enum KvResponse {
+    Range(RangeResponse),
+    Deletion(DeleteRangeResponse),
+    Txn(TxnResponse),
+}
+
+impl KvResponse {
+    pub(super) fn new(header: ResponseHeaderWithoutRevision, answer: Answer) -> Result<KvResponse, Status> {
+        match answer {
+            Answer::Range(range) => Ok(KvResponse::Range(kv::range_response(header, range))),
+            Answer::DeleteRange(deletion) => Ok(KvResponse::Deletion(kv::delete_range_response(header, deletion))),
+            Answer::Txn(txn) => Ok(KvResponse::Txn(kv::txn_response(header, txn))),
+            other => Err(mixed_up(&other)),
+        }
+    }
+
+    pub(super) fn encoded_len(&self) -> usize {
+        match self {
+            KvResponse::Range(range) => range.encoded_len(),
+            KvResponse::Deletion(deletion) => deletion.encoded_len(),
+            KvResponse::Txn(txn) => txn.encoded_len(),
+        }
+    }
+
+    /// The encoded message with its gRPC prefix.
+    pub(super) fn framed(self) -> Vec<u8> {
+        match self {
+            KvResponse::Range(range) => framed_range(range),
+            KvResponse::Deletion(deletion) => framed(deletion, encode_deletion),
+            KvResponse::Txn(txn) => framed(txn, encode_txn),
+        }
+    }
+}
 
 /// A range as a gRPC message. The caller sees to it that the length fits into four bytes.
-pub(super) fn framed_range(range: RangeResponse) -> Vec<u8> {
+fn framed_range(range: RangeResponse) -> Vec<u8> {
     if range.kvs.len() <= 1 {
         return range.framed();
     }
@@ -28,7 +66,7 @@ pub(super) fn framed_range(range: RangeResponse) -> Vec<u8> {
 }
 
 /// The same for any answer, written by `encode`, such as [`encode_txn`].
-pub(super) fn framed<M>(answer: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
+fn framed<M>(answer: M, encode: fn(M, &mut Vec<u8>)) -> Vec<u8> {
     let mut out = vec![0; PREFIX_BYTES];
     encode(answer, &mut out);
     let length = (out.len() - PREFIX_BYTES) as u32;
@@ -51,7 +89,7 @@ pub(super) fn encode_deletion(mut deletion: DeleteRangeResponse, out: &mut Vec<u
     encode_each(PREV_KVS, kvs, out);
 }
 
-pub(super) fn encode_txn(mut txn: TxnResponse, out: &mut Vec<u8>) {
+fn encode_txn(mut txn: TxnResponse, out: &mut Vec<u8>) {
     out.reserve(txn.encoded_len());
     let responses = std::mem::take(&mut txn.responses);
     txn.encode_raw(out);

@@ -3,9 +3,9 @@
 //! Each piece is a new read that starts after the last key sent. It is read when the client has taken the one before. Merged, the pieces are the answer of `KV.Range`:
 //! the last one has the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
-use super::caller::ContextWithCredentials;
-use super::context::{mixed_up, refused};
-use super::long_range;
+use super::streamed;
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{mixed_up, refused};
 use crate::unread::AnswerReservation;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
@@ -18,7 +18,7 @@ use tonic::codegen::BoxStream;
 const PIECE_BYTES: usize = 256 << 10;
 
 /// Begins a stream. What is wrong with the request is the call's own error.
-pub(super) async fn begin(
+pub(crate) async fn begin(
     port: ContextWithCredentials,
     request: RangeRequest,
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
@@ -74,7 +74,7 @@ impl RangeStream {
         }
         self.port.meter.turn(false).await?;
         let query = Query::Range(RangeRequest { limit: self.left, ..self.request.clone() });
-        let (answer, held, rest) = long_range::begin(&self.port, query, PIECE_BYTES).await?;
+        let (answer, held, rest) = streamed::begin(&self.port, query, PIECE_BYTES).await?;
         let is_last = rest.is_none();
         self.held = rest.map_or(held, |rest| rest.held);
         let Answer::Range(RangeAnswer { revision, kvs, more, count }) = answer else { return Err(mixed_up(&answer)) };

@@ -1,16 +1,21 @@
-//! Answers with any number of keys, in a bounded buffer. Those of writes begin in `long_write`.
+//! Streams a response with any number of keys through a bounded buffer, for reads and writes and on every transport.
 //!
-//! The first 8 MiB of keys are read at once. The rest is read a piece at a time, on background threads, as the client takes it.
-//! `long_grpc` and `gateway/long_json` say how the pieces are encoded, and what stands between them.
+//! The first 8 MiB of keys are read at once. The rest is read in chunks, on background threads, as the client receives it. A transport
+//! chooses the [`Format`] and provides the [`ChunkSink`].
 
-use super::caller::ContextWithCredentials;
-use super::context::ClientServiceContext;
-use super::metered::too_many;
-use super::reads::checked;
+mod json;
+mod protobuf;
+
+use super::checked;
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::ClientServiceContext;
+use crate::listen::limits::too_many;
 use crate::unread::{AnswerReservation, UnreadAnswers};
 use crate::views::{BorrowedView, ReadView};
+use crate::workers::make;
 use bytes::Bytes;
 use consensus::StateMachine;
+use etcd_wire::transcode::MessageType;
 use keyspace::{Answer, KeyValue, Keyspace, Query, RangeCursor};
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -19,8 +24,8 @@ use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// An answer of up to about so many bytes is read at once.
-pub(super) const FIRST_BYTES: usize = 8 << 20;
-pub(super) const PIECE_BYTES: usize = 512 << 10;
+pub(crate) const FIRST_BYTES: usize = 8 << 20;
+pub(crate) const PIECE_BYTES: usize = 512 << 10;
 /// If a client needs longer than this to take a piece, its view is released. The call then fails if its revision is compacted
 /// before the client reads on.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -30,30 +35,51 @@ const APPLIED_PATIENCE: Duration = Duration::from_secs(60);
 const OUTDATED_MAX: Duration = Duration::from_secs(60);
 
 /// An answer with its first keys. If more remain, the `UnreadKeys` hold the reservation.
-pub(super) type BegunAnswer = (Answer, AnswerReservation, Option<UnreadKeys>);
+pub(crate) type BegunAnswer = (Answer, AnswerReservation, Option<UnreadKeys>);
 
 /// The keys that an answer still lacks.
-pub(super) struct UnreadKeys {
-    pub(super) view: Arc<ReadView>,
+pub(crate) struct UnreadKeys {
+    pub(crate) view: Arc<ReadView>,
     /// One for each of [`Answer::key_lists`]. At least one is not done.
-    pub(super) cursors: Vec<RangeCursor>,
+    pub(crate) cursors: Vec<RangeCursor>,
     /// Counts the memory of the cursors and of the answer's first keys.
-    pub(super) held: AnswerReservation,
+    pub(crate) held: AnswerReservation,
     /// Whether the answer is that of a command, which its client cannot ask for again.
-    pub(super) is_of_write: bool,
+    pub(crate) is_of_write: bool,
+}
+
+/// A response of which only the first keys have been read.
+pub(crate) struct PartialResponse {
+    pub(super) first: Answer,
+    pub(super) rest: UnreadKeys,
+}
+
+/// The wire format of a streamed response.
+#[derive(Clone, Copy)]
+pub(crate) enum Format {
+    Grpc,
+    Json(&'static MessageType),
+}
+
+/// The destination of a streamed response.
+pub(crate) trait ChunkSink {
+    /// Waits until the transport has accepted the chunk. Returns false if the client has disconnected.
+    fn send_chunk(&mut self, chunk: Bytes) -> impl Future<Output = bool> + Send;
 }
 
 /// A stretch of a long response: bytes that are ready, or keys that are still to be read.
-pub(super) enum ResponsePart {
+enum ResponsePart {
     Encoded(Bytes),
     Keys(RangeCursor),
 }
 
 /// Encodes a piece of a range. The cursor stands behind it.
-pub(super) type EncodeKeys = fn(Vec<KeyValue>, &RangeCursor) -> Bytes;
+type EncodeKeys = fn(Vec<KeyValue>, &RangeCursor) -> Bytes;
 
 /// A long response, which yields its bytes a piece at a time.
-pub(super) struct ResponseInPieces {
+pub(crate) struct StreamedResponse {
+    /// Size of the gRPC message, for metrics. For JSON it covers only the first keys.
+    pub(crate) message_bytes: usize,
     view: Option<Arc<ReadView>>,
     outdated_since: Option<Instant>,
     parts: VecDeque<ResponsePart>,
@@ -68,7 +94,7 @@ pub(super) struct ResponseInPieces {
 }
 
 /// Reads about `first_bytes` of an answer's keys from this member's state.
-pub(super) async fn begin(port: &ContextWithCredentials, query: Query, first_bytes: usize) -> Result<BegunAnswer, Status> {
+pub(crate) async fn begin(port: &ContextWithCredentials, query: Query, first_bytes: usize) -> Result<BegunAnswer, Status> {
     let bytes = <Keyspace>::query_bytes(&query);
     let query = port.signed_query(query).await?;
     let is_signed = matches!(query, Query::By { .. });
@@ -85,7 +111,7 @@ pub(super) async fn begin(port: &ContextWithCredentials, query: Query, first_byt
 }
 
 /// Counts what was read of an answer, and keeps the view if there is more.
-pub(super) fn begun(
+pub(crate) fn begun(
     answer: Answer,
     cursors: Vec<RangeCursor>,
     view: Arc<ReadView>,
@@ -101,16 +127,29 @@ pub(super) fn begun(
 }
 
 /// The error for a command whose answer cannot be completed. With one of etcd's own, its client would take the command for refused.
-pub(super) fn incomplete_answer(why: &Status) -> Status {
+pub(crate) fn incomplete_answer(why: &Status) -> Status {
     Status::unknown(format!("quorate: the request was applied, but its answer is incomplete ({})", why.message()))
 }
 
-impl ResponseInPieces {
-    /// `rest.cursors` is ignored: `parts` holds them. `rest.held` counts the parts' memory until the first call of `next`.
-    pub(super) fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys) -> Self {
+impl PartialResponse {
+    /// Encodes everything except the unread keys.
+    pub(crate) async fn encode(self, ctx: &ClientServiceContext, format: Format) -> Result<StreamedResponse, Status> {
+        let (is_of_write, header) = (self.rest.is_of_write, ctx.header());
+        let response = match format {
+            Format::Grpc => protobuf::lay_out(ctx, self).await,
+            Format::Json(kind) => make(true, move || json::lay_out(header, self, kind)).await,
+        };
+        response.map_err(|error| if is_of_write { incomplete_answer(&error) } else { error })
+    }
+}
+
+impl StreamedResponse {
+    /// `rest.cursors` is ignored: `parts` holds them. `rest.held` counts the parts' memory until the first call of `read_next`.
+    fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys, message_bytes: usize) -> Self {
         let UnreadKeys { view, held, is_of_write, .. } = rest;
         let piece_held = AnswerReservation::none();
-        ResponseInPieces {
+        StreamedResponse {
+            message_bytes,
             view: Some(view),
             outdated_since: None,
             parts: parts.into(),
@@ -122,9 +161,16 @@ impl ResponseInPieces {
         }
     }
 
-    /// The next bytes, when the client has taken those before; `None` after the last. After an error the response is incomplete.
-    pub(super) async fn next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
-        self.read_next(port).await.map_err(|why| if self.is_of_write { incomplete_answer(&why) } else { why })
+    /// Sends all chunks. After an error the response is incomplete.
+    pub(crate) async fn send(mut self, ctx: &ClientServiceContext, sink: &mut impl ChunkSink) -> Result<(), Status> {
+        while let Some(chunk) =
+            self.read_next(ctx).await.map_err(|error| if self.is_of_write { incomplete_answer(&error) } else { error })?
+        {
+            if !self.wait_for_client(sink.send_chunk(chunk)).await {
+                break;
+            }
+        }
+        Ok(())
     }
 
     async fn read_next(&mut self, port: &ClientServiceContext) -> Result<Option<Bytes>, Status> {
@@ -163,7 +209,7 @@ impl ResponseInPieces {
     }
 
     /// Waits until the client has taken a piece.
-    pub(super) async fn wait_for_client<T>(&mut self, taken: impl Future<Output = T>) -> T {
+    async fn wait_for_client<T>(&mut self, taken: impl Future<Output = T>) -> T {
         let mut taken = pin!(taken);
         let patience = if self.is_of_write { APPLIED_PATIENCE } else { PATIENCE };
         if let Ok(result) = tokio::time::timeout(patience, &mut taken).await {

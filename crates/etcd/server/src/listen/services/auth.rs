@@ -2,10 +2,10 @@
 //!
 //! All of it goes through the log, questions too, as in etcd. What never does is a password: it becomes a hash here, or is compared with one.
 
-use super::super::auth::PasswordHashingError;
-use super::super::handle::{NoAnswer, Operation};
-use super::caller::ContextWithCredentials;
-use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
+use crate::auth::PasswordHashingError;
+use crate::handle::{NoAnswer, Operation};
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use etcd_wire::pb::authpb;

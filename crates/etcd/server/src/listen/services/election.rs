@@ -1,9 +1,9 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::caller::ContextWithCredentials;
 use super::campaign::{CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, range, unknown};
-use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
 use etcd_wire::pb::mvccpb;
 use etcd_wire::pb::v3electionpb as pb;

@@ -1,8 +1,8 @@
 //! grpc.health.v1.Health: whether a server serves. As in etcd, only the server as a whole has an answer, and it is always yes; but a learner
 //! does not answer, nor a member without a leader if the client asks for one.
 
-use super::context::{ClientServiceContext, VoterRequirement};
 use super::leaderless::led;
+use crate::listen::context::{ClientServiceContext, VoterRequirement};
 use etcd_wire::grpc::server::HandlerResult;
 use etcd_wire::pb::health::health_check_response::ServingStatus;
 use etcd_wire::pb::health::health_server::Health;

@@ -1,7 +1,7 @@
 //! Ends the streams that require a leader when there has been no leader for a while.
 
-use super::super::status::{Leadership, StatusBoard};
-use super::context::{ClientServiceContext, known};
+use crate::listen::context::{ClientServiceContext, known};
+use crate::status::{Leadership, StatusBoard};
 use etcd_member::Options;
 use etcd_wire::error::KnownError;
 use futures_util::stream::{self, Stream, StreamExt};
@@ -11,7 +11,7 @@ use tokio::time::timeout_at;
 use tonic::Status;
 use tonic::codegen::BoxStream;
 
-/// Such a stream.
+/// Wraps a stream that requires a leader.
 pub(super) fn led<T>(
     port: &ClientServiceContext,
     answers: impl Stream<Item = Result<T, Status>> + Send + 'static,
@@ -26,13 +26,7 @@ pub(super) fn led<T>(
     }))
 }
 
-/// Whether nobody has led for so long that no such stream lives here any more.
-pub(super) fn is_abandoned(port: &ClientServiceContext) -> bool {
-    let leaderless = port.board.leadership().borrow().leaderless;
-    leaderless.is_some_and(|since| Options::default().ends_led_streams(since.elapsed(), port.config.election_timeout))
-}
-
-/// Returns when that is so.
+/// Returns when the member has been without a leader for too long.
 async fn abandoned(board: StatusBoard, election_timeout: Duration) {
     let mut leadership = board.leadership();
     loop {

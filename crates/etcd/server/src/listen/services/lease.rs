@@ -1,12 +1,12 @@
 //! etcdserverpb.Lease.
 
-use super::super::handle::Operation;
-use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
-use super::super::quota::LEASE_BYTES;
-use super::caller::ContextWithCredentials;
-use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
 use super::leaderless::led;
-use super::stream_budget::{StreamBudget, StreamReservation};
+use crate::handle::Operation;
+use crate::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
+use crate::listen::limits::streams::{StreamBudget, StreamReservation};
+use crate::quota::LEASE_BYTES;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb as pb;

@@ -1,8 +1,8 @@
 //! v3lockpb.Lock: see [`super::campaign`].
 
-use super::caller::ContextWithCredentials;
 use super::campaign::{Candidate, LockOrElectionHandle, delete, lease, one, range, unknown};
-use super::context::{ClientServiceContext, VoterRequirement};
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{ClientServiceContext, VoterRequirement};
 use bytes::Bytes;
 use etcd_wire::pb::v3lockpb as pb;
 use etcd_wire::pb::v3lockpb::lock_server::Lock;

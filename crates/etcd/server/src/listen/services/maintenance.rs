@@ -1,9 +1,9 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots, and the hand-over of leadership.
 
-use super::super::disk::{BoltSnapshotReader, ExportError};
-use super::super::handle::Operation;
-use super::caller::ContextWithCredentials;
-use super::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
+use crate::disk::{BoltSnapshotReader, ExportError};
+use crate::handle::Operation;
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
 use consensus::{NodeId, Role};
 use etcd_member::ChecksumScope;
 use etcd_wire::error::KnownError;
@@ -182,7 +182,7 @@ fn kind(alarm: AlarmKind) -> pb::AlarmType {
 }
 
 /// As etcd prints it.
-pub(super) fn name(alarm: AlarmKind) -> &'static str {
+pub(crate) fn name(alarm: AlarmKind) -> &'static str {
     match alarm {
         AlarmKind::None => "NONE",
         AlarmKind::NoSpace => "NOSPACE",

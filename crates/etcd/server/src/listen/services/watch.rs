@@ -4,12 +4,13 @@
 //! looks at what the client wants first, and at what the client is to be told. So a client that does not read is not listened to
 //! either, and nothing of it moves.
 
-use super::super::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
-use super::caller::ContextWithCredentials;
 use super::campaign::watch_for;
-use super::context::{ClientServiceContext, known};
 use super::leaderless::led;
-use super::stream_budget::{StreamBudget, StreamReservation, WATCHER_BYTES};
+use super::methods::message_bytes_max;
+use crate::listen::caller::ContextWithCredentials;
+use crate::listen::context::{ClientServiceContext, known};
+use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
+use crate::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;
@@ -29,8 +30,6 @@ use tonic::{Code, Request, Response, Status};
 
 /// So many requests of a stream may be on their way before the first answer is taken (etcd's ctrlStreamBufLen).
 const UNANSWERED_MAX: usize = 16;
-/// What a message may be longer than the largest request: the same for fragments as for what comes in (etcd's grpcOverheadBytes).
-const OVERHEAD: usize = 512 << 10;
 
 /// The Watch service.
 #[derive(Clone)]
@@ -168,7 +167,7 @@ impl WatchStream {
         if !fragment {
             return message;
         }
-        let mut fragments = fragments(message, self.port.config.max_request_bytes.saturating_add(OVERHEAD));
+        let mut fragments = fragments(message, message_bytes_max(self.port.config.max_request_bytes));
         let first = fragments.next().expect("a response is at least one fragment");
         self.fragments = Some(Box::new(fragments));
         first

@@ -3,7 +3,7 @@
 //! A web page in a user's browser can point its own host name at this machine. It can then read data here that its server cannot
 //! reach (DNS rebinding, CVE-2018-5702). `--host-whitelist` names the hosts as which this member may be called.
 
-use super::super::config::Config;
+use crate::config::Config;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::header::{

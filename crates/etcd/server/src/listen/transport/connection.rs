@@ -1,12 +1,15 @@
 //! A client's connection, from its first byte to its end.
 
-use super::acceptor::Schemes;
-use super::descriptors::ConnectionSlot;
 use super::guards::Guards;
 use super::metered_reader::{BufferedBytes, MeteredReader};
-use super::router::{PerConnectionRouter, boxed};
-use super::{ClientPortApis, ConnectionServer, closed};
+use super::router::PerConnectionRouter;
+use super::{ClientPortApis, boxed};
+use crate::acceptor::{PortAcceptor, Schemes};
 use crate::config::Config;
+use crate::connection_slots::{ConnectionSlot, ConnectionSlots};
+use crate::listen::limits::requests::RequestBudget;
+use crate::listen::limits::streams::StreamBudget;
+use crate::listen::services::Services;
 use http_body_util::BodyExt;
 use http2::{ConnectionSettings, KeepAlive, MemoryReservation, PREFACE};
 use hyper::server::conn::http1;
@@ -16,11 +19,12 @@ use std::convert::Infallible;
 use std::io::{self, Cursor};
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tls::Stream;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
+use tokio::sync::mpsc;
 use tokio::sync::watch as signal;
 use tokio::time::timeout;
 use tonic::body::Body;
@@ -42,7 +46,21 @@ const HEAD_PATIENCE: Duration = Duration::from_secs(30);
 const OVER_LIMIT_PATIENCE: Duration = Duration::from_millis(250);
 const LEAVING: Duration = Duration::from_secs(10);
 
-pub(super) async fn serve(
+/// Serves clients' connections.
+#[derive(Clone)]
+pub(crate) struct ConnectionServer {
+    pub(crate) entrance: PortAcceptor,
+    pub(crate) config: Arc<Config>,
+    /// Once the member takes part.
+    pub(crate) services: Arc<OnceLock<Services>>,
+    pub(crate) closing: signal::Receiver<bool>,
+    pub(crate) connected: mpsc::Sender<Infallible>,
+    pub(crate) places: Arc<ConnectionSlots>,
+    pub(crate) request_budget: RequestBudget,
+    pub(crate) stream_budget: StreamBudget,
+}
+
+pub(crate) async fn serve(
     caller: (TcpStream, SocketAddr),
     place: ConnectionSlot,
     (offer, speech): (ClientPortApis, Schemes),
@@ -147,7 +165,7 @@ async fn serve_http1(
     to_its_end(connection, |connection| connection.graceful_shutdown(), router, closing).await.map_err(io::Error::other)?;
 
     let Some((call, services)) = router.take_upgrade() else { return Ok(()) };
-    let once = call.answers_once();
+    let once = call.answers_once(services);
     let mut call = pin!(call.run(services, &buffered));
     tokio::select! {
         () = &mut call => {}
@@ -177,4 +195,10 @@ async fn to_its_end<E, C: Future<Output = Result<(), E>>>(
     };
     shut_down(connection.as_mut());
     timeout(patience, connection).await.unwrap_or(Ok(()))
+}
+
+/// Returns when the client ports are closed.
+pub(crate) async fn closed(closing: &mut signal::Receiver<bool>) {
+    // Listeners that are gone take no more clients either.
+    let _ = closing.wait_for(|closing| *closing).await;
 }

@@ -8,28 +8,30 @@
 //! The JSON is protobuf's, in the form that grpc-gateway v1 gives it: fields have the names of the .proto files, 64-bit numbers are strings, bytes are base64, and
 //! what has its default value is left out. It is made of the messages' descriptions, so there is no code for a single RPC here.
 
-mod answers;
-mod long_json;
-mod methods;
 mod requests;
+mod responses;
 pub(super) mod websocket;
 
-pub(super) use long_json::UnreadKeysSlot;
-
 use super::deadline::Deadline;
-use super::grpc::Services;
-use super::stream_budget::StreamBudget;
+use crate::listen::limits::streams::StreamBudget;
+use crate::listen::reads::reply::Reply;
+use crate::listen::reads::streamed::Format;
+use crate::listen::services::call_metrics::CallMetricsGuard;
+use crate::listen::services::{Services, methods};
 use crate::workers::make;
-use answers::{GrpcResponseReader, failure, lines};
 use bytes::Bytes;
-use etcd_wire::transcode::{self, JsonForm, MessageType};
+use etcd_wire::grpc::PREFIX_BYTES;
+use etcd_wire::transcode::{self, JsonForm, MessageType, MethodDescriptor};
+use futures_util::stream::{self, StreamExt};
 use http_body_util::{BodyExt, Full};
-use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TE};
+use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use methods::RpcDescriptor;
 use requests::JsonRequestReader;
-use tonic::Status;
+use responses::{failure, lines, streamed_body};
+use std::sync::Arc;
 use tonic::body::Body;
+use tonic::metadata::MetadataMap;
+use tonic::{Extensions, Status};
 
 /// What is larger is read and written as JSON on another thread.
 const MUCH_BYTES: usize = 64 << 10;
@@ -48,61 +50,86 @@ pub(super) fn reject(status: &Status) -> Response<Body> {
 }
 
 /// Answers a request to one of those paths.
-pub(super) async fn answer(request: Request<Body>, services: &Services, deadline: Deadline) -> Response<Body> {
-    let Some(method) = methods::find(request.uri().path()) else { return plain(StatusCode::NOT_FOUND) };
+pub(super) async fn answer(
+    request: Request<Body>,
+    services: &Services,
+    streams: &StreamBudget,
+    deadline: Deadline,
+) -> Response<Body> {
+    let Some(method) = services.methods.by_gateway_path(request.uri().path()) else { return plain(StatusCode::NOT_FOUND) };
     if request.method() != Method::POST {
         let mut answer = plain(StatusCode::METHOD_NOT_ALLOWED);
         answer.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         return answer;
     }
-    deadline.limit(Box::pin(call(request, method, services, deadline))).await.unwrap_or_else(|status| failure(&status))
+    deadline.limit(Box::pin(call(request, method, services, streams, deadline))).await.unwrap_or_else(|status| failure(&status))
 }
 
 async fn call(
     request: Request<Body>,
-    method: &RpcDescriptor,
+    (method, types): (&Arc<methods::Method>, MethodDescriptor),
     services: &Services,
+    streams: &StreamBudget,
     deadline: Deadline,
 ) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let streams = StreamBudget::of(&head.extensions);
-    let permit = services.request_budget.call(method.takes_many, streams)?;
+    let request = tonic::Request::from_parts(MetadataMap::from_headers(metadata(&head.headers)), Extensions::new(), ());
+    let permit = services.request_budget.call(method.is_long_lived(), streams)?;
     // Bytes are a third longer in base64, and fields have names.
-    let limit = services.request_bytes_max(method.about_leases).saturating_mul(3) / 2;
-    let requests = JsonRequestReader::new(body, &services.request_budget, method.input, limit);
-    let body = if method.takes_many { requests.stream(method.stays_open).await? } else { requests.only().await? };
-    let mut inner = Request::new(body);
-    *inner.method_mut() = Method::POST;
-    *inner.uri_mut() = method.uri();
-    *inner.headers_mut() = metadata(&head.headers);
-    let unread = UnreadKeysSlot::default();
-    inner.extensions_mut().insert(unread.clone());
-    inner.extensions_mut().insert(streams.clone());
-    let place = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
-    // The inner call takes its own permit.
+    let reader =
+        JsonRequestReader::new(body, &services.request_budget, types.input, method.message_bytes_max.saturating_mul(3) / 2);
+    let ((first, share), rest) = if types.takes_many {
+        reader.stream(method.is_subscription()).await?
+    } else {
+        (reader.only().await?, stream::empty().boxed())
+    };
+    let slot = services.gateway_calls.clone().acquire_owned().await.expect("never closed");
+    // The dispatcher takes its own reservations for messages and for streams.
+    drop(share);
+    if method.is_unary() {
+        let mut call = CallMetricsGuard::begin(&*method.metrics, services.port.config.extensive_metrics);
+        let response = call_unary(services, method, request.map(|()| first.unwrap_or_default()), types.output).await;
+        let (body, bytes) = response.inspect_err(|status| call.finish(status.code()))?;
+        call.succeed(bytes);
+        return Ok(json(body));
+    }
     drop(permit);
-    let answer = services.call_inside(inner).await;
-    let mut answers = GrpcResponseReader::new(answer, place)?;
-    let output = method.output;
-    if method.answers_many {
-        // An error that comes first is the answer's own.
-        let first = answers.next().await?;
-        return Ok(json(Body::new(lines(first, answers, output, deadline, services.port.clone()))));
+    let request = request.map(|()| stream::iter(first.map(Ok)).chain(rest).boxed());
+    let mut responses = services.streaming(method, request, streams).await?;
+    // An error before the first message sets the HTTP status.
+    let first = responses.next().await?;
+    Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, services.port.clone()))))
+}
+
+/// Returns the response's body, and the size of its gRPC message.
+async fn call_unary(
+    services: &Services,
+    method: &methods::Method,
+    request: tonic::Request<Bytes>,
+    output: &'static MessageType,
+) -> Result<(Body, usize), Status> {
+    let ctx = &services.port;
+    match services.unary(ctx, method, request, false).await? {
+        Reply::Complete(message, share) => {
+            if share.is_some() {
+                // Encoding took a while, and the replica may be waiting for this thread.
+                tokio::task::yield_now().await;
+            }
+            let bytes = message.len();
+            let text = to_json(output, Bytes::from(message).slice(PREFIX_BYTES..)).await?;
+            Ok((Body::new(Full::new(ctx.meter.text(text))), bytes))
+        }
+        Reply::Partial(partial) => {
+            let response = Box::pin(partial.encode(ctx, Format::Json(output))).await?;
+            let bytes = response.message_bytes;
+            Ok((streamed_body(response, ctx.clone()), bytes))
+        }
     }
-    let message = answers.next().await?.unwrap_or_default();
-    let told = to_json(output, message).await?;
-    if let Some(rest) = unread.take() {
-        let pieces = make(true, move || long_json::in_pieces(&told, rest)).await;
-        return Ok(json(long_json::body(pieces, services.port.clone())));
-    }
-    Ok(json(Body::new(Full::new(services.port.meter.text(told)))))
 }
 
 /// Converts the HTTP request's headers into the gRPC call's metadata.
 fn metadata(headers: &HeaderMap) -> HeaderMap {
     let mut told = HeaderMap::new();
-    told.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    told.insert(TE, HeaderValue::from_static("trailers"));
     for (name, value) in headers {
         let name = name.as_str();
         let named = match name.strip_prefix(METADATA) {
@@ -110,7 +137,7 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
             None if name == AUTHORIZATION.as_str() => HeaderName::try_from(name).ok(),
             None => None,
         };
-        if let Some(name) = named.filter(|name| name != CONTENT_TYPE && name != TE) {
+        if let Some(name) = named {
             told.append(name, value.clone());
         }
     }

@@ -1,23 +1,24 @@
-//! The fast path for unary calls: it takes the request's bytes, calls the method, and returns the response's bytes.
+//! gRPC over HTTP/2: reads a call's messages, passes them to the dispatcher, and writes its responses and status.
 //!
-//! It takes the usual calls only. A message that is too long, missing, or compressed with anything but gzip takes the general path (`grpc`).
+//! Small unary calls are the hot path. Their message is not copied, and their response headers are encoded only once. Other branches
+//! are boxed, because a future is as large as its largest branch.
 
-use super::caller::TOKEN_KEYS;
-use super::context::{API_VERSION, HAS_LEADER};
-use super::encoded_keys::{encode_deletion, encode_txn, framed, framed_range};
-use super::grpc::{LEASE, Services};
-use super::grpc_framing::{ENCODING, decompress, is_gzip, parse_prefix, truncated};
-use super::kv::{self, KvReply};
-use super::long_grpc::{LongGrpcResponse, too_long};
-use super::metered::{AnswerPermit, AnswerShare, MUCH_BYTES, too_many};
-use super::router::PerConnectionRouter;
-use super::rpcs::{CallMetricsGuard, MethodMetrics};
-use crate::budget::BudgetShare;
-use crate::workers::make;
+mod framing;
+
+use crate::acceptor::ClientCertificateUser;
+use crate::listen::caller::TOKEN_KEYS;
+use crate::listen::context::{API_VERSION, ClientServiceContext, HAS_LEADER};
+use crate::listen::limits::streams::{STREAM_BYTES, StreamBudget};
+use crate::listen::limits::too_many;
+use crate::listen::reads::reply::Reply;
+use crate::listen::reads::streamed::{ChunkSink, Format, PartialResponse};
+use crate::listen::services::call_metrics::CallMetricsGuard;
+use crate::listen::services::methods::Method;
+use crate::listen::services::response_stream::ResponseStream;
+use crate::listen::services::{Services, missing_message};
 use bytes::{Bytes, BytesMut};
-use etcd_wire::grpc::server::{CallHandler, UnaryHandler, typed};
-use etcd_wire::grpc::{Message, OutgoingMessage, PREFIX_BYTES, outgoing};
-use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, TxnResponse};
+use etcd_wire::grpc::PREFIX_BYTES;
+use framing::{ENCODING, MessageReader, decompress, is_gzip, parse_prefix, truncated};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use http2::{EncodedResponseHeaders, Head, RequestBody, Responder};
@@ -25,8 +26,10 @@ use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::future::poll_fn;
 use std::sync::{Arc, LazyLock};
+use tokio::task::coop::consume_budget;
+use tonic::body::Body;
 use tonic::metadata::MetadataMap;
-use tonic::{Extensions, Request, Status};
+use tonic::{Code, Extensions, Request, Status};
 
 /// What stands before and behind every good answer.
 static HEAD: LazyLock<EncodedResponseHeaders> =
@@ -34,176 +37,149 @@ static HEAD: LazyLock<EncodedResponseHeaders> =
 static TRAILERS: LazyLock<EncodedResponseHeaders> =
     LazyLock::new(|| EncodedResponseHeaders::trailers(&only(HeaderName::from_static("grpc-status"), "0")));
 
-/// A unary call on the fast path.
-pub(super) struct FastPathCall<'a> {
-    router: &'a PerConnectionRouter,
-    services: &'a Services,
-    rpc: &'a MethodMetrics,
-    /// Of the request's message, with its prefix.
-    bytes: usize,
-    is_compressed: bool,
+/// An admitted call, with the state of its connection.
+pub(super) struct GrpcCall<'a> {
+    pub(super) services: &'a Services,
+    pub(super) method: &'a Arc<Method>,
+    pub(super) ctx: &'a Arc<ClientServiceContext>,
+    pub(super) user: Option<&'a ClientCertificateUser>,
+    pub(super) streams: &'a StreamBudget,
 }
 
-/// The reply to a unary call.
-enum WholeOrLongReply {
-    /// A message, and what counts it if it is large.
-    Whole(Vec<u8>, Option<Arc<BudgetShare>>),
-    Long(Box<LongGrpcResponse>),
-}
-
-/// A response that is there as a whole, and not yet encoded.
-enum WholeResponse {
-    Range(RangeResponse),
-    Txn(TxnResponse),
-    Deletion(DeleteRangeResponse),
-    Other(OutgoingMessage),
-}
-
-impl WholeResponse {
-    fn other(message: impl Message) -> WholeResponse {
-        WholeResponse::Other(outgoing(message))
-    }
-
-    fn framed(self) -> Vec<u8> {
-        match self {
-            WholeResponse::Range(range) => framed_range(range),
-            WholeResponse::Txn(txn) => framed(txn, encode_txn),
-            WholeResponse::Deletion(deletion) => framed(deletion, encode_deletion),
-            WholeResponse::Other(message) => message.framed(),
-        }
-    }
-}
-
-/// Whether a call takes the short way. Nothing of it is read here.
-pub(super) async fn recognize<'a>(router: &'a PerConnectionRouter, head: &Head, body: &RequestBody) -> Option<FastPathCall<'a>> {
-    let services = router.grpc().filter(|_| head.is_grpc())?;
-    let rpc = services.rpcs.find(head.path()).filter(|rpc| rpc.is_unary())?;
-    let is_gzip = is_gzip(head.field(ENCODING)).ok()?;
-    let mut prefix = poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx));
-    let prefix = match (&mut prefix).now_or_never() {
-        Some(prefix) => prefix?,
-        None => {
-            // A call that never sends its message holds a place, too.
-            let _place = services.request_budget.short_call().ok()?;
-            prefix.await?
-        }
-    };
-    let (is_compressed, length) =
-        parse_prefix(prefix, is_gzip, services.request_bytes_max(rpc.name.grpc_service == LEASE)).ok()?;
-    Some(FastPathCall { router, services, rpc, bytes: PREFIX_BYTES + length, is_compressed })
-}
-
-impl FastPathCall<'_> {
-    pub(super) async fn answer(self, head: Head, body: &mut RequestBody, mut responder: Responder) {
-        let call = CallMetricsGuard::begin(self.rpc, self.services.port.config.extensive_metrics);
-        let (message, share) = match self.perform(head, body).await {
-            Ok(WholeOrLongReply::Whole(message, share)) => (message, share),
-            Ok(WholeOrLongReply::Long(range)) => {
-                let bytes = range.bytes;
-                responder.begin(&HEAD);
-                let Err(status) = Box::pin(range.send(&self.services.port, &mut responder)).await else {
-                    responder.end_with(&TRAILERS);
-                    return call.answered(bytes);
+impl GrpcCall<'_> {
+    pub(super) async fn serve_unary(&self, head: Head, body: &mut RequestBody, mut responder: Responder) {
+        let mut call = CallMetricsGuard::begin(&*self.method.metrics, self.ctx.config.extensive_metrics);
+        let (message, share) = match self.call_unary(head, body).await {
+            Ok(Reply::Complete(message, share)) => (message, share),
+            Ok(Reply::Partial(partial)) => {
+                return match Box::pin(self.send_streamed(*partial, responder)).await {
+                    Ok(bytes) => call.succeed(bytes),
+                    Err(code) => call.finish(code),
                 };
-                let mut refusal = call.failed(status);
-                refusal.headers_mut().remove(CONTENT_TYPE);
-                return responder.end_with(&EncodedResponseHeaders::trailers(refusal.headers()));
             }
             Err(status) => {
-                let refusal = call.failed(status);
-                return responder.end_with(&EncodedResponseHeaders::head(refusal.status(), refusal.headers()));
+                call.finish(status.code());
+                return reject(responder, status);
             }
         };
         let bytes = message.len();
         if !responder.try_whole(&HEAD, &message, &TRAILERS) {
-            let _share = share.unwrap_or_else(|| Arc::new(self.services.port.meter.held_up(bytes)));
-            let mut message = Bytes::from(message);
+            let _share = share.unwrap_or_else(|| self.ctx.meter.held_up(bytes));
             responder.begin(&HEAD);
-            poll_fn(|cx| responder.poll_send(cx, &mut message)).await;
+            responder.send_chunk(message.into()).await;
             responder.end_with(&TRAILERS);
         }
-        call.answered(bytes);
+        call.succeed(bytes);
     }
 
-    async fn perform(&self, head: Head, body: &mut RequestBody) -> Result<WholeOrLongReply, Status> {
-        let budget = &self.services.request_budget;
-        let _permit = self.rpc.is_long_lived().then(|| budget.call(true, &self.router.streams)).transpose()?;
-        let message = self.read(body).await?;
-        let _share = budget.decoded(Some(self.rpc), &message, self.is_compressed)?;
-        let request = self.request(head, message);
-        let port = self.router.own_port(self.services);
-        let reply = match (self.rpc.name.grpc_service, self.rpc.name.grpc_method) {
-            ("etcdserverpb.KV", "Range") => Box::pin(kv::range(port, typed(request)?, true)).await?.map(WholeResponse::Range),
-            ("etcdserverpb.KV", "Put") => {
-                KvReply::Whole(Box::pin(kv::put(port, typed(request)?)).await?.map(WholeResponse::other))
-            }
-            ("etcdserverpb.KV", "Txn") => Box::pin(kv::txn(port, typed(request)?, true)).await?.map(WholeResponse::Txn),
-            ("etcdserverpb.KV", "DeleteRange") => {
-                Box::pin(kv::delete_range(port, typed(request)?, true)).await?.map(WholeResponse::Deletion)
-            }
-            _ => KvReply::Whole(self.method()?(request).await?.map(WholeResponse::Other)),
+    pub(super) async fn serve_streaming(&self, head: Head, body: RequestBody, mut responder: Responder) {
+        let mut responses = match Box::pin(self.call_streaming(head, body)).await {
+            Ok(responses) => responses,
+            Err(status) => return reject(responder, status),
         };
-        let answer = match reply {
-            KvReply::Whole(answer) => answer,
-            KvReply::Long(long) => {
-                let (first, rest) = *long;
-                return Ok(WholeOrLongReply::Long(Box::new(Box::pin(LongGrpcResponse::measure(port, first, rest)).await?)));
-            }
-        };
-        let (_, answer, mut extensions) = answer.into_parts();
-        let Some(AnswerShare(share)) = extensions.remove() else { return Ok(WholeOrLongReply::Whole(answer.framed(), None)) };
-        if u32::try_from(share.bytes()).is_err() {
-            return Err(too_long());
+        responder.begin(&HEAD);
+        loop {
+            // A stream that is always ready must not starve the connection's other calls.
+            consume_budget().await;
+            match responses.next_batch().await {
+                Ok(Some(batch)) => responder.send_chunk(batch).await,
+                end => return finish(responder, end.map(drop)),
+            };
         }
-        // It is encoded while it is its turn, and to its end also if the client has gone.
-        let turn = extensions.remove::<AnswerPermit>();
-        let (message, share, _) = make(share.bytes() >= MUCH_BYTES, move || (answer.framed(), share, turn)).await;
-        Ok(WholeOrLongReply::Whole(message, Some(share)))
     }
 
-    /// The request's message. One that arrives in pieces counts meanwhile.
-    async fn read(&self, body: &mut RequestBody) -> Result<Bytes, Status> {
-        let port = &self.services.port;
+    /// Returns the size of the message, or the code with which the call failed.
+    async fn send_streamed(&self, partial: PartialResponse, mut responder: Responder) -> Result<usize, Code> {
+        let response = match partial.encode(self.ctx, Format::Grpc).await {
+            Ok(response) => response,
+            Err(status) => {
+                let code = status.code();
+                reject(responder, status);
+                return Err(code);
+            }
+        };
+        responder.begin(&HEAD);
+        let (bytes, sent) = (response.message_bytes, response.send(self.ctx, &mut responder).await);
+        let outcome = sent.as_ref().map(|()| bytes).map_err(Status::code);
+        finish(responder, sent);
+        outcome
+    }
+
+    async fn call_unary(&self, head: Head, body: &mut RequestBody) -> Result<Reply, Status> {
+        let _reservation = self.method.is_long_lived().then(|| self.streams.reserve(STREAM_BYTES)).transpose()?;
+        let is_gzip = is_gzip(head.field(ENCODING))?;
+        let (is_compressed, length) = parse_prefix(self.peek_prefix(body).await?, is_gzip, self.method.message_bytes_max)?;
+        let message = self.read_message(body, PREFIX_BYTES + length, is_compressed).await?;
+        self.services.unary(self.ctx, self.method, self.request(head, message), is_compressed).await
+    }
+
+    async fn call_streaming(&self, head: Head, body: RequestBody) -> Result<ResponseStream, Status> {
+        let received_bytes = self.ctx.metrics.grpc_received_bytes().clone();
+        let body = body.map_err(|error| Status::cancelled(error.to_string())).map_frame(move |frame| {
+            received_bytes.inc_by(frame.data_ref().map_or(0, Bytes::len) as u64);
+            frame
+        });
+        let reader = MessageReader {
+            buffer: self.services.request_budget.buffer(Body::new(body)),
+            limit: self.method.message_bytes_max,
+            is_gzip: is_gzip(head.field(ENCODING))?,
+            received: self.method.metrics.counters.received.clone(),
+        };
+        self.services.streaming(self.method, self.request(head, reader.into_stream()), self.streams).await
+    }
+
+    async fn peek_prefix(&self, body: &RequestBody) -> Result<[u8; PREFIX_BYTES], Status> {
+        let mut peek = poll_fn(|cx| body.poll_peek(cx));
+        let prefix = match (&mut peek).now_or_never() {
+            Some(prefix) => prefix,
+            None => {
+                // A call that never sends its message holds memory, too.
+                let _share = self.services.request_budget.short_call()?;
+                peek.await
+            }
+        };
+        match prefix {
+            Some(prefix) => Ok(prefix),
+            None if poll_fn(|cx| body.poll_peek::<1>(cx)).await.is_some() => Err(truncated()),
+            None => Err(missing_message()),
+        }
+    }
+
+    /// Reads a message of `bytes`, including its prefix. One that arrives in chunks counts as request memory meanwhile.
+    async fn read_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
         let mut next = async || match body.frame().await.and_then(|frame| frame.ok()?.into_data().ok()) {
             Some(piece) => {
-                port.metrics.grpc_received_bytes().inc_by(piece.len() as u64);
+                self.ctx.metrics.grpc_received_bytes().inc_by(piece.len() as u64);
                 Ok(piece)
             }
             None => Err(truncated()),
         };
         let mut message = next().await?;
-        if message.len() < self.bytes {
+        if message.len() < bytes {
             let (mut share, mut whole, mut piece) = (self.services.request_budget.short_call()?, BytesMut::new(), message);
             loop {
                 if !share.grow(piece.len()) {
                     return Err(too_many());
                 }
                 whole.extend_from_slice(&std::mem::take(&mut piece));
-                if whole.len() >= self.bytes {
+                if whole.len() >= bytes {
                     break;
                 }
                 piece = next().await?;
             }
             message = whole.freeze();
         }
-        self.rpc.received.inc();
-        let content = &message[PREFIX_BYTES..self.bytes];
-        if self.is_compressed {
-            return decompress(content, self.services.request_bytes_max(self.rpc.name.grpc_service == LEASE));
+        self.method.metrics.counters.received.inc();
+        let content = &message[PREFIX_BYTES..bytes];
+        if is_compressed {
+            return decompress(content, self.method.message_bytes_max);
         }
         // A slice would keep trailing bytes alive, and those are not counted.
-        Ok(if message.len() > self.bytes { Bytes::copy_from_slice(content) } else { message.slice(PREFIX_BYTES..) })
-    }
-
-    fn method(&self) -> Result<UnaryHandler, Status> {
-        match self.services.method(self.rpc.name.grpc_service, self.rpc.name.grpc_method)? {
-            CallHandler::Unary(call) => Ok(call),
-            CallHandler::Streams(_) => unreachable!("{} is listed as unary", self.rpc.name.grpc_method),
-        }
+        Ok(if message.len() > bytes { Bytes::copy_from_slice(content) } else { message.slice(PREFIX_BYTES..) })
     }
 
     /// The request with the metadata that services look at.
-    fn request(&self, head: Head, message: Bytes) -> Request<Bytes> {
+    fn request<T>(&self, head: Head, message: T) -> Request<T> {
         let mut metadata = HeaderMap::new();
         for (name, value) in head.fields() {
             let is_read = [API_VERSION, HAS_LEADER].iter().chain(&TOKEN_KEYS).any(|key| name.as_str() == *key);
@@ -212,11 +188,33 @@ impl FastPathCall<'_> {
             }
         }
         let mut extensions = Extensions::new();
-        if let Some(user) = &self.router.user {
+        if let Some(user) = self.user {
             extensions.insert(user.clone());
         }
         Request::from_parts(MetadataMap::from_headers(metadata), extensions, message)
     }
+}
+
+impl ChunkSink for Responder {
+    /// Never returns false: the connection drops a call whose client has left.
+    async fn send_chunk(&mut self, mut chunk: Bytes) -> bool {
+        poll_fn(|cx| self.poll_send(cx, &mut chunk)).await;
+        true
+    }
+}
+
+/// Fails a call whose response has not begun.
+pub(super) fn reject(responder: Responder, status: Status) {
+    let response = status.into_http::<()>();
+    responder.end_with(&EncodedResponseHeaders::head(response.status(), response.headers()));
+}
+
+/// Ends a response that has begun.
+fn finish(responder: Responder, result: Result<(), Status>) {
+    let Err(status) = result else { return responder.end_with(&TRAILERS) };
+    let mut response = status.into_http::<()>();
+    response.headers_mut().remove(CONTENT_TYPE);
+    responder.end_with(&EncodedResponseHeaders::trailers(response.headers()));
 }
 
 fn only(name: HeaderName, value: &'static str) -> HeaderMap {

@@ -13,9 +13,9 @@
 
 use super::deadline::Deadline;
 use super::gateway::{self, websocket};
-use super::grpc::Services;
-use super::stream_budget::StreamBudget;
 use super::{ClientPortApis, access, http, startup};
+use crate::listen::limits::streams::StreamBudget;
+use crate::listen::services::Services;
 use hyper::header::{CONTENT_TYPE, ORIGIN};
 use hyper::{Method, Request, Response, Version};
 use tonic::Status;
@@ -39,7 +39,6 @@ pub(super) struct Guards {
 
 /// The API that serves a request.
 pub(super) enum Route {
-    Grpc,
     Gateway(Deadline),
     WebSocket,
     Preflight,
@@ -51,19 +50,14 @@ pub(super) enum Route {
 }
 
 impl Guards {
-    /// Whether every gRPC call of this connection is admitted without waiting. The fast path requires it.
+    /// Whether every gRPC call of this connection would pass [`Guards::admit_rpc`] without waiting.
     pub(super) fn admit_all_grpc(&self, services: &Services) -> bool {
-        self.offers_grpc() && !self.is_over_limit && services.port.board.is_serving()
+        !self.is_over_limit && services.port.board.is_serving()
     }
 
-    pub(super) async fn admit(&self, request: &Request<()>, services: &Services) -> Route {
+    /// Admits any request except a gRPC call on a port that offers gRPC.
+    pub(super) async fn admit(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Route {
         let (config, path) = (&services.port.config, request.uri().path());
-        if self.offers_grpc() && is_grpc(request) {
-            return self
-                .admit_rpc(path, services, StreamBudget::of(request.extensions()))
-                .await
-                .map_or_else(|status| Route::Rejected(status.into_http()), |()| Route::Grpc);
-        }
         match self.offer {
             ClientPortApis::GrpcOnly => return Route::Rejected(http::not_found()),
             ClientPortApis::MetricsOnly => return Route::Metrics,
@@ -81,10 +75,10 @@ impl Guards {
         if !config.json_gateway || !gateway::is_gateways(path) || request.method() == Method::OPTIONS {
             return Route::Http;
         }
-        self.admit_gateway(request, services).await.unwrap_or_else(Route::GatewayError)
+        self.admit_gateway(request, services, streams).await.unwrap_or_else(Route::GatewayError)
     }
 
-    async fn admit_gateway(&self, request: &Request<()>, services: &Services) -> Result<Route, Status> {
+    async fn admit_gateway(&self, request: &Request<()>, services: &Services, streams: &StreamBudget) -> Result<Route, Status> {
         let is_websocket = websocket::is_wanted(request);
         // Browsers send no preflight request for a WebSocket, so the server has to enforce the origin.
         if is_websocket
@@ -94,7 +88,7 @@ impl Guards {
             return Ok(Route::Rejected(websocket::foreign_page()));
         }
         let deadline = Deadline::of_gateway(request.headers())?;
-        deadline.limit(self.admit_rpc(request.uri().path(), services, StreamBudget::of(request.extensions()))).await?;
+        deadline.limit(self.admit_rpc(request.uri().path(), services, streams)).await?;
         // Only a member that serves knows whether authentication is on.
         if self.has_certificate_user && services.port.logins.are_needed() {
             return Err(Status::invalid_argument(CERTIFICATE_NAMES_USER));
@@ -102,7 +96,8 @@ impl Guards {
         Ok(if is_websocket { Route::WebSocket } else { Route::Gateway(deadline) })
     }
 
-    async fn admit_rpc(&self, path: &str, services: &Services, streams: &StreamBudget) -> Result<(), Status> {
+    /// Admits a gRPC or gateway call.
+    pub(super) async fn admit_rpc(&self, path: &str, services: &Services, streams: &StreamBudget) -> Result<(), Status> {
         if self.is_over_limit && path != PROBE {
             return Err(Status::unavailable(NO_ROOM));
         }

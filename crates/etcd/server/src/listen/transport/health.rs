@@ -1,7 +1,7 @@
 //! Health checks of this member and its cluster.
 
-use super::context::ClientServiceContext;
-use super::maintenance::name;
+use crate::listen::context::ClientServiceContext;
+use crate::listen::services::maintenance::name;
 use bytes::Bytes;
 use consensus::Role;
 use etcd_member::StartupState;

@@ -1,11 +1,11 @@
 //! The plain HTTP endpoints of the client port.
 
-use super::super::handle::Operation;
-use super::super::metrics::Metrics;
-use super::super::peer::seen::PeerLinkReport;
-use super::context::ClientServiceContext;
 use super::health::{HealthCheck, LIVE, READY, alone_because, is_well};
 use super::page;
+use crate::handle::Operation;
+use crate::listen::context::ClientServiceContext;
+use crate::metrics::Metrics;
+use crate::peer::seen::PeerLinkReport;
 use bytes::Bytes;
 use core::time::Duration;
 use etcd_storage::layout::MEMBER;

@@ -1,8 +1,8 @@
 //! The status page at `/quorate/`, served wherever `/metrics` is. It shows the cluster as this member sees it, and what the
 //! protocol does. It shows no keys, values or users.
 
-use super::super::peer::seen::PeerLinkReport;
-use super::context::ClientServiceContext;
+use crate::listen::context::ClientServiceContext;
+use crate::peer::seen::PeerLinkReport;
 use bytes::Bytes;
 use consensus::{NodeId, Role, SmallMap};
 use http_body_util::Full;

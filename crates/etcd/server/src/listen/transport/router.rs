@@ -1,20 +1,22 @@
 //! Routes the requests of a client's connection to their handlers.
 
-use super::caller::ClientCertificateUser;
-use super::context::ClientServiceContext;
 use super::deadline::{self, Deadline, TIMEOUT};
 use super::gateway::websocket::{self, WebSocketCall};
-use super::grpc::Services;
+use super::grpc::{self, GrpcCall};
 use super::guards::{Guards, Route, is_grpc};
-use super::metered::ANSWER_BYTES;
-use super::request_buffer::CALL_BYTES;
-use super::stream_budget::StreamBudget;
-use super::{access, gateway, http, unary};
+use super::{access, gateway, http};
+use crate::acceptor::ClientCertificateUser;
+use crate::listen::context::ClientServiceContext;
+use crate::listen::limits::requests::CALL_BYTES;
+use crate::listen::limits::responses::ANSWER_BYTES;
+use crate::listen::limits::streams::StreamBudget;
+use crate::listen::services::Services;
+use crate::listen::services::methods::unknown_method;
 use crate::status::StatusBoard;
 use http_body_util::BodyExt;
-use http2::{CallFuture, Head, RequestBody, Responder};
-use hyper::body::{Body as _, Incoming};
-use hyper::{Method, Request, Response, StatusCode, Version};
+use http2::{CallFuture, EncodedResponseHeaders, Head, RequestBody, Responder};
+use hyper::body::Body as _;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::Notify;
@@ -28,9 +30,9 @@ pub(super) struct PerConnectionRouter {
     /// See [`PerConnectionRouter::own_port`].
     port: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
-    pub(super) streams: StreamBudget,
+    streams: StreamBudget,
     /// Whom the connection's certificate names.
-    pub(super) user: Option<ClientCertificateUser>,
+    user: Option<ClientCertificateUser>,
     /// A client over the limit has asked something.
     pub(super) asked: Notify,
     /// What the connection is for after HTTP/1.1.
@@ -48,18 +50,13 @@ impl PerConnectionRouter {
         PerConnectionRouter { services, port, guards, streams, user, asked, upgrade }
     }
 
-    /// The services, if this client may call them by gRPC now.
-    pub(super) fn grpc(&self) -> Option<&Services> {
-        self.services.get().filter(|services| self.guards.admit_all_grpc(services))
-    }
-
     /// The member's status, if it has not started serving yet.
     pub(super) fn starting(&self) -> Option<StatusBoard> {
         self.services.get().map(|services| &services.port.board).filter(|board| !board.is_serving()).cloned()
     }
 
     /// This connection's copy of the context. Every call clones the `Arc`, and threads must not contend for its reference count.
-    pub(super) fn own_port(&self, services: &Services) -> &Arc<ClientServiceContext> {
+    fn own_port(&self, services: &Services) -> &Arc<ClientServiceContext> {
         self.port.get_or_init(|| Arc::new(ClientServiceContext::clone(&services.port)))
     }
 
@@ -69,9 +66,29 @@ impl PerConnectionRouter {
         let timeout = head.field(TIMEOUT).filter(|_| head.is_grpc());
         let deadline = timeout.map(|timeout| (Deadline::of_grpc(timeout), responder.abort_handle()));
         let call = Box::pin(async move {
-            match unary::recognize(&router, &head, &body).await {
-                Some(call) => call.answer(head, &mut body, responder).await,
-                None => router.call_as_http(head, body, responder).await,
+            let Some(services) = router.services.get().filter(|_| head.is_grpc() && router.guards.offers_grpc()) else {
+                return router.call_as_http(head, body, responder).await;
+            };
+            let method = services.methods.by_grpc_path(head.path());
+            if !router.guards.admit_all_grpc(services) {
+                router.asked.notify_one();
+                let path = method.map_or("", |method| method.path);
+                if let Err(status) = Box::pin(router.guards.admit_rpc(path, services, &router.streams)).await {
+                    return grpc::reject(responder, status);
+                }
+            }
+            let Some(method) = method else { return reject_unknown_method(head, responder) };
+            let call = GrpcCall {
+                services,
+                method,
+                ctx: router.own_port(services),
+                user: router.user.as_ref(),
+                streams: &router.streams,
+            };
+            if method.is_unary() {
+                call.serve_unary(head, &mut body, responder).await;
+            } else {
+                call.serve_streaming(head, body, responder).await;
             }
         });
         match deadline {
@@ -82,14 +99,13 @@ impl PerConnectionRouter {
 
     fn call_as_http(self: &Arc<Self>, head: Head, body: RequestBody, responder: Responder) -> CallFuture {
         let body = Body::new(body.map_err(|gone| Status::cancelled(gone.to_string())));
-        let is_grpc = head.is_grpc() && self.guards.offers_grpc();
         let request = head.into_request().map(|request| request.map(|()| body));
         let is_gateway = request.as_ref().is_some_and(|request| gateway::is_gateways(request.uri().path()));
         let wants_body = request.as_ref().is_some_and(|request| request.method() != Method::HEAD);
         let answer = request.map(|request| self.clone().answer(request));
         Box::pin(async move {
-            // gRPC and the gateway count their calls, streams and large results. Everything else is charged to the connection.
-            if !is_grpc && !is_gateway && !responder.charge(CALL_BYTES) {
+            // The gateway counts its calls, streams and large results. Everything else is charged to the connection.
+            if !is_gateway && !responder.charge(CALL_BYTES) {
                 return;
             }
             let answer = match answer {
@@ -104,30 +120,25 @@ impl PerConnectionRouter {
         })
     }
 
-    /// A request over either HTTP.
+    /// A request other than gRPC, over either HTTP version.
     pub(super) fn answer(self: Arc<Self>, request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
         self.asked.notify_one();
         let (head, mut body) = request.into_parts();
-        let mut request = Request::from_parts(head, ());
-        request.extensions_mut().insert(self.streams.clone());
+        let request = Request::from_parts(head, ());
         Box::pin(async move {
             // Only metrics ports accept connections this early.
             let Some(services) = self.services.get() else { return http::answer_early(&request).await };
             let origin = access::allowed_origin(&request, &services.port.config);
-            let mut response = match self.guards.admit(&request, services).await {
+            let mut response = match self.guards.admit(&request, services, &self.streams).await {
                 Route::Rejected(rejection) => return rejection,
                 Route::Metrics => return http::answer(&request, &services.port, false).await,
-                Route::Grpc => {
-                    if let Some(user) = self.user.clone() {
-                        request.extensions_mut().insert(user);
-                    }
-                    return Box::pin(services.call(request.map(|()| body))).await;
-                }
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),
-                Route::Gateway(deadline) => Box::pin(gateway::answer(request.map(|()| body), services, deadline)).await,
+                Route::Gateway(deadline) => {
+                    Box::pin(gateway::answer(request.map(|()| body), services, &self.streams, deadline)).await
+                }
                 Route::WebSocket => {
-                    let (response, call) = websocket::accept(request);
+                    let (response, call) = websocket::accept(request, self.streams.clone());
                     *self.upgrade.lock().expect("nobody panics while holding it") = call;
                     response
                 }
@@ -153,9 +164,11 @@ impl PerConnectionRouter {
     }
 }
 
-/// A request of HTTP/1.1 with the body that requests have here.
-pub(super) fn boxed(request: Request<Incoming>) -> Request<Body> {
-    request.map(|body| Body::new(body.map_err(|broken| Status::cancelled(broken.to_string()))))
+fn reject_unknown_method(head: Head, responder: Responder) {
+    match head.into_request() {
+        Some(request) => grpc::reject(responder, unknown_method(request.uri().path())),
+        None => responder.end_with(&EncodedResponseHeaders::head(StatusCode::BAD_REQUEST, &HeaderMap::new())),
+    }
 }
 
 fn unreadable() -> Response<Body> {

@@ -1,7 +1,7 @@
 //! Holds clients' requests until the member serves ([`etcd_member::Startup`]).
 
-use super::grpc::Services;
-use super::stream_budget::StreamBudget;
+use crate::listen::limits::streams::StreamBudget;
+use crate::listen::services::Services;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;

@@ -1,4 +1,4 @@
-//! A [long answer](super::long_range) as one gRPC message.
+//! Lays out a streamed response as one gRPC message.
 //!
 //! gRPC and protobuf say the length of a message before the message. So the keys that were not read at once are first
 //! measured, mostly from the index, and then read and sent.
@@ -9,39 +9,26 @@
 //!   Txn     length │ header, succeeded │ lengths │ any of these three │ lengths │ any of these three │ …
 //! ```
 
-use super::context::{ClientServiceContext, mixed_up};
-use super::encoded_keys::{encode_deletion, encode_range, encoded_kv_bytes};
-use super::long_range::{ResponseInPieces, ResponsePart, UnreadKeys, incomplete_answer};
-use super::reads::checked;
+use super::{PartialResponse, ResponsePart, StreamedResponse};
+use crate::listen::context::ClientServiceContext;
+use crate::listen::limits::too_long;
+use crate::listen::reads::checked;
+use crate::listen::reads::encoding::{
+    DELETION, KvResponse, RANGE, RESPONSES, TXN, encode_deletion, encode_range, encoded_kv_bytes,
+};
 use crate::views::ReadView;
 use bytes::Bytes;
 use etcd_wire::grpc::PREFIX_BYTES;
-use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::response_op::Response;
-use http2::Responder;
-use keyspace::{Answer, KeyValue, RangeCursor};
+use keyspace::{KeyValue, RangeCursor};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
-use std::future::poll_fn;
 use std::sync::Arc;
 use tonic::Status;
 
-/// The numbers of `TxnResponse.responses` and the variants of `ResponseOp`.
-const RESPONSES: u32 = 3;
-const RESPONSE_RANGE: u32 = 1;
-const RESPONSE_DELETE_RANGE: u32 = 3;
-const RESPONSE_TXN: u32 = 4;
-
 /// The cursor for each list of keys in an answer, and how long its keys are on the wire.
 type MeasuredCursors = std::vec::IntoIter<(usize, RangeCursor)>;
-
-/// A long gRPC response whose length is known.
-pub(super) struct LongGrpcResponse {
-    pieces: ResponseInPieces,
-    /// Of the whole message, with its prefix.
-    pub(super) bytes: usize,
-}
 
 /// Writes a message, and leaves gaps in it for the keys that are still unread.
 #[derive(Default)]
@@ -53,45 +40,28 @@ struct GappedMessageWriter {
     gap_bytes: usize,
 }
 
-impl LongGrpcResponse {
-    /// Measures the unread keys to learn the message's length, and encodes everything around them.
-    pub(super) async fn measure(
-        port: &ClientServiceContext,
-        first: Answer,
-        rest: UnreadKeys,
-    ) -> Result<LongGrpcResponse, Status> {
-        let is_of_write = rest.is_of_write;
-        Self::encode_around(port, first, rest).await.map_err(|why| if is_of_write { incomplete_answer(&why) } else { why })
+/// Measures the unread keys to learn the message's length, and encodes everything around them.
+pub(super) async fn lay_out(
+    port: &ClientServiceContext,
+    PartialResponse { first, rest }: PartialResponse,
+) -> Result<StreamedResponse, Status> {
+    let mut measured = Vec::new();
+    for cursor in &rest.cursors {
+        measured.push((encoded_bytes(port, &rest.view, cursor.clone()).await?, cursor.clone()));
     }
-
-    async fn encode_around(port: &ClientServiceContext, first: Answer, rest: UnreadKeys) -> Result<LongGrpcResponse, Status> {
-        let mut measured = Vec::new();
-        for cursor in &rest.cursors {
-            measured.push((encoded_bytes(port, &rest.view, cursor.clone()).await?, cursor.clone()));
+    let header = port.header();
+    let encoded = port.workers.background.run(move || {
+        let mut writer = GappedMessageWriter { tail: vec![0; PREFIX_BYTES], ..Default::default() };
+        let measured = &mut measured.into_iter();
+        match KvResponse::new(header, first)? {
+            KvResponse::Range(range) => writer.range(range, measured),
+            KvResponse::Deletion(deletion) => writer.deletion(deletion, measured),
+            KvResponse::Txn(txn) => writer.txn(txn, measured),
         }
-        let header = port.header();
-        let encoded = port.workers.background.run(move || {
-            let mut writer = GappedMessageWriter { tail: vec![0; PREFIX_BYTES], ..Default::default() };
-            let measured = &mut measured.into_iter();
-            match first {
-                Answer::Range(range) => writer.range(kv::range_response(header, range), measured),
-                Answer::DeleteRange(deletion) => writer.deletion(kv::delete_range_response(header, deletion), measured),
-                Answer::Txn(txn) => writer.txn(kv::txn_response(header, txn), measured),
-                other => return Err(mixed_up(&other)),
-            }
-            let (parts, bytes) = writer.finish()?;
-            Ok(LongGrpcResponse { pieces: ResponseInPieces::new(rest, parts, encode_keys), bytes })
-        });
-        encoded.await
-    }
-
-    /// Sends the message. After an error it is incomplete.
-    pub(super) async fn send(mut self, port: &ClientServiceContext, responder: &mut Responder) -> Result<(), Status> {
-        while let Some(mut piece) = self.pieces.next(port).await? {
-            self.pieces.wait_for_client(poll_fn(|cx| responder.poll_send(cx, &mut piece))).await;
-        }
-        Ok(())
-    }
+        let (parts, bytes) = writer.finish()?;
+        Ok(StreamedResponse::new(rest, parts, encode_keys, bytes))
+    });
+    encoded.await
 }
 
 /// How long the keys of a cursor are on the wire.
@@ -125,11 +95,9 @@ impl GappedMessageWriter {
         txn.encode_raw(&mut self.tail);
         for op in responses {
             match op.response {
-                Some(Response::ResponseRange(range)) => self.op(RESPONSE_RANGE, |op| op.range(range, measured)),
-                Some(Response::ResponseDeleteRange(deletion)) => {
-                    self.op(RESPONSE_DELETE_RANGE, |op| op.deletion(deletion, measured))
-                }
-                Some(Response::ResponseTxn(txn)) => self.op(RESPONSE_TXN, |op| op.txn(txn, measured)),
+                Some(Response::ResponseRange(range)) => self.op(RANGE, |op| op.range(range, measured)),
+                Some(Response::ResponseDeleteRange(deletion)) => self.op(DELETION, |op| op.deletion(deletion, measured)),
+                Some(Response::ResponseTxn(txn)) => self.op(TXN, |op| op.txn(txn, measured)),
                 Some(Response::ResponsePut(_)) | None => message::encode(RESPONSES, &op, &mut self.tail),
             }
         }
@@ -187,9 +155,4 @@ impl GappedMessageWriter {
             self.gaps.into_iter().flat_map(|(before, keys)| [ResponsePart::Encoded(before.into()), ResponsePart::Keys(keys)]);
         Ok((gaps.chain([ResponsePart::Encoded(self.tail.into())]).collect(), bytes))
     }
-}
-
-/// gRPC has four bytes for a message's length.
-pub(super) fn too_long() -> Status {
-    Status::resource_exhausted("grpc: an answer has at most 4 GiB; ask with a limit, or use RangeStream")
 }

@@ -1,16 +1,20 @@
 //! Reads a request's JSON values one after the other and converts each into a message.
 
-use super::super::grpc_framing::counted;
-use super::super::request_buffer::{RequestBudget, RequestBuffer};
 use super::MUCH_BYTES;
+use crate::budget::BudgetShare;
+use crate::listen::limits::requests::{RequestBudget, RequestBuffer};
 use crate::workers::make;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use etcd_wire::transcode::{MessageType, from_json};
-use futures_util::stream::{self, StreamExt, TryStreamExt};
-use http_body_util::{Full, StreamBody};
-use hyper::body::Frame;
+use futures_util::stream;
 use tonic::body::Body;
+use tonic::codegen::BoxStream;
 use tonic::{Code, Status};
+
+/// A message, and its reservation if it needs one.
+type CountedMessage = (Bytes, Option<BudgetShare>);
+/// A call's first message, if any, and the reservation to hold until the call is dispatched.
+type FirstMessage = (Option<Bytes>, Option<BudgetShare>);
 
 /// Reads JSON values from the body of a request.
 pub(super) struct JsonRequestReader {
@@ -26,18 +30,18 @@ impl JsonRequestReader {
         JsonRequestReader { buffer: budget.buffer(body), budget: budget.clone(), limit, kind }
     }
 
-    /// The only one, as the body of a call. Of nothing becomes a message with nothing in it.
-    pub(super) async fn only(mut self) -> Result<Body, Status> {
+    /// The only message. An empty body is an empty message.
+    pub(super) async fn only(mut self) -> Result<FirstMessage, Status> {
         while self.buffer.fill().await? {
             self.check_size(self.buffer.unread().len())?;
         }
         let length = self.buffer.unread().trim_ascii_end().len();
-        let message = if length == 0 { framed(&[]) } else { self.convert(length).await?.0 };
-        Ok(Body::new(Full::new(message)))
+        let (message, share) = if length == 0 { (Bytes::new(), None) } else { self.convert(length).await?.0 };
+        Ok((Some(message), share))
     }
 
-    /// All of them, as they come. `stays_open`: the call goes on after the last.
-    pub(super) async fn stream(self, stays_open: bool) -> Result<Body, Status> {
+    /// The first message and a stream of the others. `stays_open`: the call goes on after the last.
+    pub(super) async fn stream(self, stays_open: bool) -> Result<(FirstMessage, BoxStream<Bytes>), Status> {
         // If the first message is invalid, the client gets an error.
         let (first, rest) = self.next().await?.unzip();
         let rest = stream::try_unfold(rest, move |rest| async move {
@@ -46,18 +50,19 @@ impl JsonRequestReader {
                 None => Ok(None),
             };
             match next {
-                Ok(Some((message, rest))) => Ok(Some((message, Some(rest)))),
+                Ok(Some(((message, _), rest))) => Ok(Some((message, Some(rest)))),
                 Ok(None) if stays_open => std::future::pending().await,
                 Err(status) if status.code() == Code::ResourceExhausted => Err(status),
                 // As in etcd, a later invalid message only ends the requests.
                 Ok(None) | Err(_) => Ok(None),
             }
         });
-        Ok(Body::new(StreamBody::new(stream::iter(first.map(Ok)).chain(rest).map_ok(Frame::data))))
+        let (first, share) = first.unzip();
+        Ok(((first, share.flatten()), Box::pin(rest)))
     }
 
     /// The next one; `None` after the last.
-    async fn next(mut self) -> Result<Option<(Bytes, JsonRequestReader)>, Status> {
+    async fn next(mut self) -> Result<Option<(CountedMessage, JsonRequestReader)>, Status> {
         let mut scanner = ValueScanner::default();
         loop {
             let unread = self.buffer.unread();
@@ -73,11 +78,13 @@ impl JsonRequestReader {
     }
 
     /// Consumes `length` bytes, and converts the first value in them.
-    async fn convert(mut self, length: usize) -> Result<(Bytes, JsonRequestReader), Status> {
+    async fn convert(mut self, length: usize) -> Result<(CountedMessage, JsonRequestReader), Status> {
         make(length > MUCH_BYTES, move || {
             let message = from_json(self.kind, &self.buffer.unread()[..length]).map_err(Status::invalid_argument)?;
             self.buffer.consume(length);
-            Ok((counted(framed(&message), self.budget.message(message.len(), false)?), self))
+            let share = self.budget.message(message.len(), false)?;
+            // Stored values are slices of the message, so it must have no spare capacity.
+            Ok(((Bytes::copy_from_slice(&message), share), self))
         })
         .await
     }
@@ -120,16 +127,6 @@ impl ValueScanner {
         }
         false
     }
-}
-
-/// A message as gRPC sends it: whether it is compressed, its length, itself.
-fn framed(message: &[u8]) -> Bytes {
-    let length = message.len();
-    let mut frame = BytesMut::with_capacity(5 + length);
-    frame.put_u8(0);
-    frame.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    frame.put_slice(message);
-    frame.freeze()
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
 //! Writes the gateway's responses and errors.
 
-use super::super::context::ClientServiceContext;
-use super::super::deadline::Deadline;
 use super::{JSON, to_json};
-use bytes::{Buf, Bytes, BytesMut};
+use crate::listen::context::ClientServiceContext;
+use crate::listen::reads::streamed::{ChunkSink, StreamedResponse};
+use crate::listen::services::response_stream::ResponseStream;
+use crate::listen::transport::deadline::Deadline;
+use bytes::Bytes;
 use etcd_wire::json;
 use etcd_wire::transcode::MessageType;
 use futures_util::stream::{self, Stream};
@@ -14,69 +16,51 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-/// Before each message: whether it is compressed, and its length.
-const HEAD: usize = 5;
-
-/// The gRPC messages of a response.
-pub(super) struct GrpcResponseReader {
-    body: Body,
-    unread: BytesMut,
-    /// Given back when the call is over.
-    _place: OwnedSemaphorePermit,
+/// Passes the chunks of a streamed response to its HTTP body.
+struct BodySink<'a> {
+    frames: mpsc::Sender<Result<Frame<Bytes>, Status>>,
+    ctx: &'a ClientServiceContext,
 }
 
-impl GrpcResponseReader {
-    /// The error, if the answer is nothing else.
-    pub(super) fn new(answer: Response<Body>, place: OwnedSemaphorePermit) -> Result<GrpcResponseReader, Status> {
-        match Status::from_header_map(answer.headers()).filter(|status| status.code() != Code::Ok) {
-            Some(status) => Err(status),
-            None => Ok(GrpcResponseReader { body: answer.into_body(), unread: BytesMut::new(), _place: place }),
-        }
+impl ChunkSink for BodySink<'_> {
+    async fn send_chunk(&mut self, chunk: Bytes) -> bool {
+        let _ = self.frames.send(Ok(Frame::data(self.ctx.meter.text(chunk)))).await;
+        // Let other clients' sockets be polled, and read no further until the body has taken this chunk.
+        tokio::task::yield_now().await;
+        self.frames.reserve().await.is_ok()
     }
+}
 
-    /// The next one; `None` after the last.
-    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        loop {
-            if let Some(&[_, length @ ..]) = self.unread.first_chunk::<HEAD>() {
-                let length = u32::from_be_bytes(length) as usize;
-                if self.unread.len() >= HEAD + length {
-                    self.unread.advance(HEAD);
-                    let message = self.unread.split_to(length).freeze();
-                    if self.unread.is_empty() {
-                        // An idle stream must not keep the buffer of its largest message.
-                        self.unread = BytesMut::new();
-                    }
-                    return Ok(Some(message));
-                }
-            }
-            let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
-            let ended = frame.trailers_ref().and_then(Status::from_header_map).filter(|status| status.code() != Code::Ok);
-            if let Some(status) = ended {
-                return Err(status);
-            }
-            if let Ok(data) = frame.into_data() {
-                self.unread.extend_from_slice(&data);
-            }
+/// The body of a streamed response. An error aborts it, because the status has already been sent.
+pub(super) fn streamed_body(response: StreamedResponse, ctx: Arc<ClientServiceContext>) -> Body {
+    let (frames, mut receiver) = mpsc::channel(1);
+    // The body is not polled while the client does not read. A separate task can still release the view.
+    runtime::task::spawn(async move {
+        let mut sink = BodySink { frames, ctx: &ctx };
+        if let Err(status) = response.send(&ctx, &mut sink).await {
+            let _ = sink.frames.send(Err(status)).await;
         }
-    }
+    });
+    Body::new(StreamBody::new(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
 }
 
 /// One line per response message. The call ends when the client drops the response.
 pub(super) fn lines(
     first: Option<Bytes>,
-    answers: GrpcResponseReader,
+    answers: ResponseStream,
+    slot: OwnedSemaphorePermit,
     kind: &'static MessageType,
     deadline: Deadline,
     port: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
-    StreamBody::new(stream::unfold(Some((first, answers)), move |state| {
+    StreamBody::new(stream::unfold(Some((first, answers, slot)), move |state| {
         let port = port.clone();
         async move {
-            let (first, mut answers) = state?;
+            let (first, mut answers, slot) = state?;
             let next = match first {
                 Some(first) => Ok(Some(first)),
                 None => deadline.limit(answers.next()).await,
@@ -87,7 +71,7 @@ pub(super) fn lines(
                 Err(status) => Err(status),
             };
             let (line, rest) = match told {
-                Ok(Some(told)) => (format!("{{\"result\":{told}}}\n"), Some((None, answers))),
+                Ok(Some(told)) => (format!("{{\"result\":{told}}}\n"), Some((None, answers, slot))),
                 Ok(None) => return None,
                 Err(status) => (format!("{}\n", in_stream(&status)), None),
             };

@@ -2,12 +2,13 @@
 //!
 //! The call itself is an ordinary one, over a connection within this process.
 
-use super::super::deadline::Deadline;
-use super::super::grpc::Services;
-use super::super::metered_reader::BufferedBytes;
-use super::super::router::boxed;
-use super::super::stream_budget::StreamBudget;
-use super::{JSON, answer, methods, words};
+use super::{JSON, answer, words};
+use crate::listen::limits::streams::StreamBudget;
+use crate::listen::services::Services;
+use crate::listen::services::methods::message_bytes_max;
+use crate::listen::transport::boxed;
+use crate::listen::transport::deadline::Deadline;
+use crate::listen::transport::metered_reader::BufferedBytes;
 use bytes::{Buf, Bytes};
 use futures_util::future::{join, pending};
 use futures_util::stream::unfold;
@@ -50,7 +51,7 @@ const CONTROL_HEADER_BYTES: usize = 6;
 
 /// A call over a connection that is about to become a WebSocket.
 #[derive(Debug)]
-pub(in super::super) struct WebSocketCall {
+pub(crate) struct WebSocketCall {
     upgrade: OnUpgrade,
     path: PathAndQuery,
     streams: StreamBudget,
@@ -58,18 +59,18 @@ pub(in super::super) struct WebSocketCall {
 }
 
 /// Whether a client wants to go on with a WebSocket.
-pub(in super::super) fn is_wanted<B>(request: &Request<B>) -> bool {
+pub(crate) fn is_wanted<B>(request: &Request<B>) -> bool {
     names(request.headers(), &CONNECTION, "upgrade") && names(request.headers(), &UPGRADE, "websocket")
 }
 
 /// The answer to a page that may not open one.
-pub(in super::super) fn foreign_page() -> Response<Body> {
+pub(crate) fn foreign_page() -> Response<Body> {
     let why = "quorate: pages of this origin are not allowed here; to allow them, start this member with --cors=<origin>\n";
     words(StatusCode::FORBIDDEN, why.into())
 }
 
 /// Agrees to it, or says what is wrong.
-pub(in super::super) fn accept(mut request: Request<()>) -> (Response<Body>, Option<WebSocketCall>) {
+pub(crate) fn accept(mut request: Request<()>, streams: StreamBudget) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
     if !names(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
         let mut refusal =
@@ -96,21 +97,20 @@ pub(in super::super) fn accept(mut request: Request<()>) -> (Response<Body>, Opt
     }
     let authorization = token.or_else(|| headers.get(AUTHORIZATION).cloned());
     let path = request.uri().path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
-    let streams = StreamBudget::of(request.extensions()).clone();
     (agreed, Some(WebSocketCall { upgrade: on(&mut request), path, streams, authorization }))
 }
 
 impl WebSocketCall {
     /// Whether it ends with its answer.
-    pub(in super::super) fn answers_once(&self) -> bool {
-        methods::find(self.path.path()).is_none_or(|method| !method.answers_many)
+    pub(crate) fn answers_once(&self, services: &Services) -> bool {
+        services.methods.by_gateway_path(self.path.path()).is_none_or(|(_, types)| !types.answers_many)
     }
 
     /// Makes the call, until either side ends it.
-    pub(in super::super) async fn run(self, services: &Services, buffered: &BufferedBytes) {
+    pub(crate) async fn run(self, services: &Services, buffered: &BufferedBytes) {
         let Ok(upgraded) = self.upgrade.await else { return };
         // JSON is a third longer than what it says in base64.
-        let limit = services.request_bytes_max(false).saturating_mul(3) / 2;
+        let limit = message_bytes_max(services.port.config.max_request_bytes).saturating_mul(3) / 2;
         let limits =
             WebSocketConfig::default().read_buffer_size(READ_BYTES).max_message_size(Some(limit)).max_frame_size(Some(limit));
         let limits = limits.write_buffer_size(0).max_write_buffer_size(UNWRITTEN_BYTES_MAX);
@@ -119,15 +119,13 @@ impl WebSocketCall {
 
         let (near, far) = duplex(PIPE_BYTES);
         let service = service_fn(|request| async {
-            let mut request = boxed(request);
-            request.extensions_mut().insert(self.streams.clone());
-            Ok::<_, Infallible>(answer(request, services, Deadline::NONE).await)
+            Ok::<_, Infallible>(answer(boxed(request), services, &self.streams, Deadline::NONE).await)
         });
         let server = server::Builder::new().serve_connection(TokioIo::new(far), service);
         let Ok((mut sender, connection)) = client::handshake(TokioIo::new(near)).await else { return };
         let (requests, body) = mpsc::channel::<Bytes>(1);
         let body = unfold(body, |mut body| async { Some((Ok::<_, Infallible>(BodyFrame::data(body.recv().await?)), body)) });
-        let takes_many = methods::find(self.path.path()).is_some_and(|method| method.takes_many);
+        let takes_many = services.methods.by_gateway_path(self.path.path()).is_some_and(|(_, types)| types.takes_many);
         let mut request = Request::post(self.path.as_str()).header(HOST, "localhost").header(CONTENT_TYPE, JSON);
         if let Some(authorization) = self.authorization {
             request = request.header(AUTHORIZATION, authorization);

@@ -1,0 +1,71 @@
+//! The responses of a streaming call, encoded and counted for any transport.
+
+use super::call_metrics::{CallMetricsGuard, MethodMetrics};
+use crate::budget::BudgetShare;
+use crate::listen::limits::responses::ClientBudgets;
+use crate::listen::limits::streams::StreamReservation;
+use crate::listen::limits::too_long;
+use bytes::Bytes;
+use etcd_wire::grpc::{OutgoingMessage, PREFIX_BYTES};
+use futures_util::StreamExt;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::codegen::BoxStream;
+use tonic::{Code, Status};
+
+/// Size at which a batch of ready messages is returned.
+const BATCH_BYTES: usize = 32 << 10;
+
+/// The reservations for a stream and, unless its requests are streamed too, for its request.
+pub(super) type Reservations = (StreamReservation, Option<BudgetShare>);
+
+/// An open streaming call. Dropping it cancels the call.
+pub(crate) struct ResponseStream {
+    /// After the last message: the call's final status.
+    pub(super) messages: Result<BoxStream<OutgoingMessage>, Status>,
+    pub(super) call: CallMetricsGuard<Arc<MethodMetrics>>,
+    /// Counts the unread responses of a subscription. Other methods reserve memory before they read.
+    pub(super) budgets: Option<Arc<ClientBudgets>>,
+    pub(super) _reservations: Reservations,
+}
+
+impl ResponseStream {
+    /// The messages that are ready, each with its gRPC prefix; `None` after the last.
+    pub(crate) async fn next_batch(&mut self) -> Result<Option<Bytes>, Status> {
+        poll_fn(|cx| self.poll_batch(cx, BATCH_BYTES)).await
+    }
+
+    /// The next message, without a prefix; `None` after the last.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        Ok(poll_fn(|cx| self.poll_batch(cx, 1)).await?.map(|message| message.slice(PREFIX_BYTES..)))
+    }
+
+    fn poll_batch(&mut self, cx: &mut Context<'_>, batch_bytes: usize) -> Poll<Result<Option<Bytes>, Status>> {
+        let mut batch = Vec::new();
+        while batch.len() < batch_bytes
+            && let Ok(messages) = &mut self.messages
+            && let Poll::Ready(next) = messages.poll_next_unpin(cx)
+        {
+            match next.unwrap_or_else(|| Err(Status::ok(""))).and_then(encode).inspect(|message| self.call.sent(message.len())) {
+                Ok(message) if batch.is_empty() => batch = message,
+                Ok(message) => batch.extend_from_slice(&message),
+                Err(status) => self.messages = Err(status),
+            }
+        }
+        if !batch.is_empty() {
+            let Some(budgets) = &self.budgets else { return Poll::Ready(Ok(Some(batch.into()))) };
+            match budgets.stream_chunk(batch) {
+                Ok(batch) => return Poll::Ready(Ok(Some(batch))),
+                Err(status) => self.messages = Err(status),
+            }
+        }
+        let Err(status) = &self.messages else { return Poll::Pending };
+        self.call.finish(status.code());
+        Poll::Ready(if status.code() == Code::Ok { Ok(None) } else { Err(status.clone()) })
+    }
+}
+
+fn encode(message: OutgoingMessage) -> Result<Vec<u8>, Status> {
+    Some(message.framed()).filter(|bytes| u32::try_from(bytes.len()).is_ok()).ok_or_else(too_long)
+}

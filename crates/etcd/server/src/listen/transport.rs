@@ -1,0 +1,41 @@
+//! The protocols of a client port.
+//!
+//! ```text
+//!   connection (HTTP/1.1 or HTTP/2) ──▶ router ──▶ guards ─┬─ gRPC ──▶ grpc ─────┬─▶ services
+//!                                                          ├─ /v3/… ─▶ gateway ──┘
+//!                                                          └─ other ─▶ http: /health, /livez, /readyz, /version, /metrics, /quorate/
+//! ```
+
+mod access;
+pub(super) mod connection;
+mod deadline;
+mod gateway;
+mod grpc;
+mod guards;
+mod health;
+mod http;
+mod metered_reader;
+mod page;
+mod router;
+mod startup;
+
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::body::Incoming;
+use tonic::Status;
+use tonic::body::Body;
+
+/// The services that a client port offers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ClientPortApis {
+    Everything,
+    GrpcOnly,
+    HttpOnly,
+    /// `/metrics` and the health checks.
+    MetricsOnly,
+}
+
+/// A request of HTTP/1.1 with the body that requests have here.
+fn boxed(request: Request<Incoming>) -> Request<Body> {
+    request.map(|body| Body::new(body.map_err(|broken| Status::cancelled(broken.to_string()))))
+}
