@@ -197,3 +197,19 @@ fn who_reads_only_the_first_lines_is_told_of_no_error() {
         assert_eq!((output.status.code(), said(&output).as_str()), (Some(0), ""), "{arguments:?}");
     }
 }
+
+/// Only systems other than Linux start the watchdog automatically.
+#[test]
+fn the_watchdog_kills_a_member_when_its_supervisor_exits() {
+    use std::os::unix::process::ExitStatusExt;
+
+    let mut supervisor = Command::new("sleep").arg("30").spawn().expect("sleep starts");
+    let script = format!("\"$0\" leashed --watchdog {} $$ & exec sleep 30", supervisor.id());
+    let mut member = Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_quorate")]).spawn().expect("sh starts");
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    let early_exit = member.try_wait().expect("the member's status");
+    supervisor.kill().expect("the supervisor is running");
+    supervisor.wait().expect("the supervisor's status");
+    assert_eq!(member.wait().expect("the member's status").signal(), Some(Signal::KILL.as_raw()));
+    assert_eq!(early_exit, None);
+}

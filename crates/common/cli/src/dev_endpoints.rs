@@ -85,7 +85,7 @@ fn forget(path: &Path) {
 
 /// The note of a dev whose supervisor still runs.
 pub fn read_dev(path: &Path) -> Option<DevEndpointsFile> {
-    read_note(path).filter(|dev| Path::new("/proc").join(dev.pid.to_string()).exists() && !dev.endpoints.is_empty())
+    read_note(path).filter(|dev| crate::processes::exists(dev.pid) && !dev.endpoints.is_empty())
 }
 
 /// Reads the file only if no other user can have written it.

@@ -1,10 +1,12 @@
 //! Member processes and their ports. A member is started so that it dies with its parent process.
 
 mod ports;
+mod watchdog;
 
 pub use ports::{becomes_free, free_ports, holder, listener};
 
-use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_death_signal};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getppid, kill_process, test_kill_process};
 use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -16,12 +18,17 @@ pub const LEASHED: &str = "leashed";
 /// This binary.
 pub fn this_program() -> PathBuf {
     // The path is void if the file was replaced meanwhile, as a build does; the process itself can still be asked.
-    std::env::current_exe().ok().filter(|path| path.is_file()).unwrap_or_else(|| PathBuf::from("/proc/self/exe"))
+    // Only Linux has /proc/self/exe.
+    std::env::current_exe()
+        .ok()
+        .filter(|path| path.is_file() || !cfg!(target_os = "linux"))
+        .unwrap_or_else(|| PathBuf::from("/proc/self/exe"))
 }
 
-/// A command that runs `program` and is killed by the kernel when the thread that starts it ends, however that ends.
+/// A command that runs `program` and does not outlive this process. On Linux the kernel kills it when the spawning thread exits.
+/// On other systems a watchdog process kills it when this process exits.
 ///
-/// The wish to be killed has to be uttered by the child itself, so this binary is started first and then turns into `program`.
+/// The child has to set this up itself, so this binary starts first and then executes `program`.
 pub fn leashed<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoIterator<Item = A>) -> Command {
     let mut command = Command::new(this_program());
     command.arg(LEASHED).arg(std::process::id().to_string()).arg(program).args(arguments);
@@ -32,8 +39,17 @@ pub fn leashed<A: AsRef<OsStr>>(program: &Path, arguments: impl IntoIterator<Ite
 
 /// The child's side of [`leashed`]: `parent`, then the program and its arguments.
 pub fn become_leashed(arguments: &[String]) -> ExitCode {
+    if let [flag, supervisor, member] = arguments
+        && flag == watchdog::FLAG
+    {
+        return watchdog::run(supervisor, member);
+    }
     let [parent, program, arguments @ ..] = arguments else { return ExitCode::from(2) };
-    if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
+    #[cfg(target_os = "linux")]
+    let armed = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
+    #[cfg(not(target_os = "linux"))]
+    let armed = watchdog::spawn(&this_program(), LEASHED, parent);
+    if let Err(error) = armed {
         eprintln!("quorate: {program} would outlive its parent ({error}), so it is not started");
         return ExitCode::FAILURE;
     }
@@ -52,4 +68,9 @@ pub fn send(pid: u32, signal: Signal) {
         // It may be gone already, which is as good.
         let _ = kill_process(pid, signal);
     }
+}
+
+/// Whether a process with this id exists, under any user.
+pub(crate) fn exists(pid: u32) -> bool {
+    i32::try_from(pid).ok().and_then(Pid::from_raw).is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }

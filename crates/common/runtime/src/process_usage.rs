@@ -1,17 +1,30 @@
 //! This process's resource usage, from the operating system. It is read on demand; a value that cannot be read is absent.
 
 use rustix::param::{clock_ticks_per_second, page_size};
-use rustix::process::{Resource, getrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::{read_dir, read_to_string};
 
 /// How many files this process has open.
 pub fn open_files() -> Option<u64> {
-    Some(read_dir("/proc/self/fd").ok()?.count() as u64)
+    let directory = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
+    Some(read_dir(directory).ok()?.count() as u64)
 }
 
 /// How many files it may have open. `None`: any number.
 pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
+}
+
+/// Raises the soft limit on open files as far as possible, and returns the resulting limit. `None` means unlimited.
+pub fn raise_open_files_max() -> Option<u64> {
+    /// `OPEN_MAX` of macOS, which reports an unlimited hard limit but does not honor an unlimited soft limit.
+    const MACOS_OPEN_MAX: u64 = 10_240;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let target = if cfg!(target_os = "macos") { maximum.or(current.map(|limit| limit.max(MACOS_OPEN_MAX))) } else { maximum };
+    if current != target && setrlimit(Resource::Nofile, Rlimit { current: target, maximum }).is_err() {
+        tracing::debug!(?current, ?maximum, "cannot raise the limit on open files");
+    }
+    open_files_max()
 }
 
 /// Processor time and memory: of `/proc/self/stat`.
@@ -71,6 +84,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn this_process_can_be_read() {
         let stat = ProcessUsage::read().expect("this is Linux");
         assert!(stat.resident_bytes > 0.0 && stat.virtual_bytes > stat.resident_bytes);

@@ -4,11 +4,11 @@
 //! connections get one of a few spare slots. There, monitoring requests are answered, and clients get an error that sends them to
 //! another member. (etcd reserves 150, does not count connections to its peer port, and lets excess connections wait silently.)
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use runtime::process_usage::raise_open_files_max;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tracing::{debug, warn};
+use tracing::warn;
 
 /// For the log, snapshots, links to peers, the runtime, and the spare slots.
 const RESERVED: u64 = 150;
@@ -44,14 +44,14 @@ pub(crate) struct ConnectionSlot {
 impl ConnectionSlots {
     /// Those of clients.
     pub(crate) fn for_clients() -> Arc<ConnectionSlots> {
-        let files = raise();
+        let files = raise_open_files_max().unwrap_or(u64::MAX);
         let most = files.saturating_sub(RESERVED + for_peers(files)).clamp(CLIENTS_MIN, CLIENTS_MAX);
         ConnectionSlots::new(most, files)
     }
 
     /// Those of peers.
     pub(crate) fn for_peers() -> Arc<ConnectionSlots> {
-        let files = raise();
+        let files = raise_open_files_max().unwrap_or(u64::MAX);
         ConnectionSlots::new(for_peers(files), files)
     }
 
@@ -101,13 +101,4 @@ impl ConnectionSlots {
 /// How many connections peers may have where there are so many files.
 fn for_peers(files: u64) -> u64 {
     (files / PEERS_PART).clamp(CLIENTS_MIN, PEERS_MAX)
-}
-
-/// Raises the number of files that this process may open as far as it may be raised (Go does so at every start), and tells it.
-fn raise() -> u64 {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current != maximum && setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_err() {
-        debug!(?current, ?maximum, "the number of open files could not be raised");
-    }
-    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

@@ -1,7 +1,8 @@
-//! The resource usage of a process so far, read from `/proc`.
+//! The resource usage of a process so far, read from `/proc` or, on macOS, from `ps`.
 
 use cli::processes::listener;
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 /// The CPU time and memory that a process has used.
@@ -16,8 +17,12 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    /// Of a process of this machine. `None` if there is no such process, or no `/proc`.
+    /// Of a process of this machine. `None` if there is no such process.
     pub(super) fn of(pid: u32) -> Option<Usage> {
+        if cfg!(target_os = "macos") {
+            let output = Command::new("ps").args(["-o", "time=", "-o", "rss=", "-p", &pid.to_string()]).output().ok()?;
+            return parse_ps(&String::from_utf8_lossy(&output.stdout));
+        }
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
         let ticks = rustix::param::clock_ticks_per_second();
@@ -51,9 +56,26 @@ fn memory(status: &str, name: &str) -> Option<u64> {
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
 }
 
+/// Parses `MINUTES:SECONDS KIBIBYTES`. `ps` does not report peak memory, so the current value is used.
+fn parse_ps(line: &str) -> Option<Usage> {
+    let (time, kibibytes) = line.trim().split_once(' ')?;
+    let seconds = time.split(':').try_fold(0.0, |sum, part| Some(sum * 60.0 + part.parse::<f64>().ok()?))?;
+    let memory = kibibytes.trim().parse::<u64>().ok()? << 10;
+    Some(Usage { cpu: Duration::try_from_secs_f64(seconds).ok()?, memory, peak: memory })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parses_the_output_of_ps() {
+        assert_eq!(
+            parse_ps("  1:02.50   2048\n"),
+            Some(Usage { cpu: Duration::from_millis(62_500), memory: 2 << 20, peak: 2 << 20 })
+        );
+        assert_eq!(parse_ps(""), None);
+    }
 
     #[test]
     fn a_process_is_counted_whatever_its_name() {

@@ -1,13 +1,8 @@
 //! Whose socket it is: the kernel knows which process dialled.
 
-use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 use std::fs;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU32, Ordering};
-
-/// Of messages of netlink (`struct nlmsghdr`).
-const HEADER: usize = 16;
-const SOCK_DIAG_BY_FAMILY: u16 = 20;
 
 /// Which of `pids` holds the socket on loopback from `local` to `remote`.
 pub fn owner(local: u16, remote: u16, pids: &[AtomicU32]) -> Option<usize> {
@@ -22,7 +17,14 @@ pub fn owner(local: u16, remote: u16, pids: &[AtomicU32]) -> Option<usize> {
 
 /// The socket's number, as sock_diag(7) tells it. /proc/net/tcp has it, too, but lists every socket of the machine: where other tests have
 /// left thousands, members would dial faster than it can be read, and no connection would ever come about.
+#[cfg(target_os = "linux")]
 fn inode(local: u16, remote: u16) -> Option<u32> {
+    use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
+
+    /// Of messages of netlink (`struct nlmsghdr`).
+    const HEADER: usize = 16;
+    const SOCK_DIAG_BY_FAMILY: u16 = 20;
+
     let [here, any] = [Ipv4Addr::LOCALHOST.octets(), [0; 4]];
     let question = [
         &72_u32.to_ne_bytes()[..], // struct nlmsghdr: how long it all is,
@@ -47,6 +49,11 @@ fn inode(local: u16, remote: u16) -> Option<u32> {
     // The last field of struct inet_diag_msg.
     let inode = answer[..size].get(HEADER + 68..HEADER + 72)?.try_into().ok()?;
     is_found.then(|| u32::from_ne_bytes(inode))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn inode(_local: u16, _remote: u16) -> Option<u32> {
+    panic!("this test needs Linux's sock_diag")
 }
 
 #[test]

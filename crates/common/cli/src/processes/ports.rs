@@ -45,6 +45,8 @@ pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
 pub fn holder(port: u16) -> String {
     match listening_process(port) {
         Some((pid, name)) => format!("{name} (pid {pid})"),
+        // The lookup needs /proc.
+        None if !cfg!(target_os = "linux") => "another process".to_owned(),
         // Or nobody listens: connections leave from ports of their own, and one of them left from this one.
         None => "a process of another user, or by a connection that left from it".to_owned(),
     }

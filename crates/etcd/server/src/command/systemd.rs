@@ -1,6 +1,7 @@
 //! Telling systemd that the member serves: units with `Type=notify`, such as Debian's for etcd, wait for it (sd_notify(3)).
 
 use std::io;
+#[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
@@ -14,13 +15,15 @@ pub(super) fn notify_ready() {
 
 fn send(socket: &str, message: &[u8]) -> io::Result<()> {
     let address = match socket.strip_prefix('@') {
+        #[cfg(target_os = "linux")]
         Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(socket)?,
+        _ => SocketAddr::from_pathname(socket)?,
     };
     UnixDatagram::unbound()?.send_to_addr(message, &address).map(|_| ())
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 

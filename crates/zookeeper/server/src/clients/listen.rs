@@ -8,9 +8,9 @@ use super::super::error::StartError;
 use super::super::member::ReplicaThreadState;
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
+use runtime::process_usage::raise_open_files_max;
 use runtime::second_loop::loops_have_own_threads;
 use runtime::task::spawn_local;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -41,12 +41,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// How many connections clients may have in all: `wanted`, or as many as this process may open files; 0 wants as many as there can be.
 pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current != maximum {
-        // What cannot be raised stays as it is.
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    }
-    let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok()).unwrap_or(CLIENTS_MAX);
+    let files = raise_open_files_max().and_then(|files| usize::try_from(files).ok()).unwrap_or(CLIENTS_MAX);
     let reserved = RESERVED + RESERVED_PER_THREAD * (threads.get() - 1 + usize::from(loops_have_own_threads(threads)));
     let possible = files.saturating_sub(reserved).clamp(CLIENTS_MIN, CLIENTS_MAX);
     if wanted == 0 { possible } else { possible.min(wanted) }

@@ -5,7 +5,7 @@
 //! in a firewall's mind, and what nobody acknowledges soon ends the connection. A new one is opened then, and says again what was said last.
 
 use rustix::io::Result;
-use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl, set_tcp_user_timeout};
+use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tracing::debug;
@@ -16,6 +16,7 @@ const SILENCE: Duration = Duration::from_secs(30);
 const ANSWER: Duration = Duration::from_secs(10);
 /// A vote is acknowledged within this. A packet that was lost is sent again four times meanwhile; a follower without a leader waits about
 /// as long (`syncLimit`).
+#[cfg(target_os = "linux")]
 const ACKNOWLEDGED_MS: u32 = 5_000;
 
 /// Lets the kernel find out whether the other end is still there.
@@ -28,14 +29,18 @@ pub(super) fn watch_over(stream: &TcpStream) {
 fn set(stream: &TcpStream) -> Result<()> {
     set_tcp_keepidle(stream, SILENCE)?;
     set_tcp_keepintvl(stream, ANSWER)?;
-    set_tcp_user_timeout(stream, ACKNOWLEDGED_MS)?;
+    #[cfg(target_os = "linux")]
+    rustix::net::sockopt::set_tcp_user_timeout(stream, ACKNOWLEDGED_MS)?;
+    // Other systems have no TCP_USER_TIMEOUT. Close an idle connection after one failed probe, as Linux does with it.
+    #[cfg(not(target_os = "linux"))]
+    rustix::net::sockopt::set_tcp_keepcnt(stream, 1)?;
     set_socket_keepalive(stream, true)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustix::net::sockopt::{socket_keepalive, tcp_keepidle, tcp_keepintvl, tcp_user_timeout};
+    use rustix::net::sockopt::{socket_keepalive, tcp_keepidle, tcp_keepintvl};
     use tokio::net::TcpListener;
 
     #[tokio::test]
@@ -46,6 +51,7 @@ mod tests {
         assert_eq!(socket_keepalive(&stream), Ok(true));
         assert_eq!(tcp_keepidle(&stream), Ok(SILENCE));
         assert_eq!(tcp_keepintvl(&stream), Ok(ANSWER));
-        assert_eq!(tcp_user_timeout(&stream), Ok(ACKNOWLEDGED_MS));
+        #[cfg(target_os = "linux")]
+        assert_eq!(rustix::net::sockopt::tcp_user_timeout(&stream), Ok(ACKNOWLEDGED_MS));
     }
 }

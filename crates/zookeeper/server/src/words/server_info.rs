@@ -3,6 +3,7 @@
 use super::super::clients::Clients;
 use super::super::member::Mode;
 use super::super::metrics::{GaugeNumber, Gauges};
+use runtime::process_usage::open_files;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;
@@ -63,7 +64,7 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("approximate_data_size", whole(tree.approximate_data_size())),
         ("global_sessions", size(tree.sessions().len())),
         ("local_sessions", size(connections.local_sessions().len())),
-        ("open_file_descriptor_count", whole(open_files())),
+        ("open_file_descriptor_count", whole(open_files().unwrap_or(0))),
         ("max_file_descriptor_count", whole(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))),
         ("connection_drop_probability", GaugeNumber::Real(0.0)),
         ("last_client_response_size", GaugeNumber::Whole(last)),
@@ -109,11 +110,6 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ]);
     }
     gauges
-}
-
-/// How many files this process has open, as far as the operating system tells.
-fn open_files() -> u64 {
-    std::fs::read_dir("/proc/self/fd").map_or(0, |files| files.count() as u64)
 }
 
 /// Bytes of the files in a folder and those below (Java: `ZooKeeperServer.getDirSize`).

@@ -77,7 +77,7 @@ pub(crate) fn environment() -> Vec<(&'static str, String)> {
     vec![
         ("zookeeper.version", VERSION.to_owned()),
         ("host.name", kernel("hostname")),
-        ("os.name", "Linux".to_owned()),
+        ("os.name", if cfg!(target_os = "macos") { "Mac OS X" } else { "Linux" }.to_owned()),
         ("os.arch", architecture.to_owned()),
         ("os.version", kernel("osrelease")),
         ("user.name", variable("USER")),
