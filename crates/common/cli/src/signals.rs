@@ -3,12 +3,8 @@
 //! They are listened for before a server starts, which may take minutes. The first process of a container is not ended by a signal that it
 //! does not listen for, and others would end without a word.
 
-use std::future::{Future, pending};
-use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::future::pending;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 /// Listeners for SIGTERM and SIGINT. A signal that arrives before the caller waits is not lost. `None`: they cannot be caught.
@@ -44,37 +40,4 @@ impl Signals {
 /// would end it there, too.
 pub fn give_up_starting() {
     info!("it has not started yet: the start is given up");
-}
-
-/// Ends with SIGTERM or SIGINT, for a server that starts on the thread that waits for this: it cannot look at its signals before it has
-/// started, which it says by waiting for the first time. If one comes sooner, the process ends.
-pub fn asked_to_end_once_started() -> impl Future<Output = ()> {
-    let (tell, told) = oneshot::channel();
-    let is_starting = Arc::new(AtomicBool::new(true));
-    if let Err(error) = watch(is_starting.clone(), tell) {
-        warn!(%error, "signals cannot be caught: they end this process at once");
-    }
-    async move {
-        is_starting.store(false, Ordering::SeqCst);
-        if told.await.is_err() {
-            pending().await
-        }
-    }
-}
-
-fn watch(is_starting: Arc<AtomicBool>, tell: oneshot::Sender<()>) -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-    let mut signals = {
-        let _within = runtime.enter();
-        Signals::listen()
-    };
-    std::thread::Builder::new().name("signals".to_owned()).spawn(move || {
-        runtime.block_on(signals.asked_to_end());
-        if is_starting.load(Ordering::SeqCst) {
-            give_up_starting();
-            std::process::exit(0);
-        }
-        let _ = tell.send(());
-    })?;
-    Ok(())
 }

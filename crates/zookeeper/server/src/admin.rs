@@ -16,17 +16,18 @@ mod backup;
 mod body;
 mod commands;
 mod json;
+mod outcome;
 mod page;
 mod restore;
 mod view;
 
-use super::clients::Clients;
-use super::metrics;
+use crate::clients::Clients;
+use crate::four_letter_words::with_metrics;
+use crate::metrics;
 use backup::{BackupCommand, LastRuns};
-use body::{ResponseBody, TextWithList};
-use commands::HttpMethod;
+use body::{ResponseBody, text_of};
+use commands::{HttpMethod, base, command_name};
 use hyper::body::Incoming;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -108,7 +109,7 @@ fn answer(clients: &Rc<Clients>, request: &Request<Incoming>, offer: HttpService
     clients.sweep();
     match offer {
         HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
-            let text = clients.seen(|seen| seen.prometheus()) + &metrics::process();
+            let text = with_metrics(clients, |seen| seen.prometheus()) + &metrics::process();
             text_of(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
         HttpServiceKind::Metrics => not_found(clients),
@@ -126,21 +127,10 @@ async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
     }
 }
 
-/// Where the commands are.
-fn base(clients: &Clients) -> &str {
-    clients.core().config().admin_path.trim_end_matches('/')
-}
-
-/// Which command a path names; none: `""`.
-fn command_name<'a>(clients: &Clients, path: &'a str) -> Option<&'a str> {
-    let rest = path.strip_prefix(base(clients))?;
-    if rest.is_empty() { Some("") } else { rest.strip_prefix('/') }
-}
-
 fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<ResponseBody> {
     let Some(name) = command_name(clients, request.uri().path()) else { return not_found(clients) };
     if name.is_empty() {
-        return text_of(clients, StatusCode::OK, "text/html;charset=utf-8", commands::links(base(clients)));
+        return text_of(clients, StatusCode::OK, "text/html;charset=utf-8", commands::links(base(clients), backup::names()));
     }
     let asked = match *request.method() {
         Method::GET | Method::HEAD => HttpMethod::Get,
@@ -153,16 +143,4 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>) -> Response<Respo
 
 fn not_found(clients: &Rc<Clients>) -> Response<ResponseBody> {
     text_of(clients, StatusCode::NOT_FOUND, "text/plain", "there is nothing here\n".to_owned())
-}
-
-fn text_of(
-    clients: &Rc<Clients>,
-    status: StatusCode,
-    kind: &'static str,
-    text: impl Into<TextWithList>,
-) -> Response<ResponseBody> {
-    let mut response = Response::new(ResponseBody::new(clients, text.into()));
-    *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    response
 }

@@ -1,12 +1,12 @@
 //! Builds a member's protocol and replica from the state recovered from disk.
 
-use super::codec::ZooKeeperCodec;
-use super::config::Config;
-use super::disk::TreeFactory;
-use super::engine::{Protocol, ProtocolRunner, Replica, Tree};
-use super::error::FatalError;
-use super::lists::ServerLists;
-use super::reconfig::reconfiguration;
+use crate::config::Config;
+use crate::disk::TreeFactory;
+use crate::engine::codec::ZooKeeperCodec;
+use crate::engine::{Protocol, ProtocolRunner, Replica, Tree};
+use crate::error::FatalError;
+use crate::membership::ServerLists;
+use crate::reconfig::reconfiguration;
 use consensus::Chance;
 use replica::{Options, OverloadPolicy};
 use runtime::clock::{Clock, unforeseen};

@@ -13,7 +13,7 @@
 //! With several threads a line has a [`mailbox`] in place of its socket, and the socket is on one of the [`threads`].
 
 mod halves;
-mod kerberos_login;
+mod kerberos_auth;
 mod listen;
 mod log;
 mod mailbox;
@@ -21,13 +21,11 @@ mod socket_task;
 mod sockets;
 mod threads;
 
-pub use kerberos_login::ClientKerberosSettings;
-pub(crate) use listen::{ReservedClientHttpPorts, open_files};
+pub(crate) use listen::serve;
 
-use super::member::{Mode, ReplicaThreadState};
-use super::metrics::{MemberCounters, MetricsInput};
-use super::status::lock;
-use super::words::{self, RemainingOutput};
+use crate::metrics::MemberCounters;
+use crate::replica_state::{Mode, ReplicaThreadState};
+use crate::status::lock;
 use consensus::{Instant, Role};
 use replica::RequestToken;
 use runtime::clock::{unforeseen, wall};
@@ -51,6 +49,15 @@ const WINDOW_BYTES: usize = 32 << 20;
 /// Bytes that one read takes from a socket at most.
 const SCRATCH_BYTES: usize = 64 << 10;
 
+/// Executes a four-letter word, given the mask argument of `stmk`. Returns the first page of the response and any further pages.
+pub(crate) type WordHandler = fn(&Clients, FourLetterWord, i64) -> (String, Option<Box<dyn PagedResponse>>);
+
+/// The remainder of a long response to a four-letter word.
+pub(crate) trait PagedResponse {
+    /// Returns the next page, and whether more pages follow.
+    fn next(&mut self, clients: &Clients) -> (String, bool);
+}
+
 /// The clients of this server.
 pub(crate) struct Clients {
     core: Rc<ReplicaThreadState>,
@@ -61,10 +68,11 @@ pub(crate) struct Clients {
     /// Connections that have ended here, and whose last bytes are still on their threads.
     unsent: Cell<usize>,
     /// What is still to be said to those who said a word.
-    rests: RefCell<HashMap<ConnectionId, RemainingOutput>>,
-    tickets: kerberos_login::KerberosLogins,
+    rests: RefCell<HashMap<ConnectionId, Box<dyn PagedResponse>>>,
+    tickets: kerberos_auth::KerberosLogins,
     /// Words that are answered.
     words: HashSet<FourLetterWord>,
+    word_handler: WordHandler,
     /// Wakes the task that does long cleanup work in small steps.
     chores: Notify,
     /// All connections read into the same memory, one after the other.
@@ -79,14 +87,14 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Nobody is connected yet.
-    pub(crate) fn new(core: Rc<ReplicaThreadState>) -> Rc<Clients> {
+    pub(crate) fn new(core: Rc<ReplicaThreadState>, word_handler: WordHandler) -> Rc<Clients> {
         let config = core.config();
         let settings = Settings {
             frame_bytes_max: config.jute_max,
             reconfigures: config.reconfig.is_some(),
             outstanding_max: config.outstanding_max,
             window_bytes: WINDOW_BYTES,
-            connections_max: open_files(config.max_connections as usize, config.threads),
+            connections_max: listen::open_files(config.max_connections as usize, config.threads),
             connections_of_one_max: config.max_client_connections as usize,
             logins: LoginSettings { secret: secret(), by_tickets: config.client_kerberos.is_some(), ..config.logins.clone() },
             tree: core.tree().settings().clone(),
@@ -101,8 +109,9 @@ impl Clients {
             threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)),
             unsent: Cell::new(0),
             rests: RefCell::default(),
-            tickets: kerberos_login::KerberosLogins::default(),
+            tickets: kerberos_auth::KerberosLogins::default(),
             words: allowed(&config.words, config.read_only_mode),
+            word_handler,
             chores: Notify::new(),
             scratch: RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice()),
             // As ZooTrace has it.
@@ -118,13 +127,6 @@ impl Clients {
     /// The member.
     pub(crate) fn core(&self) -> &Rc<ReplicaThreadState> {
         &self.core
-    }
-
-    /// All that is known by numbers, for `tell` to write down.
-    pub(crate) fn seen<T>(&self, tell: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
-        let gauges = words::gauges(self);
-        let (connections, of_member) = (self.connections.borrow(), self.core.metrics());
-        tell(&MetricsInput { gauges, of_clients: connections.counters(), of_member: &of_member })
     }
 
     /// The connections, to look at.
@@ -242,7 +244,7 @@ impl Clients {
             // A client that left a moment ago is not to be seen any more.
             self.sweep();
             self.count_relayed();
-            let (text, rest) = words::say(self, word, mask);
+            let (text, rest) = (self.word_handler)(self, word, mask);
             self.say(id, &text, rest);
             self.say_more(id);
         }
@@ -269,7 +271,7 @@ impl Clients {
         }
     }
 
-    fn say(&self, id: ConnectionId, text: &str, rest: Option<RemainingOutput>) {
+    fn say(&self, id: ConnectionId, text: &str, rest: Option<Box<dyn PagedResponse>>) {
         self.connections.borrow_mut().say(id, text, rest.is_some());
         if let Some(rest) = rest {
             self.rests.borrow_mut().insert(id, rest);

@@ -1,43 +1,41 @@
 //! `quorate zookeeper`: one server, configured as ZooKeeper is.
 
 mod arguments;
+mod auth;
 mod compatibility;
 mod config;
 mod container;
+mod data_directory;
 mod dry_run;
 mod dump;
 mod encryption;
-mod fault;
+mod error;
 mod flags;
-mod folder;
 mod jaas;
-mod kerberos_login;
+mod kerberos_auth;
 mod keys;
-mod logins;
 mod members;
+mod process;
 mod properties;
 mod sources;
+mod status;
 mod stored_membership;
 mod system_properties;
 mod value;
 
-use crate::{Config, FatalError, StartError, StartOrFatalError};
+use crate::{Config, FatalError, Server, StartError};
 use arguments::CommandLine;
 use cli::{exit_code, logging, signals};
-use fault::Fault;
+use error::ConfigError;
+use process::{this_program, variable};
 use sources::ConfiguredValues;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, ExitCode};
-use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
+use std::process::ExitCode;
 
 pub use compatibility::key_table;
 pub use container::EntrypointFiles;
 pub use dry_run::dry_run;
-
-/// How long a server may take to say how it is.
-const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What `--help` says.
 pub fn help() -> String {
@@ -54,17 +52,13 @@ pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
     answer(arguments::read_script(Path::new(program), arguments, variable))
 }
 
-fn variable(name: &str) -> Option<String> {
-    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.is_empty())
-}
-
 /// What a container's variables say in the place of files, if this is an image like ZooKeeper's own.
 pub fn container_files() -> Option<EntrypointFiles> {
     EntrypointFiles::of(&variable)
 }
 
 /// What is said by a file; or by a container's variables, where it is missing.
-fn given(path: &Path) -> Result<ConfiguredValues, Fault> {
+fn given(path: &Path) -> Result<ConfiguredValues, ConfigError> {
     let flags = flags::read(path.parent(), &variable)?;
     match container_files().filter(|_| !path.exists()) {
         Some(files) => ConfiguredValues::of_variables(&files, flags),
@@ -72,7 +66,7 @@ fn given(path: &Path) -> Result<ConfiguredValues, Fault> {
     }
 }
 
-fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
+fn answer(asked: Result<CommandLine, ConfigError>) -> ExitCode {
     let started = match asked {
         Ok(CommandLine::Help) => {
             print!("{}", arguments::help());
@@ -85,9 +79,9 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
         Ok(CommandLine::File(path)) => {
             // Who only asks how it is does not know who it is.
             let id = container_files().filter(|_| !path.exists()).map_or(Ok(()), |files| files.write_id());
-            id.map_err(Fault::Rule).and_then(|()| given(&path)).and_then(start)
+            id.map_err(ConfigError::Rule).and_then(|()| given(&path)).and_then(start)
         }
-        Ok(CommandLine::Status(path)) => given(&path).and_then(|given| status(&path, given)),
+        Ok(CommandLine::Status(path)) => given(&path).and_then(|given| status::status(&path, given)),
         Ok(CommandLine::Keys(keys)) => {
             flags::read(None, &variable).and_then(|flags| ConfiguredValues::of(keys, flags)).and_then(start)
         }
@@ -99,39 +93,12 @@ fn answer(asked: Result<CommandLine, Fault>) -> ExitCode {
     })
 }
 
-/// What `zkServer.sh status` says of the server with this file, in its words: probes read them.
-fn status(path: &Path, mut given: ConfiguredValues) -> Result<ExitCode, Fault> {
-    kerberos_login::use_krb5_conf(&given)?;
-    let config = config::config(&mut given, &mut Vec::new())?;
-    eprintln!("Using config: {}", path.display());
-    let Some(address) = config.client_address else {
-        eprintln!("Client port not found in {}", path.display());
-        return Ok(ExitCode::FAILURE);
-    };
-    let (host, place) = match address.ip() {
-        ip if ip.is_unspecified() => ("localhost".to_owned(), format!("localhost:{}", address.port())),
-        ip => (ip.to_string(), address.to_string()),
-    };
-    println!("Client port found: {}. Client address: {host}. Client SSL: false.", address.port());
-    let asked = |runtime: Runtime| runtime.block_on(zookeeper_client::srvr(&place, PATIENCE));
-    match Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string()).and_then(asked) {
-        Ok(srvr) => {
-            println!("Mode: {}", srvr.mode);
-            Ok(ExitCode::SUCCESS)
-        }
-        Err(why) => {
-            eprintln!("Error contacting service. It is probably not running. ({why})");
-            Ok(ExitCode::FAILURE)
-        }
-    }
-}
-
-fn start(mut given: ConfiguredValues) -> Result<ExitCode, Fault> {
-    kerberos_login::use_krb5_conf(&given)?;
+fn start(mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
+    kerberos_auth::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let mut config = config::config(&mut given, &mut warnings)?;
     config.lossy_disk = std::env::var_os("QUORATE_TEST_DISK").is_some_and(|disk| disk == "lossy");
-    logging::start(&log(&given, &config)?).map_err(Fault::Rule)?;
+    logging::start(&log(&given, &config)?).map_err(ConfigError::Rule)?;
     for note in &given.notes {
         tracing::info!("{note}");
     }
@@ -142,7 +109,7 @@ fn start(mut given: ConfiguredValues) -> Result<ExitCode, Fault> {
 }
 
 /// How the log is to be written: as ZooKeeper's, unless something else is said.
-fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, Fault> {
+fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, ConfigError> {
     let one_of = |key: &'static str, words: &[&str]| match given.text(key).to_lowercase() {
         word if words.contains(&word.as_str()) => Ok(word),
         _ => Err(given.wrong(key, &format!("should be {}", words.join(" or ")))),
@@ -161,7 +128,7 @@ fn log(given: &ConfiguredValues, config: &Config) -> Result<logging::Settings, F
     Ok(logging::Settings { level, form, outputs: vec![given.text("quorate.log.file").to_owned()] })
 }
 
-/// Runs the server to its end, on this thread and its own.
+/// Runs the server and maps its result to an exit code.
 fn serve(config: Config) -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -171,10 +138,9 @@ fn serve(config: Config) -> ExitCode {
         }
     };
     let (admin, plain) = (config.admin_address, [config.client_address, config.secure_client_address, config.metrics_address]);
-    let (stop, questions) = (signals::asked_to_end_once_started(), dump::listen());
-    match runtime.block_on(crate::run_and_tell(config, stop, questions)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(StartOrFatalError::Start(error)) => {
+    match runtime.block_on(run_until_signal(config)) {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Err(error) => {
             tracing::error!("cannot start: {error}");
             let is_lasting = error.is_lasting();
             let code = match error {
@@ -183,18 +149,37 @@ fn serve(config: Config) -> ExitCode {
                 StartError::Listen { address, .. } if !plain.contains(&Some(address)) => 14,
                 StartError::Unknown { .. } => 14,
                 StartError::Data(_) | StartError::InUse(_) | StartError::Fault(_) => 3,
+                // The exit code of a Rust program that panics.
+                StartError::Panicked => 101,
                 _ => 1,
             };
             if is_lasting { exit_code::for_good(code) } else { ExitCode::from(code) }
         }
-        Err(StartOrFatalError::Stop(FatalError::Moved)) => {
+        Ok(Err(FatalError::Moved)) => {
             tracing::info!("starts again: the list of servers gives this one other addresses");
             start_again()
         }
-        Err(StartOrFatalError::Stop(error)) => {
+        Ok(Err(error)) => {
             tracing::error!("stopped: {error}");
             if matches!(error, FatalError::Setting(_)) { exit_code::for_good(2) } else { ExitCode::FAILURE }
         }
+    }
+}
+
+/// Runs the server until it fails or the process receives SIGTERM or SIGINT.
+async fn run_until_signal(config: Config) -> Result<Result<(), FatalError>, StartError> {
+    let mut signals = signals::Signals::listen();
+    let mut server = tokio::select! {
+        biased;
+        started = Server::start_with_diagnostics(config, dump::listen()) => started?,
+        () = signals.asked_to_end() => {
+            signals::give_up_starting();
+            return Ok(Ok(()));
+        }
+    };
+    tokio::select! {
+        result = server.stopped() => Ok(result),
+        () = signals.asked_to_end() => Ok(server.stop().await),
     }
 }
 
@@ -203,14 +188,6 @@ fn start_again() -> ExitCode {
     let error = this_program().map_or_else(|error| error, |mut program| program.exec());
     tracing::error!("cannot start again: {error}");
     ExitCode::FAILURE
-}
-
-/// This program, called as it was.
-fn this_program() -> std::io::Result<Command> {
-    let mut arguments = std::env::args_os();
-    let mut program = Command::new(std::env::current_exe()?);
-    program.arg0(arguments.next().unwrap_or_default()).args(arguments);
-    Ok(program)
 }
 
 #[cfg(test)]

@@ -1,11 +1,10 @@
 //! The settings that a server is started with.
 
-use super::clients::ClientKerberosSettings;
-use super::encryption::{ClientTls, PeerTls};
-use super::peer_login::PeerLogins;
-use super::reconfig::ReconfigSettings;
+use crate::net::encryption::{ClientTls, PeerTls};
+use crate::peer_auth::PeerLogins;
 use consensus::{Configuration, NodeId};
-use std::net::SocketAddr;
+use kerberos::{Acceptor, NameRules};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -229,6 +228,12 @@ impl Config {
         }
     }
 
+    /// A standalone server that accepts clients on a free loopback port, which
+    /// [`Server::client_addresses`](crate::Server::client_addresses) returns.
+    pub fn standalone(data_dir: impl Into<PathBuf>) -> Config {
+        Config { client_address: Some((Ipv4Addr::LOCALHOST, 0).into()), ..Config::new(data_dir) }
+    }
+
     /// The line with the addresses that this server listens on.
     pub fn own_server(&self) -> Option<&Server> {
         self.local_server.as_ref().or_else(|| self.ensemble.servers.get(&self.me()))
@@ -263,4 +268,30 @@ impl Config {
     pub(crate) fn sync_timeout(&self) -> Duration {
         self.tick * self.sync_limit
     }
+}
+
+/// Kerberos settings for client logins, and the rules that map principals to user names.
+#[derive(Clone, Debug)]
+pub struct ClientKerberosSettings {
+    /// The section `Server` of jaas.conf.
+    pub acceptor: Acceptor,
+    /// `security.auth_to_local`.
+    pub rules: NameRules,
+    /// `kerberos.removeHostFromPrincipal`.
+    pub removes_host: bool,
+    /// `kerberos.removeRealmFromPrincipal`.
+    pub removes_realm: bool,
+}
+
+/// Settings for dynamic reconfiguration.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReconfigSettings {
+    /// zoo.cfg, which this server rewrites when the list changes. `None`: only the data directory stores the list.
+    pub file: Option<PathBuf>,
+    /// The version of the list that zoo.cfg has or names.
+    pub file_version: u64,
+    /// A list that may not be committed, from `zoo.cfg.dynamic.next` or the data directory.
+    pub pending: Option<Ensemble>,
+    /// A new list has to have so many voters: with `standaloneEnabled` two, since a server alone has no other to join it.
+    pub voters_min: usize,
 }

@@ -10,48 +10,15 @@
 //! other servers are written and read by threads of their own, as slow as the network.
 
 pub(crate) mod data;
+mod event;
 pub(crate) mod log;
 mod restore;
 mod transfer;
 mod upload;
 
 pub(crate) use data::SnapshotAndFetchCommand;
+pub(crate) use event::DiskEvent;
 pub(crate) use log::LogCommand;
 pub(crate) use restore::TreeFactory;
 pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
 pub(crate) use upload::{UploadedSnapshotImporter, UploadedTree};
-
-use super::engine::Tree;
-use super::error::FatalError;
-use consensus::{Entry, FetchRecipient, Position, Ticket};
-use std::time::Duration;
-use tokio::sync::mpsc::UnboundedSender;
-use zookeeper_storage::PublishedSnapshot;
-
-/// An event from the disk threads to the member.
-pub(crate) enum DiskEvent {
-    /// Everything up to this ticket is synced.
-    Persisted {
-        /// The last of what was written.
-        ticket: Ticket,
-        /// How long the sync took.
-        took: Duration,
-        /// How many writes it covered.
-        count: usize,
-    },
-    /// Old entries.
-    Fetched { reader: FetchRecipient, entries: Vec<Entry> },
-    /// The snapshot being taken is durable.
-    Saved(PublishedSnapshot),
-    /// The snapshot that arrived is in force, with what followed it, and this is the tree that it holds.
-    Installed { position: Position, tree: Box<Tree> },
-    /// The disk failed, or holds what cannot be understood: the server stops.
-    Failed(FatalError),
-}
-
-/// Tells the protocol's loop why a thread of the disk ended before its time.
-fn failed(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
-    move |why| {
-        let _ = events.send(DiskEvent::Failed(why.unwrap_or(FatalError::Panicked)));
-    }
-}

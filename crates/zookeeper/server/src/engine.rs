@@ -1,11 +1,13 @@
 //! Type aliases for the IO-free parts of a ZooKeeper server.
 
+pub(crate) mod codec;
+
 /// The protocol.
 pub(crate) type Protocol = zab::Zab;
 /// The state machine.
 pub(crate) type Tree = znodes::Tree;
 /// Converts between the state machine's transactions and the log's bytes.
-pub(crate) type Codec = super::codec::ZooKeeperCodec;
+pub(crate) type Codec = codec::ZooKeeperCodec;
 /// The protocol's half of a member.
 pub(crate) type ProtocolRunner = replica::ProtocolRunner<Protocol>;
 /// An action that the protocol requests.

@@ -41,6 +41,9 @@ pub enum StartError {
     /// The operating system gave no thread or no runtime.
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
+    /// The server's thread panicked. The panic message is on stderr.
+    #[error("the server panicked during startup")]
+    Panicked,
 }
 
 impl StartError {
@@ -51,7 +54,7 @@ impl StartError {
             StartError::Fault(fault) => fault.is_lasting(),
             // What a taken port is waiting for may come, and an address that this machine does not have yet.
             StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
-            StartError::Unknown { .. } | StartError::InUse(_) | StartError::Thread(_) => false,
+            StartError::Unknown { .. } | StartError::InUse(_) | StartError::Thread(_) | StartError::Panicked => false,
         }
     }
 }
@@ -86,15 +89,4 @@ pub enum FatalError {
     /// A thread of this server panicked; what it said is on stderr.
     #[error("a thread of this server panicked")]
     Panicked,
-}
-
-/// A start error or a stop error.
-#[derive(Debug, thiserror::Error)]
-pub enum StartOrFatalError {
-    /// It did not start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// It stopped by itself.
-    #[error(transparent)]
-    Stop(#[from] FatalError),
 }

@@ -11,24 +11,19 @@ mod settings;
 mod state;
 
 pub(crate) use list_cursor::{ListSink, PathListCursor, SessionOrPath};
-pub(crate) use lists::RemainingOutput;
 pub(crate) use report::report;
-pub(crate) use server_info::{folder_bytes, gauges, mode_name, peer_state, proposal_sizes, server_state};
+pub(crate) use server_info::{VERSION, folder_bytes, mode_name, peer_state, proposal_sizes, server_state, with_metrics};
 pub(crate) use settings::{environment, folders};
 
-use super::clients::Clients;
+use crate::clients::{Clients, PagedResponse};
 use tracing::debug;
 use zookeeper_wire::words::FourLetterWord;
-
-/// The version whose behaviour this is, in the form in which clients and monitors look for it: what they can rely on is 3.9.3, and when
-/// that was released. Behind it, who says so.
-pub(crate) const VERSION: &str = concat!("3.9.3-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2024-10-17 23:21 UTC");
 
 /// What a server says that serves nobody.
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 /// The answer to a word, or its beginning; `mask` came with `stmk`.
-pub(crate) fn say(clients: &Clients, word: FourLetterWord, mask: i64) -> (String, Option<RemainingOutput>) {
+pub(crate) fn say(clients: &Clients, word: FourLetterWord, mask: i64) -> (String, Option<Box<dyn PagedResponse>>) {
     let serves = clients.serves_clients() || clients.is_read_only();
     match word {
         _ if !serves || !clients.is_allowed(word) => {}

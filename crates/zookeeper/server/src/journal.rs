@@ -1,8 +1,8 @@
 //! Records a server's decisions for its status page, and in its journal, where the operator can read them later.
 
-use super::config::Config;
-use super::disk::SnapshotAndFetchCommand;
-use super::status::{LoggedDecision, SharedStatus, lock};
+use crate::config::Config;
+use crate::disk::SnapshotAndFetchCommand;
+use crate::status::{LoggedDecision, SharedStatus, lock};
 use runtime::clock::wall;
 use runtime::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The server lists that this server uses: the one it was started with, and its earlier ones for as long as they count (see `zab`'s
 //! `lists`). They are stored beside the data, separated by empty lines.
 
-use super::error::StartError;
+use crate::error::StartError;
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, SmallMap};
 use std::path::Path;
@@ -213,7 +213,7 @@ impl ServerLists {
 }
 
 /// The memberships in a data directory, the active one first. Writes nothing and takes no lock.
-pub fn stored_memberships(data_dir: &Path) -> Result<Vec<Ensemble>, StartError> {
+pub(crate) fn stored_memberships(data_dir: &Path) -> Result<Vec<Ensemble>, StartError> {
     read(&Disk::real(data_dir))
 }
 

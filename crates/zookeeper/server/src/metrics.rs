@@ -4,13 +4,13 @@
 //! server, each with ZooKeeper's meaning.
 
 mod process;
-mod tally;
 mod text;
+mod transitions;
 
 pub(crate) use process::process;
 
-pub(crate) use tally::MetricsTransitionTracker;
 use text::MetricValueByType;
+pub(crate) use transitions::MetricsTransitionTracker;
 use zookeeper_member::{Distribution, MntrCounters, PacketSizes};
 
 /// The member side's metrics since startup or `srst`. For the client side, see [`MntrCounters`].

@@ -11,14 +11,14 @@
 //!      ◀── success, reply ──            or error, nothing
 //! ```
 //!
-//! That is with passwords. Kerberos has other tokens in the same steps: see [`kerberos_login`].
+//! That is with passwords. Kerberos has other tokens in the same steps: see [`kerberos_auth`].
 
-mod kerberos_login;
+mod kerberos_auth;
 
-pub use kerberos_login::{PeerAcceptor, PeerInitiator};
+pub use kerberos_auth::{PeerAcceptor, PeerInitiator};
 
-use super::lists::ServerLists;
-use super::socket::ClientOrPeerSocket;
+use crate::membership::ServerLists;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::{Buf, BufMut, BytesMut};
 use kerberos::TOKEN_BYTES_MAX;
 use runtime::clock::unforeseen;

@@ -1,4 +1,4 @@
-//! The protocol's event loop: the log, the links to other servers, pings and votes. It never waits for the [replica](super::replica_loop).
+//! The protocol's event loop: the log, the links to other servers, pings and votes. It never waits for the [replica](crate::replica_loop).
 //! With more than one thread it has its own.
 //!
 //! Everything that is ready is handled before anything is carried out, so that what goes to one server, and what goes to the log,
@@ -8,24 +8,21 @@ mod peers;
 mod restore;
 mod servers;
 
-pub(crate) use restore::PreparedRestore;
-
-use super::config::Config;
-use super::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand, SnapshotTransfers};
-use super::election::ElectionTransport;
-use super::engine::{ProtocolEffect, ProtocolRunner};
-use super::error::FatalError;
-use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
-use super::journal::DecisionLog;
-use super::lists::ServerLists;
-use super::metrics::MetricsTransitionTracker;
-use super::quorum::QuorumTransport;
-use super::reconfig::DynamicConfigFiles;
-use super::replica_loop::MessageFromProtocol;
-use super::status::{SharedStatus, lock};
+use crate::config::Config;
+use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand, SnapshotTransfers};
+use crate::engine::{ProtocolEffect, ProtocolRunner};
+use crate::error::FatalError;
+use crate::journal::DecisionLog;
+use crate::membership::ServerLists;
+use crate::messages::{MessageFromProtocol, MessageFromReplica, PreparedRestore};
+use crate::metrics::MetricsTransitionTracker;
+use crate::peer::election::ElectionTransport;
+use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
+use crate::peer::quorum::QuorumTransport;
+use crate::reconfig::DynamicConfigFiles;
+use crate::status::{SharedStatus, lock};
 use bytes::Bytes;
 use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
-use replica::ProtocolCommand;
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
@@ -41,18 +38,6 @@ use zookeeper_member::turn::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
 use zookeeper_wire::config::{Ensemble, servers};
 use zookeeper_wire::quorum::SenderInfo;
-
-/// A message from the replica's loop to the protocol's.
-pub(crate) enum MessageFromReplica {
-    /// See [`ProtocolCommand`].
-    Command(ProtocolCommand),
-    /// An operator wants this server to lead.
-    Lead,
-    /// An operator's snapshot is to replace all that this leader has. The tree's list of servers has this version.
-    Restore { restore: Box<PreparedRestore>, list_version: i64 },
-    /// The commands after this one are those of the replica that came with [`MessageFromProtocol::Restored`].
-    Replaced,
-}
 
 /// What the protocol's loop is made of. It can be sent to another thread.
 pub(crate) struct ProtocolLoopParts {

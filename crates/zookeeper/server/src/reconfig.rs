@@ -8,9 +8,9 @@
 //!   zoo.cfg.bak                zoo.cfg as it was when it had the list itself
 //! ```
 //!
-//! The data directory has the same memberships (see `lists`), so these files may be regenerated or read-only.
+//! The data directory has the same memberships (see `membership`), so these files may be regenerated or read-only.
 
-use super::config::Config;
+use crate::config::{Config, ReconfigSettings};
 use consensus::NodeId;
 use std::fs::{File, canonicalize, remove_file, rename};
 use std::io::{self, ErrorKind, Write as _};
@@ -19,19 +19,6 @@ use std::path::{Path, PathBuf};
 use tracing::warn;
 use zab::ReconfigSetup;
 use zookeeper_wire::config::{Ensemble, Server, membership, read_membership};
-
-/// Settings for dynamic reconfiguration.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ReconfigSettings {
-    /// zoo.cfg, which this server rewrites when the list changes. `None`: only the data directory stores the list.
-    pub file: Option<PathBuf>,
-    /// The version of the list that zoo.cfg has or names.
-    pub file_version: u64,
-    /// A list that may not be committed, from `zoo.cfg.dynamic.next` or the data directory.
-    pub pending: Option<Ensemble>,
-    /// A new list has to have so many voters: with `standaloneEnabled` two, since a server alone has no other to join it.
-    pub voters_min: usize,
-}
 
 /// With what the protocol begins.
 pub(crate) fn reconfiguration(config: &Config) -> Option<ReconfigSetup> {

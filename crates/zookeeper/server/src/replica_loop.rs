@@ -1,24 +1,22 @@
 //! The replica's event loop: the tree, and the clients' requests that wait for it. It shares its thread with the clients' sessions and watches,
-//! and with the [protocol](super::protocol_loop) a queue in each direction, the [status](super::status) and the journal.
+//! and with the [protocol](crate::protocol_loop) a queue in each direction, the [status](crate::status) and the journal.
 //!
 //! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
 
 mod admin_requests;
+mod ttl_check;
 
-pub(crate) use admin_requests::AdminRequest;
-
-use super::clients::Clients;
-use super::engine::{Effect, Event, Replica, Tree};
-use super::error::FatalError;
-use super::extended::UnsupportedTtlNodeDetector;
-use super::journal::DecisionLog;
-use super::member::{CommandsFromClients, ReplicaThreadState};
-use super::metrics::MetricsTransitionTracker;
-use super::protocol_loop::MessageFromReplica;
-use super::status::lock;
+use crate::clients::Clients;
+use crate::engine::{Effect, Event};
+use crate::error::FatalError;
+use crate::journal::DecisionLog;
+use crate::messages::{MessageFromProtocol, MessageFromReplica};
+use crate::metrics::MetricsTransitionTracker;
+use crate::replica_state::{CommandsFromClients, ReplicaThreadState};
+use crate::status::lock;
 use admin_requests::AdminRequests;
 use consensus::{Instant, NodeId, Position, SmallMap, Snapshot, StateMachine, WallTime};
-use replica::{ProtocolCommand, ProtocolReport, RequestToken};
+use replica::{ProtocolCommand, RequestToken};
 use runtime::clock::wall;
 use runtime::page::wall_ms;
 use runtime::task::gather;
@@ -27,33 +25,15 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{spawn_blocking, yield_now};
 use tracing::{error, info, warn};
+use ttl_check::UnsupportedTtlNodeDetector;
 use zookeeper_member::Outcome;
 use zookeeper_member::turn::wants_signs_of_life;
-use zookeeper_storage::PublishedSnapshot;
 
 /// When an expiry is overdue, the clients' threads get that much time to read their sockets, up to this limit.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
-
-/// A message from the protocol's loop to the replica's.
-pub(crate) enum MessageFromProtocol {
-    /// See [`ProtocolReport`].
-    Report(ProtocolReport),
-    /// The snapshot being taken is durable.
-    Saved(PublishedSnapshot),
-    /// The leader's snapshot is in force, and this is the tree that it holds.
-    Installed { position: Position, tree: Box<Tree> },
-    /// The list of servers has changed. If this server is to be found elsewhere now: by which transaction.
-    ListChanged { moved_by: Option<Position> },
-    /// An operator's snapshot is about to replace everything: the replica serves no more.
-    Restoring,
-    /// The operator's snapshot is in force, and this new replica holds it. The operator waits at `tell`.
-    Restored { replica: Box<Replica>, tell: oneshot::Sender<Result<(), String>> },
-    /// The protocol's loop has ended for this reason.
-    Stopped(FatalError),
-}
 
 /// The replica's event loop.
 pub(crate) struct ReplicaLoop {
@@ -67,7 +47,8 @@ pub(crate) struct ReplicaLoop {
     now: Instant,
     wall: WallTime,
     effects: Vec<Effect>,
-    was_ready: bool,
+    /// Set when the server first serves clients.
+    ready: watch::Sender<bool>,
     extended_types: UnsupportedTtlNodeDetector,
     tally: MetricsTransitionTracker,
     /// See [`MessageFromProtocol::ListChanged`].
@@ -88,6 +69,7 @@ impl ReplicaLoop {
         clients: Rc<Clients>,
         protocol: mpsc::UnboundedSender<MessageFromReplica>,
         journal: DecisionLog,
+        ready: watch::Sender<bool>,
     ) -> ReplicaLoop {
         ReplicaLoop {
             now: core.clock().now(),
@@ -99,7 +81,7 @@ impl ReplicaLoop {
             orders: AdminRequests::default(),
             wall: wall(),
             effects: Vec::new(),
-            was_ready: false,
+            ready,
             extended_types: UnsupportedTtlNodeDetector::default(),
             tally: MetricsTransitionTracker::default(),
             moved_by: None,
@@ -288,8 +270,8 @@ impl ReplicaLoop {
         let leader = status.leader.filter(|_| serving).map(|NodeId(leader)| leader.to_string());
         self.core.reigns.borrow_mut().note(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
         self.tally.on_serving(&mut self.core.metrics(), self.core.clock().now(), serving);
-        if serving && !self.was_ready {
-            self.was_ready = true;
+        if serving && !*self.ready.borrow() {
+            self.ready.send_replace(true);
             info!("ready to serve client requests");
         }
         self.clients.on_serving(serving);
@@ -307,7 +289,7 @@ impl ReplicaLoop {
         let tree = replica.machine_mut();
         let shown = tree.configuration_version();
         // Before the first reconfig, zoo.cfg may change addresses under the same version.
-        let may_differ = version.index == 0 && shown > 0 && shown == list.version as i64 && !self.was_ready;
+        let may_differ = version.index == 0 && shown > 0 && shown == list.version as i64 && !*self.ready.borrow();
         if is_due && shown < list.version as i64 || may_differ {
             tree.set_configuration(list.to_string().as_bytes(), list.version as i64, wall_ms() as i64);
         }

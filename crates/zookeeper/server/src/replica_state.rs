@@ -12,12 +12,12 @@
 //!
 //! What was left during one go of the runtime makes one turn: its writes are proposed together, its questions confirmed together.
 
-use super::config::Config;
-use super::disk::UploadedSnapshotImporter;
-use super::engine::{Replica, Tree};
-use super::metrics::MemberCounters;
-use super::replica_loop::AdminRequest;
-use super::status::{LoggedDecision, ProtocolStatus, SharedStatus, lock};
+use crate::config::Config;
+use crate::disk::UploadedSnapshotImporter;
+use crate::engine::{Replica, Tree};
+use crate::messages::AdminRequest;
+use crate::metrics::MemberCounters;
+use crate::status::{LoggedDecision, ProtocolStatus, SharedStatus, lock};
 use consensus::{NodeId, Position, Role};
 use replica::RequestToken;
 use runtime::clock::Clock;

@@ -3,15 +3,21 @@
 //! The protocol's loop updates its part before it sends the reports of a turn. So that part is never older than what the replica knows. No lock
 //! here is held while another one is taken.
 
-use super::engine::Protocol;
-use super::links::LinkStates;
-use super::metrics::MemberCounters;
-use super::peer_infos::PeerImplementationTable;
-use super::quorum::LinkReceivedAndUnsent;
+mod links;
+mod mutex;
+mod peer_infos;
+
+pub(crate) use mutex::lock;
+
+use crate::engine::Protocol;
+use crate::metrics::MemberCounters;
+use crate::peer::quorum::LinkReceivedAndUnsent;
 use consensus::{Instant, NodeId, Position};
+use links::LinkStates;
+use peer_infos::PeerImplementationTable;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use zab::LearnerStatus;
 use znodes::EnsembleState;
 use zookeeper_wire::config::Ensemble;
@@ -52,11 +58,6 @@ impl SharedStatus {
     pub(crate) fn servers(&self) -> Arc<Ensemble> {
         lock(&self.servers).clone()
     }
-}
-
-/// Locks a part of the status. A panic elsewhere ends the server, so it need not be noticed here.
-pub(crate) fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
-    part.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A decision, as human-readable text.
@@ -121,5 +122,44 @@ impl ProtocolStatus {
     /// The link of the quorum port to a peer, if there is one.
     pub(crate) fn link(&self, peer: NodeId) -> Option<&LinkReceivedAndUnsent> {
         self.traffic.iter().find(|link| link.peer == peer)
+    }
+}
+
+impl SharedStatus {
+    /// All other servers: those on the list, and any other learners of this server.
+    pub(crate) fn others(&self, me: NodeId) -> Vec<NodeId> {
+        let (servers, protocol) = (self.servers(), self.protocol());
+        let learners = protocol.learners.iter().filter(|_| !protocol.is_observer_master).map(|&(id, _)| id);
+        servers.servers.keys().copied().chain(learners).filter(|&id| id != me).collect()
+    }
+
+    /// Whether nothing is known that forbids a restore here. Otherwise: what to do.
+    pub(crate) fn may_begin_restore(&self, me: NodeId) -> Result<(), String> {
+        if let Some(id) = self.others(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
+            return Err(format!(
+                "server {} is a Java server or an older Quorate, and beside those a restore could leave servers with different trees: replace \
+                 it first, or stop all servers and give each a copy of one data folder",
+                id.0
+            ));
+        }
+        let protocol = self.protocol();
+        if protocol.is_list_changing {
+            return Err("the list of servers is being changed: finish that first".to_owned());
+        }
+        if !protocol.has_vote {
+            return Err("this server has no vote: restore at one that has, and this one gets the data from there".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether all is known that allows it. A leader hears of every server that runs.
+    pub(crate) fn may_restore(&self, me: NodeId) -> Result<(), String> {
+        self.may_begin_restore(me)?;
+        match self.others(me).into_iter().find(|&id| self.peer_infos.is_quorate(id).is_none()) {
+            Some(NodeId(id)) => Err(format!(
+                "server {id} was not heard since this one started, and may be a Java server: start it, or take it off the list of servers"
+            )),
+            None => Ok(()),
+        }
     }
 }

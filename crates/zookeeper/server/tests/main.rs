@@ -1,6 +1,9 @@
 //! Servers on real sockets, in one process.
 
 mod backup;
+#[path = "../examples/embedded.rs"]
+mod embedded;
+mod handle;
 mod long_lists;
 mod purge;
 mod slow_reader;

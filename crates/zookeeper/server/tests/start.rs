@@ -1,13 +1,13 @@
 //! A ZooKeeper server that is busy with its data folder is nobody whom others wait for, neither servers nor clients.
 
-use crate::support::free_port;
+use crate::support::{block_on, free_port};
 use consensus::NodeId;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 use tempfile::tempdir;
-use zookeeper_server::{Config, run_until};
+use zookeeper_server::Config;
 use zookeeper_wire::config::{QuorumAndElectionAddress, Server};
 
 const LENGTH: i32 = 2_000_000_000;
@@ -34,10 +34,7 @@ fn nobody_is_let_in_who_would_have_to_wait_for_the_log() {
             .expect("the same again");
     }
 
-    let thread = std::thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(run_until(config, std::future::pending()))
-    });
+    let thread = std::thread::spawn(move || block_on(zookeeper_server::Server::start(config)));
     let deadline = Instant::now() + Duration::from_secs(20);
     while TcpStream::connect((Ipv4Addr::LOCALHOST, quorum_port)).is_err() {
         assert!(Instant::now() < deadline, "it does not start");

@@ -1,13 +1,14 @@
 //! The `snapshot` and `restore` commands, which download and replace all data (Java: `Commands.SnapshotCommand`, `RestoreCommand`). The
 //! caller must authenticate, and needs all permissions on the root node.
 
-use super::super::clients::Clients;
-use super::super::replica_loop::AdminRequest;
-use super::super::words::NOT_SERVING;
-use super::body::ResponseBody;
-use super::commands::page;
+use super::body::{ResponseBody, text_of};
+use super::commands::{command_name, page};
 use super::json::fields;
-use super::{command_name, restore, text_of};
+use super::outcome::{Refusal, failed, unavailable, until};
+use super::restore;
+use crate::clients::Clients;
+use crate::four_letter_words::NOT_SERVING;
+use crate::messages::AdminRequest;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, EXPECT, HeaderValue};
@@ -19,12 +20,10 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::warn;
 use znodes::{Id, OpResponse as Found, Permissions, QueryOp};
 
-/// How often something is looked at that is waited for.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// For so long the rest of an upload is read that was refused.
 const LINGER: Duration = Duration::from_secs(2);
 
@@ -45,9 +44,6 @@ pub(super) struct LastRuns {
     snapshot: Cell<Option<Instant>>,
     restore: Cell<Option<Instant>>,
 }
-
-/// The HTTP status and the reason with which a command is refused.
-pub(super) type Refusal = (StatusCode, String);
 
 /// The names under which they are listed.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
@@ -198,26 +194,4 @@ async fn restore(clients: &Rc<Clients>, body: &mut Incoming, last: &LastRuns) ->
     core.metrics().restore_time.add(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
     let said = fields([("last_zxid", position.zxid().into())]);
     Ok(text_of(clients, StatusCode::OK, "application/json", page("restore", Ok(said))))
-}
-
-/// It went wrong.
-pub(super) fn failed(why: impl ToString) -> Refusal {
-    (StatusCode::INTERNAL_SERVER_ERROR, why.to_string())
-}
-
-/// It cannot be done here or now, and nothing was changed.
-pub(super) fn unavailable(why: impl ToString) -> Refusal {
-    (StatusCode::SERVICE_UNAVAILABLE, why.to_string())
-}
-
-/// Waits for something, for `limit` at most. False if it did not come.
-pub(super) async fn until(limit: Duration, has_come: impl Fn() -> bool) -> bool {
-    let begun = Instant::now();
-    while !has_come() {
-        if begun.elapsed() >= limit {
-            return false;
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-    true
 }

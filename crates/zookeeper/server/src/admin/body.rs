@@ -1,10 +1,12 @@
 //! HTTP response bodies: a complete text, or one that is generated page by page as the client reads it.
 
-use super::super::clients::Clients;
-use super::super::words::{ListSink, PathListCursor, SessionOrPath};
+use crate::clients::Clients;
+use crate::four_letter_words::{ListSink, PathListCursor, SessionOrPath};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::{Body, Frame, SizeHint};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{Response, StatusCode};
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -189,6 +191,18 @@ impl ListSink for JsonFieldWriter {
 
 fn quoted(path: &str) -> String {
     serde_json::Value::from(path).to_string()
+}
+
+pub(super) fn text_of(
+    clients: &Rc<Clients>,
+    status: StatusCode,
+    kind: &'static str,
+    text: impl Into<TextWithList>,
+) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::new(clients, text.into()));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! The AdminServer's commands, by ZooKeeper's names and with its keys (Java: `org.apache.zookeeper.server.admin.Commands`).
 
-use super::super::clients::Clients;
-use super::super::member::Mode;
-use super::super::metrics::GaugeNumber;
-use super::super::words::{self, NOT_SERVING, PathListCursor, VERSION, folder_bytes, folders};
-use super::backup;
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
+use crate::clients::Clients;
+use crate::four_letter_words::{self, NOT_SERVING, PathListCursor, VERSION, folder_bytes, folders};
+use crate::metrics::GaugeNumber;
+use crate::replica_state::Mode;
 use hyper::StatusCode;
 use runtime::clock::wall;
 use std::fs::read_dir;
@@ -52,7 +51,7 @@ const COMMANDS: [Command; 26] = [
     command(&["dirs"], true, dirs),
     command(&["dump"], true, dump).with(EPHEMERALS, || PathListCursor::Ephemerals(None)),
     command(&["environment", "env", "envi"], false, |_, _| {
-        Ok(words::environment().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect())
+        Ok(four_letter_words::environment().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect())
     }),
     command(&["get_trace_mask", "gtmk"], false, |clients, _| Ok(fields([("tracemask", clients.trace_mask().into())]))),
     command(&["hash"], true, hash),
@@ -102,8 +101,8 @@ fn no_fields() -> Json {
 }
 
 /// A page of links to all commands.
-pub(super) fn links(base: &str) -> String {
-    let mut names: Vec<&str> = COMMANDS.iter().map(|command| command.names[0]).chain(backup::names()).collect();
+pub(super) fn links(base: &str, other_names: impl Iterator<Item = &'static str>) -> String {
+    let mut names: Vec<&str> = COMMANDS.iter().map(|command| command.names[0]).chain(other_names).collect();
     names.sort_unstable();
     names.into_iter().map(|name| format!("<a href=\"{base}/{name}\">{name}</a>\n<br/>\n")).collect()
 }
@@ -250,13 +249,15 @@ fn leader(clients: &Clients, _: &str) -> CommandReply {
 
 fn monitor(clients: &Clients, _: &str) -> CommandReply {
     let mode = clients.core().mode();
-    let mut given = fields([("version", VERSION.into()), ("server_state", words::server_state(clients).into())]);
-    given.extend(words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
+    let mut given = fields([("version", VERSION.into()), ("server_state", four_letter_words::server_state(clients).into())]);
+    given.extend(four_letter_words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
     let value = |gauge| match gauge {
         GaugeNumber::Whole(value) => Json::Whole(value),
         GaugeNumber::Real(value) => Json::Real(value),
     };
-    given.extend(clients.seen(|seen| seen.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))));
+    given.extend(
+        four_letter_words::with_metrics(clients, |seen| seen.flat()).into_iter().map(|(name, gauge)| (name, value(gauge))),
+    );
     Ok(given)
 }
 
@@ -285,7 +286,7 @@ fn server_stats(clients: &Clients) -> Fields {
         ("log_dir_size", folder_bytes(&log).into()),
         ("last_processed_zxid", core.last_told().zxid().into()),
         ("provider_null", false.into()),
-        ("server_state", words::server_state(clients).into()),
+        ("server_state", four_letter_words::server_state(clients).into()),
         ("outstanding_requests", connections.outstanding().into()),
         ("avg_latency", Json::Real(totals.latency.mean())),
         ("max_latency", totals.latency.greatest().into()),
@@ -303,7 +304,7 @@ fn server_stats(clients: &Clients) -> Fields {
         ("client_response", response),
     ]);
     if core.mode() == Mode::Leader {
-        given.push(("proposal_stats".to_owned(), sizes(words::proposal_sizes(clients))));
+        given.push(("proposal_stats".to_owned(), sizes(four_letter_words::proposal_sizes(clients))));
     }
     given.push(("node_count".to_owned(), tree.node_count().into()));
     given
@@ -373,4 +374,15 @@ fn zab_state(clients: &Clients) -> Fields {
         ("zab_counter", last.index.into()),
         ("zabstate", state.into()),
     ])
+}
+
+/// Where the commands are.
+pub(super) fn base(clients: &Clients) -> &str {
+    clients.core().config().admin_path.trim_end_matches('/')
+}
+
+/// Which command a path names; none: `""`.
+pub(super) fn command_name<'a>(clients: &Clients, path: &'a str) -> Option<&'a str> {
+    let rest = path.strip_prefix(base(clients))?;
+    if rest.is_empty() { Some("") } else { rest.strip_prefix('/') }
 }

@@ -1,7 +1,7 @@
 //! `/quorate/status`: this server's state and the reasons for its latest decisions. Java has no such page.
 
 use crate::clients::Clients;
-use crate::member::ReplicaThreadState;
+use crate::replica_state::ReplicaThreadState;
 use consensus::{NodeId, Role};
 use serde_json::json;
 

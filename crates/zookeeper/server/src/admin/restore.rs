@@ -1,10 +1,9 @@
 //! The steps of `restore`, from the first byte of the upload until the ensemble serves the tree. Why they are safe: `turn::restore`.
 
-use super::super::disk::UploadedTree;
-use super::super::member::ReplicaThreadState;
-use super::super::protocol_loop::PreparedRestore;
-use super::super::replica_loop::AdminRequest;
-use super::backup::{Refusal, failed, unavailable, until};
+use super::outcome::{Refusal, failed, unavailable, until};
+use crate::disk::UploadedTree;
+use crate::messages::{AdminRequest, PreparedRestore};
+use crate::replica_state::ReplicaThreadState;
 use consensus::{Position, SmallSet};
 use http_body_util::BodyExt;
 use hyper::StatusCode;

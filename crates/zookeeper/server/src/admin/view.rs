@@ -1,7 +1,8 @@
 //! `/quorate/`: a browser page of the ensemble as this server sees it. It shows what the protocol does, but no nodes, data or sessions.
 
-use super::body::ResponseBody;
-use super::{Clients, page};
+use super::body::{ResponseBody, text_of};
+use super::page;
+use crate::clients::Clients;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
@@ -14,7 +15,7 @@ pub(super) async fn answer<B>(clients: &Rc<Clients>, request: &Request<B>) -> Op
         return None;
     }
     let part = at(request.uri().path(), async || view(clients)).await?;
-    let mut answer = super::text_of(clients, StatusCode::OK, part.kind, part.text.into_owned());
+    let mut answer = text_of(clients, StatusCode::OK, part.kind, part.text.into_owned());
     for (name, value) in HEADERS {
         answer.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }

@@ -1,8 +1,8 @@
 //! The read and write halves of a client connection on the server's thread. They wrap its socket, or the mailbox that leads to it.
 
-use super::super::encryption::ClientStream;
-use super::super::socket::ClientOrPeerSocket;
 use super::mailbox::Mailbox;
+use crate::net::encryption::ClientStream;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::{Buf, BytesMut};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;

@@ -1,7 +1,7 @@
 //! Kerberos logins of clients. Tokens are verified on other threads while their connections wait.
 
-use super::super::blocking_pool::BlockingPool;
 use super::Clients;
+use crate::blocking_pool::BlockingPool;
 use kerberos::{Acceptor, HandshakeStep, NameRules, Principal, ServerHandshake};
 use runtime::task::spawn_local;
 use std::cell::RefCell;
@@ -13,19 +13,6 @@ use zookeeper_member::{ConnectionId, KerberosOutcome};
 
 /// So many tokens are judged at a time.
 const THREADS: usize = 2;
-
-/// Kerberos settings for client logins, and the rules that map principals to user names.
-#[derive(Clone, Debug)]
-pub struct ClientKerberosSettings {
-    /// The section `Server` of jaas.conf.
-    pub acceptor: Acceptor,
-    /// `security.auth_to_local`.
-    pub rules: NameRules,
-    /// `kerberos.removeHostFromPrincipal`.
-    pub removes_host: bool,
-    /// `kerberos.removeRealmFromPrincipal`.
-    pub removes_realm: bool,
-}
 
 /// Kerberos logins in progress.
 #[derive(Default)]

@@ -1,13 +1,10 @@
 //! The client port.
 
-use super::super::address::ReservedPort;
-use super::super::admin;
-use super::super::config::Config;
-use super::super::encryption::{ClientStream, ClientTls};
-use super::super::error::StartError;
-use super::super::member::ReplicaThreadState;
 use super::halves::{self, Reader, Writer};
 use super::{Clients, socket_task};
+use crate::error::StartError;
+use crate::net::address::ReservedPort;
+use crate::net::encryption::{ClientStream, ClientTls};
 use runtime::process_usage::raise_open_files_max;
 use runtime::second_loop::loops_have_own_threads;
 use runtime::task::spawn_local;
@@ -47,54 +44,22 @@ pub(crate) fn open_files(wanted: usize, threads: NonZeroUsize) -> usize {
     if wanted == 0 { possible } else { possible.min(wanted) }
 }
 
-/// The client, admin and metrics ports. They are bound first, so that a server finds out early if another one listens there. (If two start at once,
-/// the second finds out after loading its data.) A client that connects while this server loads its data is refused, and tries another server.
-pub(crate) struct ReservedClientHttpPorts {
-    clients: Option<ReservedPort>,
-    secure_clients: Option<ReservedPort>,
-    admin: Option<ReservedPort>,
-    metrics: Option<ReservedPort>,
-}
-
-impl ReservedClientHttpPorts {
-    /// Takes what the configuration names.
-    pub(crate) fn take(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
-        let take = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
-        let admin = match take(config.admin_address) {
-            // Java's servers of an ensemble do without, too.
-            Err(error) if !config.is_standalone() => {
-                warn!(%error, "there is no admin server: its port is taken");
-                None
-            }
-            taken => taken?,
-        };
-        let (clients, secure_clients) = (take(config.client_address)?, take(config.secure_client_address)?);
-        Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: take(config.metrics_address)? })
-    }
-
-    /// Lets clients and operators in. To be called on a [`tokio::task::LocalSet`].
-    pub(crate) fn open(self, core: &Rc<ReplicaThreadState>) -> Result<Rc<Clients>, StartError> {
-        const WEB_BACKLOG: u32 = 64;
-        let (clients, panic_watch) = (Clients::new(core.clone()), &core.panic_watch);
-        let tls = &core.config().client_tls;
-        let tls_at_both = tls.clone().filter(|tls| tls.is_everywhere).map_or(Encryption::None, Encryption::Optional);
-        let tls_alone = tls.clone().map_or(Encryption::None, Encryption::Required);
-        for (port, encryption) in [(self.clients, tls_at_both), (self.secure_clients, tls_alone)] {
-            if let Some(port) = port {
-                let listener = port.listen(core.config().client_backlog)?;
-                spawn_local(panic_watch.task(accept(clients.clone(), listener, encryption)));
-            }
+/// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their connections.
+pub(crate) fn serve(clients: &Rc<Clients>, plain: Option<ReservedPort>, secure: Option<ReservedPort>) -> Result<(), StartError> {
+    let (core, panic_watch) = (&clients.core, &clients.core.panic_watch);
+    let tls = &core.config().client_tls;
+    let tls_at_both = tls.clone().filter(|tls| tls.is_everywhere).map_or(Encryption::None, Encryption::Optional);
+    let tls_alone = tls.clone().map_or(Encryption::None, Encryption::Required);
+    for (port, encryption) in [(plain, tls_at_both), (secure, tls_alone)] {
+        if let Some(port) = port {
+            let listener = port.listen(core.config().client_backlog)?;
+            spawn_local(panic_watch.task(accept(clients.clone(), listener, encryption)));
         }
-        for (port, offer) in [(self.admin, admin::HttpServiceKind::Commands), (self.metrics, admin::HttpServiceKind::Metrics)] {
-            if let Some(port) = port {
-                spawn_local(panic_watch.task(admin::serve(clients.clone(), port.listen(WEB_BACKLOG)?, offer)));
-            }
-        }
-        spawn_local(panic_watch.task(watch_over(clients.clone())));
-        spawn_local(panic_watch.task(tidy_up(clients.clone())));
-        spawn_local(panic_watch.task(super::kerberos_login::attend(clients.clone())));
-        Ok(clients)
     }
+    spawn_local(panic_watch.task(watch_over(clients.clone())));
+    spawn_local(panic_watch.task(tidy_up(clients.clone())));
+    spawn_local(panic_watch.task(super::kerberos_auth::attend(clients.clone())));
+    Ok(())
 }
 
 /// Whether clients use TLS at a port.
@@ -229,22 +194,5 @@ async fn watch_over(clients: Rc<Clients>) {
             _ = stopping.wait_for(|&stopping| stopping) => return,
             _ = ticks.tick() => clients.close_silent(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::net::{Ipv4Addr, TcpListener as Listener};
-    use zookeeper_wire::config::Server;
-
-    #[test]
-    fn only_a_server_that_stands_alone_needs_its_admin_port() {
-        let other = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let mut config = Config::new("unused");
-        config.admin_address = Some(other.local_addr().unwrap());
-        assert!(ReservedClientHttpPorts::take(&config).is_err());
-        config.ensemble.servers.insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None });
-        assert!(ReservedClientHttpPorts::take(&config).is_ok_and(|ports| ports.admin.is_none()));
     }
 }

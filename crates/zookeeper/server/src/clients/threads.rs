@@ -1,9 +1,9 @@
 //! A connection on a client's thread: its socket, its TLS, the decoding of its writes, and the reads that its [relay](zookeeper_member::ConnectionRelay) answers.
 
-use super::super::encryption::{ClientStream, ClientTls};
 use super::SCRATCH_BYTES;
 use super::mailbox::{Mailbox, ServerSideConnectionState};
 use super::socket_task::READS_PER_TURN;
+use crate::net::encryption::{ClientStream, ClientTls};
 use bytes::BytesMut;
 use runtime::clock::Clock;
 use runtime::threads::ClientThreads;

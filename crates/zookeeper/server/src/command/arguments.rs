@@ -6,12 +6,9 @@
 //!   start-foreground [zoo.cfg]                     zkServer.sh, which also looks at ZOOCFGDIR and ZOOCFG
 //! ```
 
-use super::fault::Fault;
+use super::error::{ConfigError, USAGE};
 use super::properties::Property;
 use std::path::{Path, PathBuf};
-
-pub(super) const USAGE: &str = "usage: quorate zookeeper ZOO.CFG
-       quorate zookeeper PORT DATADIR [TICKTIME] [MAXCLIENTCNXNS]";
 
 const HELP: &str = "One ZooKeeper server, configured by ZooKeeper's own file.
 
@@ -46,12 +43,12 @@ pub(super) fn help() -> String {
 }
 
 /// Reads the arguments after the program's name (or after `zookeeper`).
-pub(super) fn read(arguments: &[String]) -> Result<CommandLine, Fault> {
+pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
     match arguments {
-        [] => Err(Fault::Usage("a file zoo.cfg is missing".to_owned())),
+        [] => Err(ConfigError::Usage("a file zoo.cfg is missing".to_owned())),
         [word] if matches!(word.as_str(), "--help" | "-h" | "help") => Ok(CommandLine::Help),
         [word] if matches!(word.as_str(), "--version" | "version") => Ok(CommandLine::Version),
-        [word, ..] if word.starts_with('-') => Err(Fault::Usage(format!(
+        [word, ..] if word.starts_with('-') => Err(ConfigError::Usage(format!(
             "{word}: there are no flags here; what Java takes as -Dzookeeper.KEY=VALUE is KEY=VALUE in the file, or stands in JVMFLAGS"
         ))),
         [file] => Ok(CommandLine::File(PathBuf::from(file))),
@@ -62,7 +59,7 @@ pub(super) fn read(arguments: &[String]) -> Result<CommandLine, Fault> {
                 keys.map(|((key, value), line)| Property { key: key.into(), value: value.clone(), line }).collect(),
             ))
         }
-        _ => Err(Fault::Usage(format!("{} arguments are too many", arguments.len()))),
+        _ => Err(ConfigError::Usage(format!("{} arguments are too many", arguments.len()))),
     }
 }
 
@@ -71,7 +68,7 @@ pub(super) fn read_script(
     program: &Path,
     arguments: &[String],
     variable: impl Fn(&str) -> Option<String>,
-) -> Result<CommandLine, Fault> {
+) -> Result<CommandLine, ConfigError> {
     let (folder, arguments) = match arguments {
         [word, folder, rest @ ..] if word == "--config" => (Some(folder.clone()), rest),
         _ => (variable("ZOOCFGDIR"), arguments),
@@ -84,13 +81,13 @@ pub(super) fn read_script(
                 // A mere name is looked for there, as the script does.
                 [file] if !file.contains('/') && folder.join(file).is_file() => folder.join(file),
                 [file] => PathBuf::from(file),
-                _ => return Err(Fault::Usage(format!("{word} takes one file"))),
+                _ => return Err(ConfigError::Usage(format!("{word} takes one file"))),
             };
             Ok(if word == "status" { CommandLine::Status(file) } else { CommandLine::File(file) })
         }
-        [word, ..] if matches!(word.as_str(), "start" | "stop" | "restart" | "upgrade" | "print-cmd") => {
-            Err(Fault::Usage(format!("{word}: start-foreground and status are done here; a service manager starts and stops it")))
-        }
+        [word, ..] if matches!(word.as_str(), "start" | "stop" | "restart" | "upgrade" | "print-cmd") => Err(ConfigError::Usage(
+            format!("{word}: start-foreground and status are done here; a service manager starts and stops it"),
+        )),
         _ => read(arguments),
     }
 }
@@ -119,7 +116,7 @@ mod tests {
         assert_eq!(keys, [("clientPort", "2181"), ("dataDir", "/data"), ("tickTime", "2000")]);
         assert_eq!(read(&words("--help")), Ok(CommandLine::Help));
         for wrong in ["", "1 2 3 4 5", "-Dzookeeper.snapCount=3 zoo.cfg"] {
-            assert!(matches!(read(&words(wrong)), Err(Fault::Usage(_))), "{wrong}");
+            assert!(matches!(read(&words(wrong)), Err(ConfigError::Usage(_))), "{wrong}");
         }
     }
 
@@ -139,7 +136,7 @@ mod tests {
         assert_eq!(read("start-foreground a.cfg"), Ok(CommandLine::File("a.cfg".into())));
         assert_eq!(read("a.cfg"), Ok(CommandLine::File("a.cfg".into())));
         assert_eq!(read("status"), Ok(CommandLine::Status("/conf/zoo.cfg".into())));
-        assert!(matches!(read("stop"), Err(Fault::Usage(_))));
+        assert!(matches!(read("stop"), Err(ConfigError::Usage(_))));
         let there = conf.display();
         assert_eq!(read(&format!("--config {there} status zoo2.cfg")), Ok(CommandLine::Status(conf.join("zoo2.cfg"))));
         let beside = root.path().join("bin/../conf/zoo.cfg");

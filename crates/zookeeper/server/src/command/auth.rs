@@ -1,8 +1,8 @@
 //! SASL settings for clients and other servers: which logins are accepted, and whether a login is required.
 
-use super::fault::Fault;
+use super::error::ConfigError;
 use super::jaas::{self, JaasConfig, LoginModule, PROPERTY as JAAS};
-use super::kerberos_login;
+use super::kerberos_auth;
 use super::keys::SASL_PROVIDER;
 use super::sources::ConfiguredValues;
 use crate::{AcceptedPeerCredentials, ClientKerberosSettings, LoginSettings, OwnLoginCredentials, PeerAcceptor, PeerLogins};
@@ -24,10 +24,10 @@ enum SaslMechanism {
 pub(super) fn logins(
     given: &ConfiguredValues,
     warnings: &mut Vec<String>,
-) -> Result<(LoginSettings, Option<ClientKerberosSettings>), Fault> {
+) -> Result<(LoginSettings, Option<ClientKerberosSettings>), ConfigError> {
     let (users, kerberos) = match way_of_clients(given, warnings)? {
         Some(SaslMechanism::Passwords(options)) => (Some(passwords(options)), None),
-        Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_login::for_clients(given, &module)?)),
+        Some(SaslMechanism::Kerberos(module)) => (None, Some(kerberos_auth::for_clients(given, &module)?)),
         None => (None, None),
     };
     let text = |key| Some(given.text(key).to_owned()).filter(|text| !text.is_empty());
@@ -50,7 +50,7 @@ pub(super) fn logins(
 }
 
 /// Java: `ServerCnxnFactory.configureSaslLogin`.
-fn way_of_clients(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<SaslMechanism>, Fault> {
+fn way_of_clients(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<SaslMechanism>, ConfigError> {
     let jaas = match jaas::read(given) {
         // Java also starts if a file that it found by default is invalid.
         Err(error) if !given.is_given(JAAS) && !given.is_given("sasl.serverconfig") => {
@@ -69,7 +69,7 @@ fn way_of_clients(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Resul
 }
 
 /// How servers log in to each other (Java: `QuorumPeer.initialize`).
-pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerLogins>, Fault> {
+pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerLogins>, ConfigError> {
     const ENABLED: &str = "quorum.auth.enableSasl";
     const LOGS_IN: &str = "quorum.auth.learnerRequireSasl";
     const REQUIRED: &str = "quorum.auth.serverRequireSasl";
@@ -88,47 +88,51 @@ pub(super) fn peer_logins(given: &ConfiguredValues, warnings: &mut Vec<String>) 
     let section = |key: &'static str| {
         let name = given.text(key);
         way(given, &jaas, name)?
-            .ok_or_else(|| Fault::File { path: jaas.path.clone(), why: format!("it should have a section {name}") })
+            .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), why: format!("it should have a section {name}") })
     };
     let others = match section("quorum.auth.server.saslLoginContext")? {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
         SaslMechanism::Kerberos(module) => {
-            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_login::acceptor(&module)?))
+            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(&module)?))
         }
     };
     let own = match section("quorum.auth.learner.saslLoginContext")? {
         _ if !given.is(LOGS_IN) => None,
         SaslMechanism::Passwords(options) => Some(own_password(given, &jaas, &options)?),
-        SaslMechanism::Kerberos(module) => Some(OwnLoginCredentials::Kerberos(kerberos_login::own(given, &module, warnings)?)),
+        SaslMechanism::Kerberos(module) => Some(OwnLoginCredentials::Kerberos(kerberos_auth::own(given, &module, warnings)?)),
     };
     Ok(Some(PeerLogins { own, others, required: given.is(REQUIRED) }))
 }
 
-fn own_password(given: &ConfiguredValues, jaas: &JaasConfig, options: &[(String, String)]) -> Result<OwnLoginCredentials, Fault> {
+fn own_password(
+    given: &ConfiguredValues,
+    jaas: &JaasConfig,
+    options: &[(String, String)],
+) -> Result<OwnLoginCredentials, ConfigError> {
     let option = |name: &str| options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.clone());
     let (Some(user), Some(password)) = (option("username"), option("password")) else {
         let name = given.text("quorum.auth.learner.saslLoginContext");
         let why = format!("its section {name} should have username=\"…\" and password=\"…\"");
-        return Err(Fault::File { path: jaas.path.clone(), why });
+        return Err(ConfigError::File { path: jaas.path.clone(), why });
     };
     Ok(OwnLoginCredentials::Password { user, password })
 }
 
 /// What a section of jaas.conf asks for. `None`: there is no such section.
-fn way(given: &ConfiguredValues, jaas: &JaasConfig, name: &str) -> Result<Option<SaslMechanism>, Fault> {
+fn way(given: &ConfiguredValues, jaas: &JaasConfig, name: &str) -> Result<Option<SaslMechanism>, ConfigError> {
     let section = jaas.sections.iter().find(|section| section.name == name && !section.modules.is_empty());
     let Some(section) = section else { return Ok(None) };
     if let Some(module) = section
         .modules
         .iter()
-        .find(|module| ![DIGEST_MODULE, KAFKA_PLAIN_MODULE, kerberos_login::MODULE].contains(&module.class.as_str()))
+        .find(|module| ![DIGEST_MODULE, KAFKA_PLAIN_MODULE, kerberos_auth::MODULE].contains(&module.class.as_str()))
     {
-        let sentence = format!("{} should be {DIGEST_MODULE} or {}", module.class, kerberos_login::MODULE);
-        return Err(Fault::At { place: module.place.clone(), sentence });
+        let sentence = format!("{} should be {DIGEST_MODULE} or {}", module.class, kerberos_auth::MODULE);
+        return Err(ConfigError::At { place: module.place.clone(), sentence });
     }
     // Who has a principal uses no passwords (Java: `SecurityUtils.createSaslServer`).
-    Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_login::MODULE) {
-        Some(module) => kerberos_login::check_krb5_conf(given).map(|()| SaslMechanism::Kerberos(module.clone()))?,
+    Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_auth::MODULE) {
+        Some(module) => kerberos_auth::check_krb5_conf(given).map(|()| SaslMechanism::Kerberos(module.clone()))?,
         None => SaslMechanism::Passwords(section.modules.iter().flat_map(|module| module.options.clone()).collect()),
     }))
 }
@@ -139,7 +143,7 @@ fn passwords(options: Vec<(String, String)>) -> BTreeMap<String, String> {
 }
 
 /// The schemes by one of which a client has to be known (Java: `AuthenticationHelper`).
-fn required(given: &ConfiguredValues) -> Result<Vec<String>, Fault> {
+fn required(given: &ConfiguredValues) -> Result<Vec<String>, ConfigError> {
     let has_sasl = given.has_provider(SASL_PROVIDER);
     let provider = format!("should come with authProvider.1={SASL_PROVIDER}");
     if given.is("sessionRequireClientSASLAuth") {

@@ -1,11 +1,11 @@
 //! Builds a server's settings from the keys, with Java's rules for valid combinations.
 
+use super::auth::{logins, peer_logins};
 use super::encryption::{client_tls, peer_tls};
-use super::fault::Fault;
+use super::error::ConfigError;
 use super::keys::{SASL_PROVIDER, X509_PROVIDER};
-use super::logins::{logins, peer_logins};
 use super::sources::ConfiguredValues;
-use super::{folder, members, stored_membership};
+use super::{data_directory, members, stored_membership};
 use crate::Config;
 use cli::paths::resolved;
 use consensus::NodeId;
@@ -22,9 +22,9 @@ const NO_METRICS: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider"
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 /// The settings that `given` amounts to.
-pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, Fault> {
+pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, ConfigError> {
     if !given.is_given("dataDir") {
-        return Err(Fault::Rule("dataDir is not set, and should name the folder of the server's data".to_owned()));
+        return Err(ConfigError::Rule("dataDir is not set, and should name the folder of the server's data".to_owned()));
     }
     let mut config = Config::new(given.text("dataDir"));
     if given.is_given("dataLogDir") {
@@ -40,7 +40,7 @@ pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -
         given.keep_to_flags(warnings);
     }
     let given = &*given;
-    let id = folder::id(&config.data_dir)?;
+    let id = data_directory::id(&config.data_dir)?;
     if distributed {
         config.id = member_id(given, id, &ensemble, &config)?;
     }
@@ -55,7 +55,7 @@ pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -
         config.reconfig = members::reconfig(given, &ensemble)?;
         config.ensemble = ensemble;
     }
-    folder::check(&config.data_dir, &config.data_log_dir, given.is("datadir.autocreate"))?;
+    data_directory::check(&config.data_dir, &config.data_log_dir, given.is("datadir.autocreate"))?;
     recover_membership(given, &mut config, warnings)?;
     times_and_limits(given, &mut config)?;
     files(given, &mut config, warnings);
@@ -82,7 +82,7 @@ pub(super) fn config(given: &mut ConfiguredValues, warnings: &mut Vec<String>) -
 }
 
 /// With `reconfigEnabled`, applies the membership in the data directory, and the addresses that it gives this server.
-fn recover_membership(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), Fault> {
+fn recover_membership(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let (Some(configured), Some(reconfig)) = (config.own_server().cloned(), &mut config.reconfig) else { return Ok(()) };
     config.ensemble = stored_membership::recover(&config.data_dir, &config.ensemble, reconfig, warnings)?;
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured);
@@ -96,23 +96,23 @@ fn recover_membership(given: &ConfiguredValues, config: &mut Config, warnings: &
 }
 
 /// Who this server is among the others.
-fn member_id(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, config: &Config) -> Result<u64, Fault> {
+fn member_id(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, config: &Config) -> Result<u64, ConfigError> {
     let names: Vec<String> = ensemble.servers.keys().map(|id| id.0.to_string()).collect();
     let names = names.join(", ");
     let place = config.data_dir.join("myid");
     let Some(id) = id else {
         let sentence = format!("the file {} is missing: it should hold which of the servers {names} this is", place.display());
-        return Err(Fault::Rule(sentence));
+        return Err(ConfigError::Rule(sentence));
     };
     if !ensemble.servers.contains_key(&NodeId(id)) {
-        return Err(Fault::Rule(format!(
+        return Err(ConfigError::Rule(format!(
             "{} says {id}, and should say one of {names}: there is no server.{id}",
             place.display()
         )));
     }
     for limit in ["initLimit", "syncLimit"] {
         if !given.is_given(limit) {
-            return Err(Fault::Rule(format!("{limit} is not set, and should be so many ticks; 10 and 5 are common")));
+            return Err(ConfigError::Rule(format!("{limit} is not set, and should be so many ticks; 10 and 5 are common")));
         }
     }
     // The id's place in a session's id is one byte, of which 255 is another mark (Java: EphemeralType.validateServerId).
@@ -125,7 +125,7 @@ fn member_id(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, con
 }
 
 /// What `peerType` says counts for nothing against the list of servers, as in Java; but it has to say something.
-fn check_role(given: &ConfiguredValues, id: u64, observer: bool, warnings: &mut Vec<String>) -> Result<(), Fault> {
+fn check_role(given: &ConfiguredValues, id: u64, observer: bool, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let said = given.text("peerType");
     if !["observer", "participant"].iter().any(|role| said.eq_ignore_ascii_case(role)) {
         return Err(given.wrong("peerType", "should be participant or observer"));
@@ -138,7 +138,7 @@ fn check_role(given: &ConfiguredValues, id: u64, observer: bool, warnings: &mut 
 }
 
 /// Where clients are served: `clientPort` and `clientPortAddress`, or what the server's own line says behind `;`.
-fn client_address(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble) -> Result<Option<SocketAddr>, Fault> {
+fn client_address(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble) -> Result<Option<SocketAddr>, ConfigError> {
     let own = id.and_then(|id| ensemble.servers.get(&NodeId(id))).and_then(|server| server.client.as_ref());
     if !given.is_given("clientPort") {
         if given.is_given("clientPortAddress") {
@@ -164,7 +164,7 @@ fn client_address(given: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble
 }
 
 /// Where clients are served with TLS.
-fn secure_client_address(given: &ConfiguredValues) -> Result<Option<SocketAddr>, Fault> {
+fn secure_client_address(given: &ConfiguredValues) -> Result<Option<SocketAddr>, ConfigError> {
     const ADDRESS: &str = "secureClientPortAddress";
     if !given.is_given("secureClientPort") {
         let alone = given.is_given(ADDRESS);
@@ -175,7 +175,7 @@ fn secure_client_address(given: &ConfiguredValues) -> Result<Option<SocketAddr>,
     resolve(&place, given, ADDRESS).map(Some)
 }
 
-fn resolve(place: &HostPort, given: &ConfiguredValues, key: &'static str) -> Result<SocketAddr, Fault> {
+fn resolve(place: &HostPort, given: &ConfiguredValues, key: &'static str) -> Result<SocketAddr, ConfigError> {
     if place.is_wildcard() {
         return Ok(everywhere(place.port));
     }
@@ -183,7 +183,7 @@ fn resolve(place: &HostPort, given: &ConfiguredValues, key: &'static str) -> Res
     match found {
         Ok(Some(address)) => Ok(address),
         Ok(None) | Err(_) if given.is_given(key) => Err(given.wrong(key, "should be a name or an address of this machine")),
-        Ok(None) | Err(_) => Err(Fault::Rule(format!("{key}: {place} should be a name or an address of this machine"))),
+        Ok(None) | Err(_) => Err(ConfigError::Rule(format!("{key}: {place} should be a name or an address of this machine"))),
     }
 }
 
@@ -193,7 +193,7 @@ fn everywhere(port: u16) -> SocketAddr {
     if both { (Ipv6Addr::UNSPECIFIED, port).into() } else { ([0, 0, 0, 0], port).into() }
 }
 
-fn times_and_limits(given: &ConfiguredValues, config: &mut Config) -> Result<(), Fault> {
+fn times_and_limits(given: &ConfiguredValues, config: &mut Config) -> Result<(), ConfigError> {
     let millis = |name| given.size(name).map(Duration::from_millis);
     let count = |name| u32::try_from(given.number(name)).unwrap_or(0);
     config.tick = millis("tickTime").expect("at least 1");
@@ -259,7 +259,7 @@ fn files(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<Strin
     config.purge_interval = hours.map(|hours| Duration::from_secs(3600 * hours));
 }
 
-fn operators(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), Fault> {
+fn operators(given: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     config.words = given.text("4lw.commands.whitelist").split(',').map(|word| word.trim().to_owned()).collect();
     config.words.retain(|word| !word.is_empty());
     for word in config.words.iter().filter(|word| *word != "*" && FourLetterWord::from_name(word).is_none()) {

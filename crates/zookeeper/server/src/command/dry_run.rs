@@ -1,8 +1,9 @@
 //! A dry run: reports what a server would do with its zoo.cfg.
 
-use super::fault::Fault;
+use super::error::ConfigError;
+use super::process::variable;
 use super::sources::ConfiguredValues;
-use super::{config, flags, kerberos_login, variable};
+use super::{config, flags, kerberos_auth};
 use crate::Config;
 use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
 use consensus::NodeId;
@@ -16,14 +17,14 @@ pub fn dry_run(path: &Path) -> Result<ConfigFactsAndWarnings, StartupRefusal> {
     look(path).map_err(|fault| StartupRefusal { why: fault.to_string(), code: fault.exit_code() })
 }
 
-fn look(path: &Path) -> Result<ConfigFactsAndWarnings, Fault> {
+fn look(path: &Path) -> Result<ConfigFactsAndWarnings, ConfigError> {
     let mut given = ConfiguredValues::read(path, flags::read(path.parent(), &variable)?)?;
-    kerberos_login::use_krb5_conf(&given)?;
+    kerberos_auth::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let config = config::config(&mut given, &mut warnings)?;
     // An unreadable directory is only a warning in a dry run.
     if let Err(OpenError::Foreign { .. }) = refuse_foreign(&Disk::real(&config.data_dir)) {
-        return Err(Fault::Folder(format!("dataDir={} holds an etcd member's data", config.data_dir.display())));
+        return Err(ConfigError::Folder(format!("dataDir={} holds an etcd member's data", config.data_dir.display())));
     }
     let mut facts = vec![("ZooKeeper server", role(&config)), ("data", data(&config))];
     warnings.extend(directories::warnings(&config.data_dir, LOCK));
@@ -40,7 +41,7 @@ fn look(path: &Path) -> Result<ConfigFactsAndWarnings, Fault> {
     for (id, server) in &config.ensemble.servers {
         facts.push(("ensemble", format!("server.{}={server}", id.0)));
     }
-    facts.extend(kerberos_login::facts(&config));
+    facts.extend(kerberos_auth::facts(&config));
     facts.push(("admin", place(config.admin_address)));
     facts.push(("metrics", place(config.metrics_address)));
     let (least, most) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());

@@ -3,7 +3,7 @@
 //!
 //! A thread of its own listens: the one that does everything else may be the one that hangs.
 
-use crate::ActivityReportRequest;
+use crate::server::ActivityReportRequest;
 use rustix::param::clock_ticks_per_second;
 use std::fmt::Write as _;
 use std::fs::{read_dir, read_to_string};

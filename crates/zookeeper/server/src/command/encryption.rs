@@ -1,6 +1,6 @@
 //! TLS, from the keys `ssl.*` (for clients) and `ssl.quorum.*` (between servers). Java: `X509Util`.
 
-use super::fault::Fault;
+use super::error::ConfigError;
 use super::keys;
 use super::sources::ConfiguredValues;
 use crate::{ClientTls, PeerTls, PeerTlsOptions};
@@ -27,7 +27,7 @@ impl TlsKeyPrefix {
 }
 
 /// How clients use TLS, if they may.
-pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, Fault> {
+pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<ClientTls>, ConfigError> {
     let wanted = ["secureClientPort", "client.portUnification"];
     let Some(wanted) = wanted.into_iter().find(|key| given.is(key) || *key == wanted[0] && given.is_given(key)) else {
         return Ok(None);
@@ -40,11 +40,11 @@ pub(super) fn client_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -
         settings.authorities = None;
     }
     let tls = ClientTls::new(settings, given.is("client.portUnification"));
-    tls.map(Some).map_err(|error| Fault::Rule(error.to_string()))
+    tls.map(Some).map_err(|error| ConfigError::Rule(error.to_string()))
 }
 
 /// How servers use TLS among themselves, if they do.
-pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, Fault> {
+pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Option<PeerTls>, ConfigError> {
     let Some(wanted) = ["sslQuorum", "portUnification"].into_iter().find(|key| given.is(key)) else { return Ok(None) };
     let (all, callers) = (SERVERS.key("hostnameVerification"), SERVERS.key("clientHostnameVerification"));
     // Java has no hostname verification that complies with FIPS 140, and FIPS mode is on unless the configuration turns it off.
@@ -57,7 +57,7 @@ pub(super) fn peer_tls(given: &ConfiguredValues, warnings: &mut Vec<String>) -> 
     settings.check_client_addresses = checks_hosts && (given.is(callers) || !given.is_given(callers));
     let calls = given.is("sslQuorum");
     let how = PeerTlsOptions { calls, is_optional: given.is("portUnification") || !calls, checks_hosts };
-    PeerTls::new(settings, how).map(Some).map_err(|error| Fault::Rule(error.to_string()))
+    PeerTls::new(settings, how).map(Some).map_err(|error| ConfigError::Rule(error.to_string()))
 }
 
 /// What both have in common. `wanted` is the key for which they are needed.
@@ -66,7 +66,7 @@ fn settings(
     side: TlsKeyPrefix,
     wanted: &'static str,
     warnings: &mut Vec<String>,
-) -> Result<Settings, Fault> {
+) -> Result<Settings, ConfigError> {
     let needs = |key: &str, what: &str| given.wrong(wanted, &format!("should come with {key}=FILE: {what}"));
     let (own, own_store) = store(given, side, "keyStore")?
         .ok_or_else(|| needs(side.key("keyStore.location"), "the server's certificate and its key"))?;
@@ -108,7 +108,11 @@ fn settings(
 }
 
 /// A file with certificates, and how to read it.
-fn store(given: &ConfiguredValues, side: TlsKeyPrefix, which: &str) -> Result<Option<(PathBuf, StoreFormatAndPassword)>, Fault> {
+fn store(
+    given: &ConfiguredValues,
+    side: TlsKeyPrefix,
+    which: &str,
+) -> Result<Option<(PathBuf, StoreFormatAndPassword)>, ConfigError> {
     let key = |name: &str| side.key(&format!("{which}.{name}"));
     let location = key("location");
     if !given.is_given(location) {
@@ -144,7 +148,7 @@ fn kind_of(path: &Path) -> Option<StoreKind> {
 }
 
 /// Versions and ciphers. Of those that Java has, the old ones are not built.
-fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, Fault> {
+fn protocol(given: &ConfiguredValues, side: TlsKeyPrefix, warnings: &mut Vec<String>) -> Result<ProtocolSettings, ConfigError> {
     let (one, several) = (side.key("protocol"), side.key("enabledProtocols"));
     let key = if given.is_given(several) { several } else { one };
     let list = |key: &'static str| given.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());

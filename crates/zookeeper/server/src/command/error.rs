@@ -3,6 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
+pub(super) const USAGE: &str = "usage: quorate zookeeper ZOO.CFG
+       quorate zookeeper PORT DATADIR [TICKTIME] [MAXCLIENTCNXNS]";
+
 /// Where a key and its value came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum KeySource {
@@ -16,7 +19,7 @@ pub(super) enum KeySource {
 
 /// An error that keeps a server from starting.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Fault {
+pub(super) enum ConfigError {
     /// The command line is none.
     Usage(String),
     /// A file cannot be read.
@@ -39,11 +42,11 @@ pub(super) enum Fault {
     Folder(String),
 }
 
-impl Fault {
+impl ConfigError {
     /// Java's exit code: 2 for invalid arguments or configuration, 3 for the data folder.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
-            Fault::Folder(_) => 3,
+            ConfigError::Folder(_) => 3,
             _ => 2,
         }
     }
@@ -59,15 +62,15 @@ impl fmt::Display for KeySource {
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::Usage(why) => write!(f, "{why}\n{}", super::arguments::USAGE),
-            Fault::File { path, why } => write!(f, "cannot use the file {}: {why}", path.display()),
-            Fault::At { place, sentence } => write!(f, "{place}: {sentence}"),
-            Fault::Rule(sentence) | Fault::Folder(sentence) => f.write_str(sentence),
+            ConfigError::Usage(why) => write!(f, "{why}\n{USAGE}"),
+            ConfigError::File { path, why } => write!(f, "cannot use the file {}: {why}", path.display()),
+            ConfigError::At { place, sentence } => write!(f, "{place}: {sentence}"),
+            ConfigError::Rule(sentence) | ConfigError::Folder(sentence) => f.write_str(sentence),
         }
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for ConfigError {}

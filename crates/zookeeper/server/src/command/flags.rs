@@ -8,7 +8,7 @@
 mod options;
 mod script;
 
-use super::fault::{Fault, KeySource};
+use super::error::{ConfigError, KeySource};
 use cli::text;
 pub(super) use script::UNKNOWN;
 use script::{ShellVariables, VariableValueWord};
@@ -69,11 +69,11 @@ pub(super) struct SystemPropertyFlags {
 }
 
 /// Reads what zkServer.sh would hand on for a zoo.cfg in `folder`. `variable` gives variables of the environment.
-pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, Fault> {
+pub(super) fn read(folder: Option<&Path>, variable: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
     let folder = variable("ZOOCFGDIR").map(PathBuf::from).or_else(|| folder.map(Path::to_owned));
     let mut script = ShellVariables::new(variable);
     for path in folder.iter().flat_map(|folder| SCRIPTS.map(|name| folder.join(name))).filter(|path| path.is_file()) {
-        let bytes = text::read(&path).map_err(|error| Fault::File { path: path.clone(), why: error.to_string() })?;
+        let bytes = text::read(&path).map_err(|error| ConfigError::File { path: path.clone(), why: error.to_string() })?;
         script.read(&path, &String::from_utf8_lossy(&bytes))?;
     }
     let mut flags = Vec::new();
@@ -102,15 +102,17 @@ fn without_stray_quotes(word: VariableValueWord) -> VariableValueWord {
 
 impl SystemPropertyFlags {
     /// Adds a `-D` option, or the options in the file that `option` names.
-    fn add(&mut self, option: VariableValueWord, depth: usize) -> Result<(), Fault> {
+    fn add(&mut self, option: VariableValueWord, depth: usize) -> Result<(), ConfigError> {
         let VariableValueWord { text, place, conditional } = option;
         let argument_file = text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
         if let Some(property) = text.strip_prefix("-D") {
             let (name, value) = property.split_once('=').unwrap_or((property, ""));
             self.flags.push(SystemPropertyFlag { name: name.to_owned(), value: value.to_owned(), place, conditional });
         } else if let Some(path) = argument_file.or_else(|| text.strip_prefix("-XX:VMOptionsFile=")) {
-            let error =
-                |why: &str| Fault::At { place: place.clone(), sentence: format!("cannot read the JVM options in {path}: {why}") };
+            let error = |why: &str| ConfigError::At {
+                place: place.clone(),
+                sentence: format!("cannot read the JVM options in {path}: {why}"),
+            };
             if depth == FILE_DEPTH_MAX {
                 return Err(error("option files are nested too deeply"));
             }

@@ -9,7 +9,7 @@
 
 mod locate;
 
-use super::fault::{Fault, KeySource};
+use super::error::{ConfigError, KeySource};
 use super::sources::ConfiguredValues;
 use super::system_properties::SystemProperties;
 use cli::text;
@@ -49,12 +49,12 @@ impl LoginModule {
 }
 
 /// Reads the files that the JDK would read. `None`: there are none.
-pub(super) fn read(given: &ConfiguredValues) -> Result<Option<JaasConfig>, Fault> {
+pub(super) fn read(given: &ConfiguredValues) -> Result<Option<JaasConfig>, ConfigError> {
     let files = locate::locate(given)?;
     let properties = files.expands_properties.then_some(&given.system_properties);
     let mut sections: Vec<Section> = Vec::new();
     for path in &files.paths {
-        let error = |why| Fault::File { path: path.clone(), why };
+        let error = |why| ConfigError::File { path: path.clone(), why };
         let bytes = text::read(path).map_err(|why| error(why.to_string()))?;
         for section in parse(path, &String::from_utf8_lossy(&bytes), properties)? {
             if sections.iter().any(|earlier| earlier.name == section.name) {
@@ -66,7 +66,7 @@ pub(super) fn read(given: &ConfiguredValues) -> Result<Option<JaasConfig>, Fault
     Ok(files.paths.into_iter().next().map(|path| JaasConfig { path, sections }))
 }
 
-fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Result<Vec<Section>, Fault> {
+fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Result<Vec<Section>, ConfigError> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut reader = Reader { path, properties, rest: &text, line: 1 };
     let mut sections = Vec::new();
@@ -104,7 +104,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// What stands between a module's class and its semicolon.
-    fn module(&mut self, class: String) -> Result<LoginModule, Fault> {
+    fn module(&mut self, class: String) -> Result<LoginModule, ConfigError> {
         const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
         let place = self.place();
         match self.next()? {
@@ -120,8 +120,9 @@ impl Reader<'_> {
                     let Some(Token::Word(value)) = self.next()? else {
                         return Err(self.expected(&format!("a value in quotes for {key}")));
                     };
-                    let value =
-                        self.expand(value).map_err(|why| Fault::At { place: self.place(), sentence: format!("{key}: {why}") })?;
+                    let value = self
+                        .expand(value)
+                        .map_err(|why| ConfigError::At { place: self.place(), sentence: format!("{key}: {why}") })?;
                     options.push((key, value));
                 }
                 _ => return Err(self.expected("an option such as user_bob=\"password\", or ; behind the last one")),
@@ -135,7 +136,7 @@ impl Reader<'_> {
         if expanded.is_empty() { Err(format!("{value} expands to an empty value")) } else { Ok(expanded) }
     }
 
-    fn sign(&mut self, sign: char, right: &str) -> Result<(), Fault> {
+    fn sign(&mut self, sign: char, right: &str) -> Result<(), ConfigError> {
         if self.next()? == Some(Token::Sign(sign)) { Ok(()) } else { Err(self.expected(right)) }
     }
 
@@ -143,11 +144,11 @@ impl Reader<'_> {
         KeySource::Line(self.path.to_owned(), self.line)
     }
 
-    fn expected(&self, right: &str) -> Fault {
-        Fault::At { place: self.place(), sentence: format!("there should be {right}") }
+    fn expected(&self, right: &str) -> ConfigError {
+        ConfigError::At { place: self.place(), sentence: format!("there should be {right}") }
     }
 
-    fn next(&mut self) -> Result<Option<Token>, Fault> {
+    fn next(&mut self) -> Result<Option<Token>, ConfigError> {
         self.skip();
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         match first {
@@ -188,7 +189,7 @@ impl Reader<'_> {
     }
 
     /// A text in quotes, with Java's escapes.
-    fn quoted(&mut self, quote: char) -> Result<String, Fault> {
+    fn quoted(&mut self, quote: char) -> Result<String, ConfigError> {
         let mut word = String::new();
         let mut letters = self.rest[1..].char_indices().peekable();
         while let Some((at, letter)) = letters.next() {

@@ -1,6 +1,6 @@
 //! Kerberos, as jaas.conf asks for it: the options of Java's `Krb5LoginModule`.
 
-use super::fault::Fault;
+use super::error::ConfigError;
 use super::jaas::LoginModule;
 use super::sources::ConfiguredValues;
 use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, OwnLoginCredentials, PeerInitiator};
@@ -14,13 +14,13 @@ const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 
 /// Makes the library read the krb5.conf that is configured for Java. The library takes the path only from the environment, which a process
 /// with threads cannot change safely. So this process executes itself again with the variable set.
-pub(super) fn use_krb5_conf(given: &ConfiguredValues) -> Result<(), Fault> {
+pub(super) fn use_krb5_conf(given: &ConfiguredValues) -> Result<(), ConfigError> {
     const VARIABLE: &str = "KRB5_CONFIG";
     let file = given.text(KRB5_CONF);
     if !given.is_given(KRB5_CONF) || std::env::var_os(VARIABLE).is_some_and(|known| known == file) {
         return Ok(());
     }
-    let error = super::this_program().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
+    let error = super::process::this_program().map_or_else(|error| error, |mut program| program.env(VARIABLE, file).exec());
     Err(given.wrong(
         KRB5_CONF,
         &format!("should come with {VARIABLE}={file} in the environment, which cannot be set from here: {error}"),
@@ -28,7 +28,7 @@ pub(super) fn use_krb5_conf(given: &ConfiguredValues) -> Result<(), Fault> {
 }
 
 /// The library would go on without a word if that file is missing.
-pub(super) fn check_krb5_conf(given: &ConfiguredValues) -> Result<(), Fault> {
+pub(super) fn check_krb5_conf(given: &ConfiguredValues) -> Result<(), ConfigError> {
     match std::fs::File::open(given.text(KRB5_CONF)) {
         Err(error) if given.is_given(KRB5_CONF) => {
             Err(given.wrong(KRB5_CONF, &format!("should name a file that can be read: {error}")))
@@ -38,7 +38,7 @@ pub(super) fn check_krb5_conf(given: &ConfiguredValues) -> Result<(), Fault> {
 }
 
 /// The Kerberos settings for client logins, and the rules that map principals to user names.
-pub(super) fn for_clients(given: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, Fault> {
+pub(super) fn for_clients(given: &ConfiguredValues, module: &LoginModule) -> Result<ClientKerberosSettings, ConfigError> {
     const RULES: &str = "security.auth_to_local";
     let acceptor = acceptor(module)?;
     let realm = kerberos::default_realm().map_err(|fault| wrong(module, fault))?;
@@ -52,13 +52,17 @@ pub(super) fn for_clients(given: &ConfiguredValues, module: &LoginModule) -> Res
 }
 
 /// For a section at which others log in.
-pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, Fault> {
+pub(super) fn acceptor(module: &LoginModule) -> Result<Acceptor, ConfigError> {
     let right = "Krb5LoginModule should have useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are checked with the service's key";
     keys(module)?.map(Acceptor).ok_or_else(|| wrong(module, right))
 }
 
 /// For the section with which this server logs in to others.
-pub(super) fn own(given: &ConfiguredValues, module: &LoginModule, warnings: &mut Vec<String>) -> Result<PeerInitiator, Fault> {
+pub(super) fn own(
+    given: &ConfiguredValues,
+    module: &LoginModule,
+    warnings: &mut Vec<String>,
+) -> Result<PeerInitiator, ConfigError> {
     let initiator = match (is(module, "useTicketCache"), keys(module)?) {
         (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
             .map_err(|fault| wrong(module, fault))?,
@@ -93,7 +97,7 @@ pub(super) fn facts(config: &Config) -> Vec<(&'static str, String)> {
 }
 
 /// `None`: it is not to use any.
-fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, Fault> {
+fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, ConfigError> {
     if !is(module, "useKeyTab") {
         return Ok(None);
     }
@@ -108,6 +112,6 @@ fn is(module: &LoginModule, option: &str) -> bool {
     module.option(option).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
-fn wrong(module: &LoginModule, sentence: impl ToString) -> Fault {
-    Fault::At { place: module.place.clone(), sentence: sentence.to_string() }
+fn wrong(module: &LoginModule, sentence: impl ToString) -> ConfigError {
+    ConfigError::At { place: module.place.clone(), sentence: sentence.to_string() }
 }

@@ -1,7 +1,7 @@
 //! The ensemble's members: `server.N`, `group.N` and `weight.N`, in zoo.cfg itself or in the file that `dynamicConfigFile` names
 //! (Java: `QuorumPeerConfig.parseDynamicConfig`).
 
-use super::fault::{Fault, KeySource};
+use super::error::{ConfigError, KeySource};
 use super::properties::Property;
 use super::sources::{ConfiguredValues, load};
 use crate::ReconfigSettings;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use zookeeper_wire::config::Ensemble;
 
 /// Everybody. Without servers: the server stands alone.
-pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
+pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> Result<Ensemble, ConfigError> {
     let ensemble = match dynamic_file(given)? {
         Some(path) => of_dynamic_file(&path)?,
         None => of_static_file(given)?,
@@ -19,18 +19,20 @@ pub(super) fn ensemble(given: &ConfiguredValues, warnings: &mut Vec<String>) -> 
         && let Some((id, server)) = ensemble.servers.iter().find(|(_, server)| server.addresses.len() > 1)
     {
         let sentence = format!("server.{}={server} has several addresses, for which multiAddress.enabled should be true", id.0);
-        return Err(Fault::Rule(sentence));
+        return Err(ConfigError::Rule(sentence));
     }
     let voters = ensemble.configuration().voters.len();
     let observers = ensemble.servers.len() - voters;
     let standalone_allowed = given.is("standaloneEnabled");
     match voters {
-        0 if observers > 0 => Err(Fault::Rule("all servers are observers, and somebody should be a participant".to_owned())),
+        0 if observers > 0 => {
+            Err(ConfigError::Rule("all servers are observers, and somebody should be a participant".to_owned()))
+        }
         0 if !standalone_allowed => {
-            Err(Fault::Rule("standaloneEnabled=false, so there should be a line server.N for each server".to_owned()))
+            Err(ConfigError::Rule("standaloneEnabled=false, so there should be a line server.N for each server".to_owned()))
         }
         0 => Ok(Ensemble::default()),
-        1 if standalone_allowed && observers > 0 => Err(Fault::Rule(
+        1 if standalone_allowed && observers > 0 => Err(ConfigError::Rule(
             "one participant and observers: standaloneEnabled should be false for them to find each other".to_owned(),
         )),
         1 if standalone_allowed => {
@@ -56,7 +58,7 @@ pub(super) fn is_distributed(given: &ConfiguredValues, ensemble: &Ensemble) -> b
 }
 
 /// The file with the members, if they are not in zoo.cfg.
-fn dynamic_file(given: &ConfiguredValues) -> Result<Option<PathBuf>, Fault> {
+fn dynamic_file(given: &ConfiguredValues) -> Result<Option<PathBuf>, ConfigError> {
     if !given.is_given("dynamicConfigFile") {
         return Ok(None);
     }
@@ -69,7 +71,7 @@ fn dynamic_file(given: &ConfiguredValues) -> Result<Option<PathBuf>, Fault> {
 }
 
 /// What a server must know to have its list changed while it runs.
-pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<Option<ReconfigSettings>, Fault> {
+pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<Option<ReconfigSettings>, ConfigError> {
     let next = given.file().map(|file| PathBuf::from(format!("{}.dynamic.next", file.display())));
     let pending = next.as_ref().filter(|next| next.exists()).map(|next| pending(next)).transpose()?;
     let pending = pending.filter(|pending| pending.version > present.version);
@@ -84,7 +86,7 @@ pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<O
     }
     // Only a server with reconfig enabled can find out which of the two lists is in force.
     match (next, pending) {
-        (Some(next), Some(_)) => Err(Fault::Rule(format!(
+        (Some(next), Some(_)) => Err(ConfigError::Rule(format!(
             "{} says that the servers were being changed when this one stopped, so reconfigEnabled should be true",
             next.display()
         ))),
@@ -93,11 +95,11 @@ pub(super) fn reconfig(given: &ConfiguredValues, present: &Ensemble) -> Result<O
 }
 
 /// A change of the servers that was begun, and may not be committed.
-fn pending(path: &Path) -> Result<Ensemble, Fault> {
-    collect(&load(path)?, |line, sentence| Fault::At { place: KeySource::Line(path.to_owned(), line), sentence })
+fn pending(path: &Path) -> Result<Ensemble, ConfigError> {
+    collect(&load(path)?, |line, sentence| ConfigError::At { place: KeySource::Line(path.to_owned(), line), sentence })
 }
 
-fn of_static_file(given: &ConfiguredValues) -> Result<Ensemble, Fault> {
+fn of_static_file(given: &ConfiguredValues) -> Result<Ensemble, ConfigError> {
     let mut properties = given.members().to_vec();
     if given.is_given("version") {
         properties.push(Property { key: "version".into(), value: given.text("version").into(), line: 0 });
@@ -105,8 +107,8 @@ fn of_static_file(given: &ConfiguredValues) -> Result<Ensemble, Fault> {
     collect(&properties, |line, sentence| given.fault(line, sentence))
 }
 
-fn of_dynamic_file(path: &Path) -> Result<Ensemble, Fault> {
-    let fault = |line, sentence| Fault::At { place: KeySource::Line(path.to_owned(), line), sentence };
+fn of_dynamic_file(path: &Path) -> Result<Ensemble, ConfigError> {
+    let fault = |line, sentence| ConfigError::At { place: KeySource::Line(path.to_owned(), line), sentence };
     let properties = load(path)?;
     if let Some(version) = properties.iter().find(|property| property.key == "version") {
         return Err(fault(version.line, "version should be the end of the file's name, and not stand in it".to_owned()));
@@ -118,7 +120,7 @@ fn of_dynamic_file(path: &Path) -> Result<Ensemble, Fault> {
     Ok(ensemble)
 }
 
-fn collect(properties: &[Property], fault: impl Fn(usize, String) -> Fault) -> Result<Ensemble, Fault> {
+fn collect(properties: &[Property], fault: impl Fn(usize, String) -> ConfigError) -> Result<Ensemble, ConfigError> {
     let mut ensemble = Ensemble::default();
     let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
     for Property { key, value, line } in properties {
@@ -127,6 +129,6 @@ fn collect(properties: &[Property], fault: impl Fn(usize, String) -> Fault) -> R
         }
         ensemble.take(key, value).map_err(|why| fault(*line, format!("{key}: {why}")))?;
     }
-    ensemble.check().map_err(Fault::Rule)?;
+    ensemble.check().map_err(ConfigError::Rule)?;
     Ok(ensemble)
 }

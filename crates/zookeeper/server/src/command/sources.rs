@@ -1,7 +1,7 @@
 //! The values that a server was given, by key, and the check that they are supported.
 
 use super::container::EntrypointFiles;
-use super::fault::{Fault, KeySource};
+use super::error::{ConfigError, KeySource};
 use super::flags::{SystemPropertyFlag, SystemPropertyFlags};
 use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey};
 use super::properties::{self, Property};
@@ -47,25 +47,25 @@ struct LocatedValue {
 
 impl ConfiguredValues {
     /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
-    pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
+    pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         let given = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
         given.with(load(path)?)?.with_flags(flags)
     }
 
     /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.
-    pub(super) fn of(arguments: Vec<Property>, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
+    pub(super) fn of(arguments: Vec<Property>, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         ConfiguredValues::default().with(arguments)?.with_flags(flags)
     }
 
     /// What a container's variables say, in the place of a file.
-    pub(super) fn of_variables(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
+    pub(super) fn of_variables(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         let place = PathBuf::from("the zoo.cfg of ZOO_* variables");
         let properties = parse(&place, files.text.as_bytes())?;
         let given = ConfiguredValues { file: Some(place), ..ConfiguredValues::default() }.with(properties)?;
         ConfiguredValues { file: None, ..given }.with_flags(flags)
     }
 
-    fn with(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, Fault> {
+    fn with(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, ConfigError> {
         for property in properties {
             let key = keys::find(&property.key).ok_or_else(|| self.fault(property.line, unknown(&property.key)))?;
             let Property { key: name, value, line } = property.clone();
@@ -94,7 +94,7 @@ impl ConfiguredValues {
     }
 
     /// Refuses what is not built and could do harm; warns of the rest.
-    fn judge(&mut self, key: &ZooCfgKey, stated: &LocatedValue) -> Result<(), Fault> {
+    fn judge(&mut self, key: &ZooCfgKey, stated: &LocatedValue) -> Result<(), ConfigError> {
         let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&stated.value.as_str());
         if is_built_in {
             self.providers.insert(stated.value.clone());
@@ -133,17 +133,17 @@ impl ConfiguredValues {
     }
 
     /// What is wrong on a line.
-    pub(super) fn fault(&self, line: usize, sentence: String) -> Fault {
-        Fault::At { place: self.place(line), sentence }
+    pub(super) fn fault(&self, line: usize, sentence: String) -> ConfigError {
+        ConfigError::At { place: self.place(line), sentence }
     }
 
     /// What is wrong with the value of a key that was given.
-    pub(super) fn wrong(&self, name: &'static str, right: &str) -> Fault {
+    pub(super) fn wrong(&self, name: &'static str, right: &str) -> ConfigError {
         match self.values.get(name) {
             Some(stated) => {
-                Fault::At { place: stated.place.clone(), sentence: format!("{}={} {right}", stated.key, stated.value) }
+                ConfigError::At { place: stated.place.clone(), sentence: format!("{}={} {right}", stated.key, stated.value) }
             }
-            None => Fault::Rule(format!("{name} is not set, and {right}")),
+            None => ConfigError::Rule(format!("{name} is not set, and {right}")),
         }
     }
 
@@ -194,7 +194,7 @@ impl ConfiguredValues {
 
 impl LocatedValue {
     /// Refuses what is no value of `key`. False if it does not count, since Java passes it over.
-    fn counts(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, Fault> {
+    fn counts(&self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
         let Some(right) = key.kind.fault_in(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty())) else {
             return Ok(true);
         };
@@ -203,14 +203,14 @@ impl LocatedValue {
             warnings.push(format!("{} should be {right}: as in Java it does not count, and {default} does", self.shown()));
             return Ok(false);
         }
-        Err(Fault::At { place: self.place.clone(), sentence: format!("{}={} should be {right}", self.key, self.value) })
+        Err(ConfigError::At { place: self.place.clone(), sentence: format!("{}={} should be {right}", self.key, self.value) })
     }
 
-    fn refusal(&self, why: &str) -> Fault {
+    fn refusal(&self, why: &str) -> ConfigError {
         let shown = self.shown();
         let sentence =
             format!("{shown} is not built yet, and ignoring it could do harm: {why}; take it out, or keep to Java for now");
-        Fault::At { place: self.place.clone(), sentence }
+        ConfigError::At { place: self.place.clone(), sentence }
     }
 
     /// For people, without what only some of them may know.
@@ -221,13 +221,13 @@ impl LocatedValue {
 }
 
 /// The properties of a file.
-pub(super) fn load(path: &Path) -> Result<Vec<Property>, Fault> {
-    let bytes = text::read(path).map_err(|error| Fault::File { path: path.to_owned(), why: error.to_string() })?;
+pub(super) fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
+    let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), why: error.to_string() })?;
     parse(path, &bytes)
 }
 
-fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, Fault> {
-    properties::parse(bytes).map_err(|bad| Fault::At {
+fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigError> {
+    properties::parse(bytes).map_err(|bad| ConfigError::At {
         place: KeySource::Line(path.to_owned(), bad.line),
         sentence: "\\u should be followed by four hexadecimal digits".to_owned(),
     })

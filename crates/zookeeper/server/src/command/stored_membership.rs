@@ -3,8 +3,9 @@
 //! Containers and configuration tools regenerate zoo.cfg from a template and keep only the data directory. With the template's outdated
 //! membership, servers could elect a leader that lacks committed transactions. So the later version takes precedence.
 
-use super::fault::Fault;
-use crate::{ReconfigSettings, stored_memberships};
+use super::error::ConfigError;
+use crate::config::ReconfigSettings;
+use crate::membership::stored_memberships;
 use consensus::Position;
 use std::path::Path;
 use zookeeper_wire::config::Ensemble;
@@ -15,8 +16,8 @@ pub(super) fn recover(
     configured: &Ensemble,
     reconfig: &mut ReconfigSettings,
     warnings: &mut Vec<String>,
-) -> Result<Ensemble, Fault> {
-    let stored = stored_memberships(data_dir).map_err(|error| Fault::Folder(error.to_string()))?;
+) -> Result<Ensemble, ConfigError> {
+    let stored = stored_memberships(data_dir).map_err(|error| ConfigError::Folder(error.to_string()))?;
     let mut active = match stored.first().filter(|stored| stored.version > configured.version) {
         Some(later) => reconcile(configured, later.clone(), warnings)?,
         None => configured.clone(),
@@ -33,7 +34,7 @@ pub(super) fn recover(
     Ok(active)
 }
 
-fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, Fault> {
+fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, ConfigError> {
     let version = Position::from_zxid(stored.version);
     let is_relocated = is_relocated(configured, &stored);
     // Addresses do not affect quorums. They come from zoo.cfg unless a reconfig may have changed them.
@@ -49,7 +50,7 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
     // No reconfig has removed the unknown voters, so they are new, and start from this template with empty data directories.
     let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
     if version.index == 0 && 2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len() {
-        return Err(Fault::Folder(format!(
+        return Err(ConfigError::Folder(format!(
             "zoo.cfg adds servers that form a quorum without the membership in the data directory ({text}), so there could be two leaders. \
              Restore the server lines, and add the servers one at a time with reconfig"
         )));
@@ -64,8 +65,8 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
     Ok(stored)
 }
 
-fn unrelated(stored: &Ensemble) -> Fault {
-    Fault::Folder(format!(
+fn unrelated(stored: &Ensemble) -> ConfigError {
+    ConfigError::Folder(format!(
         "the data directory has a later membership than zoo.cfg, with other servers and no address in common: {}. To rejoin that ensemble, \
          write its lines into zoo.cfg. To start a separate ensemble from a backup, give every server the same data and add version={:x} \
          beside the server lines in zoo.cfg",
@@ -95,7 +96,7 @@ mod tests {
     }
 
     /// The active and the pending membership, and the number of warnings.
-    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), Fault> {
+    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Option<Ensemble>, usize), ConfigError> {
         let directory = tempfile::tempdir().unwrap();
         std::fs::create_dir(directory.path().join("version-2")).unwrap();
         std::fs::write(directory.path().join("version-2/quorate.servers"), stored.replace(' ', "\n")).unwrap();

@@ -3,7 +3,7 @@
 mod jaas_files;
 
 use super::config::config;
-use super::fault::Fault;
+use super::error::ConfigError;
 use super::flags::{self, SystemPropertyFlags};
 use super::sources::ConfiguredValues;
 use crate::Config;
@@ -43,7 +43,7 @@ impl Folder {
         self.read_file(flags).map_err(|fault| fault.to_string().replace(&format!("{}/", self.0.path().display()), ""))
     }
 
-    fn read_file(&self, flags: &str) -> Result<(Config, Vec<String>), Fault> {
+    fn read_file(&self, flags: &str) -> Result<(Config, Vec<String>), ConfigError> {
         let flags = flags::read(Some(self.0.path()), &|name| (name == "JVMFLAGS").then(|| flags.to_owned()))?;
         let mut given = ConfiguredValues::read(&self.path("zoo.cfg"), flags)?;
         let mut warnings = std::mem::take(&mut given.warnings);
@@ -401,7 +401,7 @@ fn who_may_log_in_stands_in_jaas_conf() {
             .users
             .is_some()
     );
-    let kerberos = super::kerberos_login::MODULE;
+    let kerberos = super::kerberos_auth::MODULE;
     for (module, options, right) in [
         ("com.example.Login", "", "DigestLoginModule or com.sun.security.auth.module.Krb5LoginModule"),
         (kerberos, "useKeyTab=true", "should come with keyTab="),

@@ -1,8 +1,9 @@
 //! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots, the journal.
 
-use super::super::engine::Tree;
-use super::super::error::FatalError;
-use super::{DiskEvent, LogCommand, ReceivedSnapshot, failed};
+use super::event::{DiskEvent, failed};
+use super::{LogCommand, ReceivedSnapshot};
+use crate::engine::Tree;
+use crate::error::FatalError;
 use consensus::{DetachedSnapshot, Entry, Fetch, Position, StateMachine};
 use runtime::disk_thread::DiskThread;
 use runtime::journal_queue::{JournalNote, JournalWriter};

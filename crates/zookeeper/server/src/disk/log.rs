@@ -1,8 +1,8 @@
 //! The thread that writes the log.
 
-use super::super::engine::Tree;
-use super::super::error::FatalError;
-use super::{DiskEvent, failed};
+use super::event::{DiskEvent, failed};
+use crate::engine::Tree;
+use crate::error::FatalError;
 use consensus::{Persist, Position};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};
 use std::sync::mpsc::Sender;

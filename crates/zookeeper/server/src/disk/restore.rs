@@ -1,8 +1,8 @@
 //! Loads the tree that this server serves from a snapshot.
 
-use super::super::config::Config;
-use super::super::engine::Tree;
-use super::super::error::FatalError;
+use crate::config::Config;
+use crate::engine::Tree;
+use crate::error::FatalError;
 use bytes::Bytes;
 use consensus::{RestoreError, StateMachine};
 use runtime::clock::wall;

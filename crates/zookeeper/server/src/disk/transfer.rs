@@ -1,9 +1,9 @@
 //! Snapshot transfers between the disk and other servers.
 
-use super::super::engine::Tree;
-use super::super::error::FatalError;
-use super::super::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
 use super::TreeFactory;
+use crate::engine::Tree;
+use crate::error::FatalError;
+use crate::peer::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
 use bytes::Bytes;
 use consensus::Position;
 use std::sync::{Arc, Mutex};

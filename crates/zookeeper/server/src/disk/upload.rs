@@ -1,8 +1,8 @@
 //! A snapshot file uploaded by an operator. It is fully read and rewritten before any old data is discarded. This is slow, so it runs on
 //! its own threads.
 
-use super::super::engine::Tree;
 use super::{ReceivedSnapshot, TreeFactory};
+use crate::engine::Tree;
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use storage::Fault;

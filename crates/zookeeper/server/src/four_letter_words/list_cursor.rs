@@ -4,7 +4,7 @@
 //! list of any length needs the memory of one page. An item that exists from the first page to the last is listed exactly once. An item
 //! that is added or removed meanwhile may or may not be listed.
 
-use super::super::clients::Clients;
+use crate::clients::Clients;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;

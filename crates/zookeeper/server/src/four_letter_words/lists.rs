@@ -1,9 +1,9 @@
 //! `cons`, `dump`, `hash` and the watches: lists.
 
-use super::super::clients::Clients;
-use super::super::member::Mode;
 use super::date::date;
 use super::list_cursor::{ListSink, PathListCursor, SessionOrPath};
+use crate::clients::{Clients, PagedResponse};
+use crate::replica_state::Mode;
 use consensus::Instant;
 use runtime::clock::wall;
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
 }
 
 /// `dump`: sessions, ephemeral nodes, connections (Java: `DumpCommand`).
-pub(super) fn dump(clients: &Clients) -> (String, Option<RemainingOutput>) {
+pub(super) fn dump(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
     let (core, tree) = (clients.core(), clients.core().tree());
     let now = core.clock().now();
     let mut text = "SessionTracker dump:\n".to_owned();
@@ -65,7 +65,7 @@ pub(super) fn dump(clients: &Clients) -> (String, Option<RemainingOutput>) {
         }
     }
     text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
-    (text, Some(RemainingOutput { roll: PathListCursor::Ephemerals(None), colon: ":", end: silences }))
+    (text, Some(Box::new(RemainingOutput { roll: PathListCursor::Ephemerals(None), colon: ":", end: silences })))
 }
 
 /// Which sessions end when.
@@ -113,26 +113,26 @@ pub(super) fn wchs(clients: &Clients) -> String {
 }
 
 /// `wchc`: by session.
-pub(super) fn wchc() -> (String, Option<RemainingOutput>) {
-    (String::new(), Some(RemainingOutput { roll: PathListCursor::Watchers(None), colon: "", end: |_| "\n".to_owned() }))
+pub(super) fn wchc() -> (String, Option<Box<dyn PagedResponse>>) {
+    (String::new(), Some(Box::new(RemainingOutput { roll: PathListCursor::Watchers(None), colon: "", end: |_| "\n".to_owned() })))
 }
 
 /// `wchp`: by path.
-pub(super) fn wchp() -> (String, Option<RemainingOutput>) {
-    (String::new(), Some(RemainingOutput { roll: PathListCursor::Watched(None), colon: "", end: |_| "\n".to_owned() }))
+pub(super) fn wchp() -> (String, Option<Box<dyn PagedResponse>>) {
+    (String::new(), Some(Box::new(RemainingOutput { roll: PathListCursor::Watched(None), colon: "", end: |_| "\n".to_owned() })))
 }
 
 /// The unsent rest of a response, after its first part.
-pub(crate) struct RemainingOutput {
+struct RemainingOutput {
     roll: PathListCursor,
     /// What stands behind headings.
     colon: &'static str,
     end: fn(&Clients) -> String,
 }
 
-impl RemainingOutput {
+impl PagedResponse for RemainingOutput {
     /// The next page of it, and whether there are more.
-    pub(crate) fn next(&mut self, clients: &Clients) -> (String, bool) {
+    fn next(&mut self, clients: &Clients) -> (String, bool) {
         let mut page = TextListWriter { text: String::new(), colon: self.colon };
         let goes_on = self.roll.tell(clients, &mut page);
         if !goes_on {

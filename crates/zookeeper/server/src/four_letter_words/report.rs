@@ -1,9 +1,9 @@
 //! A report of what the server is busy with, to diagnose a hang. Java's servers answer SIGQUIT with a thread dump; this report shows the
 //! queues instead.
 
-use super::super::clients::Clients;
-use super::super::status::LoggedDecision;
 use super::{VERSION, mode_name};
+use crate::clients::Clients;
+use crate::status::LoggedDecision;
 use consensus::{Instant, NodeId, Role};
 use runtime::clock::moment;
 use std::cmp::Reverse;

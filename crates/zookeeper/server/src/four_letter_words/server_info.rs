@@ -1,12 +1,16 @@
 //! Information about this server, for four-letter words, the AdminServer and Prometheus.
 
-use super::super::clients::Clients;
-use super::super::member::Mode;
-use super::super::metrics::{GaugeNumber, Gauges};
+use crate::clients::Clients;
+use crate::metrics::{GaugeNumber, Gauges, MetricsInput};
+use crate::replica_state::Mode;
 use runtime::process_usage::open_files;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;
+
+/// The version whose behaviour this is, in the form in which clients and monitors look for it: what they can rely on is 3.9.3, and when
+/// that was released. Behind it, who says so.
+pub(crate) const VERSION: &str = concat!("3.9.3-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2024-10-17 23:21 UTC");
 
 /// What this server is called.
 pub(crate) fn mode_name(mode: Mode) -> &'static str {
@@ -121,4 +125,11 @@ pub(crate) fn folder_bytes(folder: &Path) -> u64 {
         Err(_) => 0,
     };
     entries.flatten().map(of).sum()
+}
+
+/// Calls `render` with the server's current gauges and counters.
+pub(crate) fn with_metrics<T>(clients: &Clients, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
+    let gauges = gauges(clients);
+    let (connections, of_member) = (clients.connections(), clients.core().metrics());
+    render(&MetricsInput { gauges, of_clients: connections.counters(), of_member: &of_member })
 }

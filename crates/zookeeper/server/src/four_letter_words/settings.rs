@@ -1,8 +1,8 @@
 //! `conf`, `dirs` and `envi`: the server's settings and its environment.
 
-use super::super::clients::Clients;
-use super::super::config::Config;
 use super::{VERSION, folder_bytes};
+use crate::clients::Clients;
+use crate::config::Config;
 use std::fs::read_to_string;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

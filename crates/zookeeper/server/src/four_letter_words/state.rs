@@ -1,8 +1,9 @@
 //! `srvr`, `stat` and `mntr`: the server's state and statistics.
 
-use super::super::clients::Clients;
-use super::super::member::Mode;
+use super::server_info::with_metrics;
 use super::{VERSION, lists, peer_state, proposal_sizes, server_state};
+use crate::clients::Clients;
+use crate::replica_state::Mode;
 use std::fmt::Write;
 use zookeeper_member::PacketSizes;
 
@@ -50,7 +51,7 @@ pub(super) fn mntr(clients: &Clients) -> String {
     if let Some(state) = peer_state(mode) {
         text += &format!("zk_peer_state\t{state}\n");
     }
-    for (key, value) in clients.seen(|seen| seen.flat()) {
+    for (key, value) in with_metrics(clients, |seen| seen.flat()) {
         text += &format!("zk_{key}\t{value}\n");
     }
     text

@@ -1,6 +1,6 @@
 //! Resolving the addresses of other servers, connecting to them, and binding this server's ports.
 
-use super::error::StartError;
+use crate::error::StartError;
 use consensus::LinkLoss;
 use runtime::cuts;
 use std::io::{self, ErrorKind};
@@ -80,9 +80,14 @@ impl ReservedPort {
             // What is left of the connections of an earlier process does not matter.
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
-            Ok(socket)
+            Ok(ReservedPort { address: socket.local_addr()?, socket })
         };
-        take().map(|socket| ReservedPort { socket, address }).map_err(|source| StartError::Listen { address, source })
+        take().map_err(|source| StartError::Listen { address, source })
+    }
+
+    /// The bound address, with the assigned port if port 0 was requested.
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// Lets others in.

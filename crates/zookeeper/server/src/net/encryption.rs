@@ -3,7 +3,7 @@
 //! A port may take both kinds of connections for a while, so that TLS can be switched on without an outage (Java: port unification): a TLS handshake
 //! begins with a byte with which nothing else begins.
 
-use super::socket::ClientOrPeerSocket;
+use crate::net::socket::ClientOrPeerSocket;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;

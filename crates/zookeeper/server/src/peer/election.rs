@@ -10,20 +10,20 @@
 //! For each other server the newest notification waits, and no older one. When a connection stands and nothing waits, what was said last is
 //! said again: it may have been lost with the connection before.
 
-mod alive;
 mod connection;
 mod dial;
+mod keep_alive;
 mod listen;
 #[cfg(test)]
 mod tests;
 
-use super::address::candidates;
-use super::config::Config;
-use super::encryption::PeerTls;
-use super::inbox::{Inbox, PeerConnectionId, PeerEvent};
-use super::lists::ServerLists;
-use super::peer_login::PeerLogins;
-use super::socket::ClientOrPeerSocket;
+use crate::config::Config;
+use crate::membership::ServerLists;
+use crate::net::address::candidates;
+use crate::net::encryption::PeerTls;
+use crate::net::socket::ClientOrPeerSocket;
+use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
+use crate::peer_auth::PeerLogins;
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use runtime::panic_watch::PanicWatch;
@@ -236,7 +236,7 @@ impl ElectionTransport {
         if peer.waiting.is_none() {
             peer.waiting = peer.last.clone();
         }
-        alive::watch_over(stream.tcp());
+        keep_alive::watch_over(stream.tcp());
         let id = self.inbox.connection();
         let wake = peer.wake.clone();
         wake.notify_one();

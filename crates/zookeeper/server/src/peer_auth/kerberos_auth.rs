@@ -1,8 +1,8 @@
 //! Servers that log in to each other with Kerberos. Every token but the last goes as "in progress"; "success" comes with none.
 
-use super::super::blocking_pool::BlockingPool;
-use super::super::socket::ClientOrPeerSocket;
 use super::{IN_PROGRESS, SUCCESS, hear, hear_exactly, say};
+use crate::blocking_pool::BlockingPool;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use consensus::SmallSet;
 use kerberos::{Acceptor, Authenticated, HandshakeStep, Initiator, Principal};

@@ -1,8 +1,8 @@
 //! Events from other servers. Only the latest connection of each link is believed.
 
-use super::super::disk::SnapshotAndFetchCommand;
-use super::super::inbox::{PeerConnectionId, PeerEvent};
 use super::ProtocolLoop;
+use crate::disk::SnapshotAndFetchCommand;
+use crate::peer::inbox::{PeerConnectionId, PeerEvent};
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Position};
 use tracing::info;
 use zab::{Message, Notification, Packet};

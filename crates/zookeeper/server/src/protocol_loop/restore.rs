@@ -12,47 +12,20 @@
 //! committed once a quorum has it, and nobody serves it before. If the others elect a leader without it, that leader asks this server to
 //! truncate it. This server cannot, and gets that leader's snapshot.
 
-use super::super::assemble;
-use super::super::config::Config;
-use super::super::disk::{DiskEvent, LogCommand, ReceivedSnapshot, SnapshotAndFetchCommand};
-use super::super::engine::{Replica, Tree};
-use super::super::error::FatalError;
-use super::super::replica_loop::MessageFromProtocol;
 use super::ProtocolLoop;
+use crate::assemble;
+use crate::config::Config;
+use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand};
+use crate::engine::{Replica, Tree};
+use crate::error::FatalError;
+use crate::messages::{MessageFromProtocol, PreparedRestore};
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
 use std::sync::atomic::Ordering;
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::spawn_blocking;
+use tokio::sync::mpsc;
 use tracing::warn;
 use zab::{Message, Notification, State, Vote};
 use zookeeper_storage::Recovered;
 use zookeeper_wire::config::Ensemble;
-
-/// An operator's snapshot that is ready to be installed.
-pub(crate) struct PreparedRestore {
-    pub(crate) snapshot: ReceivedSnapshot,
-    /// The epoch that this server led when it gave the snapshot its zxid.
-    pub(crate) led: u64,
-    /// The latest epoch of which the tree tells: all transactions from now on are to be of later ones.
-    pub(crate) beyond: u64,
-    /// Receives `Ok` once the snapshot is installed here, or the reason why nothing was changed.
-    pub(crate) tell: oneshot::Sender<Result<(), String>>,
-}
-
-impl PreparedRestore {
-    /// Changes nothing, and tells the operator why.
-    pub(crate) fn refuse(self, why: String) {
-        spawn_blocking(move || {
-            let _ = self.snapshot.sealed.discard();
-            let _ = self.tell.send(Err(why));
-        });
-    }
-
-    /// The reason if the ensemble is not as it was when the snapshot got its zxid.
-    pub(crate) fn outdated() -> String {
-        "the leader or the list of servers changed while the snapshot was written: send it again".to_owned()
-    }
-}
 
 impl ProtocolLoop {
     /// Tells the leader that this server wants its place: as a follower that names itself, which no other notification does. The vote beats all

@@ -1,9 +1,9 @@
 //! Server lists within a turn: learning which lists peers use, and keeping those that count.
 
-use super::super::error::FatalError;
-use super::super::replica_loop::MessageFromProtocol;
-use super::super::status::lock;
 use super::ProtocolLoop;
+use crate::error::FatalError;
+use crate::messages::MessageFromProtocol;
+use crate::status::lock;
 use consensus::{LinkKind, NodeId, Position};
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,20 +1,10 @@
 //! Operator requests for this server's data: take a snapshot, or restore another tree.
 
-use super::super::engine::Event;
-use super::super::protocol_loop::{MessageFromReplica, PreparedRestore};
 use super::ReplicaLoop;
+use crate::engine::Event;
+use crate::messages::{AdminRequest, MessageFromReplica, PreparedRestore};
 use tokio::sync::oneshot;
 use zookeeper_storage::PublishedSnapshot;
-
-/// A request from an operator.
-pub(crate) enum AdminRequest {
-    /// A snapshot, once it is durable.
-    Snapshot(oneshot::Sender<PublishedSnapshot>),
-    /// That this server leads.
-    Lead,
-    /// That this takes the place of all that this leader has.
-    Replace(PreparedRestore),
-}
 
 /// Pending operator requests.
 #[derive(Default)]

@@ -4,8 +4,8 @@
 //! without the setting deletes them at startup. So a server that finds TTL nodes before it serves does not start. A server that already
 //! serves, and gets them from a leader that has the setting, keeps running: a client's TTL node must not take a member out of its ensemble.
 
-use super::engine::Tree;
-use super::error::FatalError;
+use crate::engine::Tree;
+use crate::error::FatalError;
 use tracing::error;
 
 /// Whether this server has checked for TTL nodes yet, and whether it has logged the error.

@@ -5,40 +5,39 @@
 //!   stop: hand leadership over, stop accepting, let answers leave, end the disk's threads
 //! ```
 
-use super::ActivityReportRequest;
-use super::address::{ReservedPort, listen, take_in_time};
-use super::assemble::{self, layout, settings};
-use super::clients::{Clients, ReservedClientHttpPorts};
-use super::config::Config;
-use super::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter};
-use super::error::{FatalError, StartError, StartOrFatalError};
-use super::journal::DecisionLog;
-use super::lists::ServerLists;
-use super::member::ReplicaThreadState;
-use super::protocol_loop::{self, ProtocolLoopParts};
-use super::reconfig::skip_read_only_files;
-use super::replica_loop::ReplicaLoop;
-use super::status::SharedStatus;
-use super::words::report;
+use super::ports::Ports;
+use crate::assemble::{self, layout, settings};
+use crate::clients::Clients;
+use crate::config::Config;
+use crate::disk::{self, SnapshotTransfers, TreeFactory, UploadedSnapshotImporter};
+use crate::error::{FatalError, StartError};
+use crate::four_letter_words::{self, report};
+use crate::journal::DecisionLog;
+use crate::membership::ServerLists;
+use crate::net::address::listen;
+use crate::protocol_loop::{self, ProtocolLoopParts};
+use crate::reconfig::skip_read_only_files;
+use crate::replica_loop::ReplicaLoop;
+use crate::replica_state::ReplicaThreadState;
+use crate::status::SharedStatus;
 use consensus::{Position, Role};
 use runtime::busy::busy;
 use runtime::clock::{Clock, moment, wall};
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn_local;
 use std::future::Future;
-use std::pin::Pin;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::Disk;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use zookeeper_storage::{OpenedStoreParts, journal_add, open};
-use zookeeper_wire::config::QuorumAndElectionAddress;
 
 /// How long a stopping server waits for another to lead.
 const HANDOVER: Duration = Duration::from_secs(2);
@@ -46,22 +45,27 @@ const HANDOVER: Duration = Duration::from_secs(2);
 const DRAIN: Duration = Duration::from_secs(1);
 const DRAIN_LOOK: Duration = Duration::from_millis(5);
 
+/// A request for a short report of the server's current activity.
+pub(crate) type ActivityReportRequest = oneshot::Sender<String>;
+
 /// Incoming requests for an activity report.
-type ActivityReportRequests = mpsc::UnboundedReceiver<ActivityReportRequest>;
+pub(super) type ActivityReportRequests = mpsc::UnboundedReceiver<ActivityReportRequest>;
 
-/// The signal to stop.
-type StopSignal<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
-
-/// See [`super::run_until`]. Boxed on both sides, so that a server is compiled here, and not by everybody who runs one.
-pub(crate) fn run_until<'a>(
-    config: Config,
-    stop: StopSignal<'a>,
-    questions: ActivityReportRequests,
-) -> Pin<Box<dyn Future<Output = Result<(), StartOrFatalError>> + 'a>> {
-    Box::pin(run(config, stop, questions))
+/// The server's ends of the channels to its handle.
+pub(super) struct Control {
+    /// Carries the bound client addresses once the server listens.
+    pub(super) started: oneshot::Sender<Vec<SocketAddr>>,
+    pub(super) ready: watch::Sender<bool>,
+    /// A message requests a graceful shutdown. Closing the channel stops the server immediately.
+    pub(super) stop: oneshot::Receiver<()>,
+    pub(super) reports: ActivityReportRequests,
 }
 
-async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityReportRequests) -> Result<(), StartOrFatalError> {
+/// How a server exited. The inner result is that of a server that did not fail to start.
+pub(super) type Exit = Result<Result<(), FatalError>, StartError>;
+
+/// Runs a server until it exits. Must run on a current-thread runtime.
+pub(super) async fn run(config: Config, control: Control) -> Exit {
     let disk = if config.lossy_disk {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
         Disk::lossy
@@ -73,7 +77,7 @@ async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityReportRequ
     let log = if config.data_log_dir == config.data_dir { data.clone() } else { disk(&config.data_log_dir) };
     let (kept, id) = (data.clone(), config.id);
     let local = LocalSet::new();
-    let lived = local.run_until(live(data, log, config, stop, questions)).await;
+    let lived = local.run_until(live(data, log, config, control)).await;
     // Closes every socket at once; then nobody sends to the disk's threads any more, and they end.
     drop(local);
     let (stopped, threads) = lived.inspect_err(|why| {
@@ -84,21 +88,20 @@ async fn run(config: Config, stop: StopSignal<'_>, questions: ActivityReportRequ
         }
     })?;
     let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
-    if panicked { Err(FatalError::Panicked.into()) } else { Ok(stopped?) }
+    Ok(if panicked { Err(FatalError::Panicked) } else { stopped })
 }
 
 /// How a server stopped, and the disk's threads, to be waited for.
 type StopResultAndThreads = (Result<(), FatalError>, Vec<JoinHandle<()>>);
 
-async fn live(
-    data: Disk,
-    log: Disk,
-    mut config: Config,
-    stop: StopSignal<'_>,
-    questions: ActivityReportRequests,
-) -> Result<StopResultAndThreads, StartError> {
+async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Result<StopResultAndThreads, StartError> {
+    let Control { mut started, ready, stop, reports } = control;
     // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
-    let ports = Ports::bind(&config).await?;
+    let ports = tokio::select! {
+        ports = Ports::bind(&config) => ports?,
+        // Binding may retry indefinitely, so give up if the caller cancels the start.
+        () = started.closed() => return Ok((Ok(()), Vec::new())),
+    };
     skip_read_only_files(&mut config);
     let config = Rc::new(config);
     let restorer = TreeFactory::new(&config, settings(&config));
@@ -111,13 +114,16 @@ async fn live(
     }
     let has_history = store.recovered.last > Position::ZERO || store.recovered.promise.epoch > 0;
     let lists = ServerLists::open(kept, config.ensemble.clone(), has_history, config.reconfig.is_some())?;
-    let RunningServerParts { core, turns, protocol, clients, threads } =
-        assemble(&config, lists, restorer, store, ports, questions)?;
+    let RunningServerParts { core, turns, protocol, clients, client_addresses, threads } =
+        assemble(&config, lists, restorer, store, ports, ready, reports)?;
+    let _ = started.send(client_addresses);
     let mut turns = tokio::task::spawn_local(turns);
     let stopped = tokio::select! {
         stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
         () = core.panic_watch.panicked() => Err(FatalError::Panicked),
-        () = stop => {
+        request = stop => if request.is_err() {
+            Ok(())
+        } else {
             core.tell("was told to stop");
             tokio::select! {
                 stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -134,38 +140,13 @@ async fn live(
     Ok((stopped, threads))
 }
 
-/// The ports of this server.
-struct Ports {
-    /// Peers wait for a server that is connected and does not vote, but not for one that refuses connections. So this server refuses until
-    /// it can vote.
-    election: Vec<ReservedPort>,
-    quorum: Vec<TcpListener>,
-    clients: ReservedClientHttpPorts,
-}
-
-impl Ports {
-    async fn bind(config: &Config) -> Result<Ports, StartError> {
-        let clients = ReservedClientHttpPorts::take(config)?;
-        if config.is_standalone() {
-            return Ok(Ports { election: Vec::new(), quorum: Vec::new(), clients });
-        }
-        let me = config.own_server().ok_or(StartError::NotAServer { id: config.id })?;
-        let places = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
-        let take = async |places: Vec<_>| take_in_time(&places, config.quorum_listen_on_all_ips, config.port_attempts).await;
-        Ok(Ports {
-            election: take(places(QuorumAndElectionAddress::election)).await?,
-            quorum: listen(take(places(QuorumAndElectionAddress::quorum)).await?)?,
-            clients,
-        })
-    }
-}
-
 /// The running parts of a server.
 struct RunningServerParts<T> {
     core: Rc<ReplicaThreadState>,
     turns: T,
     protocol: SpawnedLoopHandle,
     clients: Rc<Clients>,
+    client_addresses: Vec<SocketAddr>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -176,7 +157,8 @@ fn assemble(
     restorer: TreeFactory,
     store: OpenedStoreParts,
     ports: Ports,
-    questions: ActivityReportRequests,
+    ready: watch::Sender<bool>,
+    reports: ActivityReportRequests,
 ) -> Result<RunningServerParts<impl Future<Output = FatalError> + use<>>, StartError> {
     let clock = Clock::new();
     let reading = format!("reading the newest snapshot in {}", config.data_dir.display());
@@ -205,8 +187,9 @@ fn assemble(
     let detach = |ports: Vec<TcpListener>| ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>();
     let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
-    let clients = ports.clients.open(&core)?;
-    spawn_local(core.panic_watch.task(answer(clients.clone(), questions)));
+    let clients = Clients::new(core.clone(), four_letter_words::say);
+    let client_addresses = ports.clients.open(&clients)?;
+    spawn_local(core.panic_watch.task(answer(clients.clone(), reports)));
 
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
     let journal = DecisionLog::begin(config, status.clone(), data.commands.clone());
@@ -235,8 +218,8 @@ fn assemble(
     } else {
         SpawnedLoopHandle::of_task(&spawn_local(run(parts)))
     };
-    let turns = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal).run(from_protocol);
-    Ok(RunningServerParts { core, turns, protocol, clients, threads: vec![log.handle, data.handle] })
+    let turns = ReplicaLoop::new(core.clone(), clients.clone(), to_protocol, journal, ready).run(from_protocol);
+    Ok(RunningServerParts { core, turns, protocol, clients, client_addresses, threads: vec![log.handle, data.handle] })
 }
 
 /// Answers each request with a report of what the server is busy with.

@@ -1,6 +1,6 @@
 //! The state of the links to other servers, for status reports.
 
-use super::status::lock;
+use super::mutex::lock;
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use runtime::page::LinkState;
 use std::sync::Mutex;

@@ -10,3 +10,8 @@ mod ports;
 pub(crate) fn free_port() -> u16 {
     ports::free_ports(1)[0]
 }
+
+/// Runs a future from a synchronous test.
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(future)
+}

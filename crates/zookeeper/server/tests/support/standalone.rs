@@ -1,15 +1,13 @@
 //! A ZooKeeper server that stands alone, and a client of it.
 
-use super::free_port;
+use super::{block_on, free_port};
 use bytes::{Bytes, BytesMut};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::num::NonZeroUsize;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
-use tokio::sync::oneshot;
-use zookeeper_server::{Config, run_until};
+use zookeeper_server::{Config, Server};
 use zookeeper_wire::client::{ConnectRequest, ConnectResponse, RequestWithHeader};
 
 /// A server that stands alone, on a thread of its own and two more for its clients.
@@ -17,8 +15,7 @@ pub(crate) struct Standalone {
     pub(crate) clients: SocketAddr,
     pub(crate) admin: SocketAddr,
     pub(crate) metrics: SocketAddr,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    server: Option<Server>,
     _folder: TempDir,
 }
 
@@ -32,22 +29,11 @@ impl Standalone {
         config.metrics_address = Some(metrics);
         config.threads = NonZeroUsize::new(3).expect("not 0");
         set(&mut config);
-        let (stop, stopped) = oneshot::channel::<()>();
-        let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-            runtime.block_on(run_until(config, async { drop(stopped.await) })).expect("a server that stops when it is told to");
-        });
-        let server = Standalone { clients, admin, metrics, stop: Some(stop), thread: Some(thread), _folder: folder };
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while !server.serves() {
-            assert!(Instant::now() < deadline, "it does not serve");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        server
-    }
-
-    fn serves(&self) -> bool {
-        TcpStream::connect(self.clients).is_ok() && self.word("srvr").contains("Mode: standalone")
+        let server = block_on(Server::start(config)).expect("the server starts");
+        assert!(block_on(server.ready()), "the server exited before it was ready");
+        let standalone = Standalone { clients, admin, metrics, server: Some(server), _folder: folder };
+        assert!(standalone.word("srvr").contains("Mode: standalone"));
+        standalone
     }
 
     pub(crate) fn word(&self, word: &str) -> String {
@@ -61,9 +47,9 @@ impl Standalone {
 
 impl Drop for Standalone {
     fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            assert!(thread.join().is_ok() || std::thread::panicking(), "the server panicked");
+        if let Some(server) = self.server.take() {
+            let result = block_on(server.stop());
+            assert!(result.is_ok() || std::thread::panicking(), "the server failed: {result:?}");
         }
     }
 }

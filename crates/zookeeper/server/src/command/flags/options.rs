@@ -1,9 +1,9 @@
 //! Splits text into JVM options as the JDK does. Each option comes with the index of its first character.
 
-use super::super::fault::{Fault, KeySource};
+use super::super::error::{ConfigError, KeySource};
 
 /// Splits a JDK variable or a VM options file: quotes group whitespace, and there are no escapes or comments.
-pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Result<Vec<(usize, String)>, Fault> {
+pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Result<Vec<(usize, String)>, ConfigError> {
     let (mut options, mut current, mut quote) = (Vec::new(), None, None);
     for (at, &c) in text.iter().enumerate() {
         match quote {
@@ -14,7 +14,7 @@ pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Resul
         }
     }
     if let Some((at, open)) = quote {
-        return Err(Fault::At { place: source(at), sentence: format!("unmatched quote {open} in JVM options") });
+        return Err(ConfigError::At { place: source(at), sentence: format!("unmatched quote {open} in JVM options") });
     }
     options.extend(current);
     Ok(options)

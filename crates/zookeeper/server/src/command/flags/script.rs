@@ -3,7 +3,7 @@
 //! Assignments are understood, with quotes, variables and their defaults; what a command would say is [`UNKNOWN`]. What stands behind a
 //! condition is read as if it held, and marked.
 
-use super::super::fault::{Fault, KeySource};
+use super::super::error::{ConfigError, KeySource};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -48,7 +48,7 @@ impl<'a> ShellVariables<'a> {
     }
 
     /// The options in a variable that the JDK splits itself.
-    pub(super) fn jdk_options(&mut self, name: &str) -> Result<Vec<VariableValueWord>, Fault> {
+    pub(super) fn jdk_options(&mut self, name: &str) -> Result<Vec<VariableValueWord>, ConfigError> {
         let (chars, origins): (Vec<char>, Vec<usize>) = self.value(name).unwrap_or_default().into_iter().unzip();
         let origin = |at: usize| self.places[origins[at]].clone();
         let word = |(at, text)| {
@@ -76,7 +76,7 @@ impl<'a> ShellVariables<'a> {
     }
 
     /// Reads a script.
-    pub(super) fn read(&mut self, path: &Path, text: &str) -> Result<(), Fault> {
+    pub(super) fn read(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let mut reading =
             ShellVariableParser { script: self, path, rest: text.chars().collect(), at: 0, line: 1, depth: 0, doubtful: false };
@@ -98,7 +98,7 @@ struct ShellVariableParser<'r, 'a> {
 }
 
 impl ShellVariableParser<'_, '_> {
-    fn run(&mut self) -> Result<(), Fault> {
+    fn run(&mut self) -> Result<(), ConfigError> {
         let mut command = Vec::new();
         while let Some(letter) = self.peek(0) {
             match letter {
@@ -189,7 +189,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// A word, up to a blank or a sign that ends a command, or up to the very end.
-    fn word(&mut self, to_the_end: bool) -> Result<Vec<CharWithOrigin>, Fault> {
+    fn word(&mut self, to_the_end: bool) -> Result<Vec<CharWithOrigin>, ConfigError> {
         let mut word = Vec::new();
         while let Some(letter) = self.peek(0) {
             match letter {
@@ -233,7 +233,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// The next character as it is. The file must not end here: it is within `quote`, which was opened on line `opened`.
-    fn literal(&mut self, word: &mut Vec<CharWithOrigin>, opened: usize, quote: char) -> Result<(), Fault> {
+    fn literal(&mut self, word: &mut Vec<CharWithOrigin>, opened: usize, quote: char) -> Result<(), ConfigError> {
         let letter = self.peek(0).ok_or_else(|| self.endless(opened, quote))?;
         let here = self.here();
         word.push((letter, here));
@@ -246,15 +246,15 @@ impl ShellVariableParser<'_, '_> {
         self.script.place(KeySource::Line(self.path.to_owned(), self.line), conditional)
     }
 
-    fn endless(&self, line: usize, quote: char) -> Fault {
-        Fault::At {
+    fn endless(&self, line: usize, quote: char) -> ConfigError {
+        ConfigError::At {
             place: KeySource::Line(self.path.to_owned(), line),
             sentence: format!("the quote {quote} should end somewhere"),
         }
     }
 
     /// `$NAME`, `${NAME:-…}`, `$(…)` or a command between backquotes.
-    fn expand(&mut self, word: &mut Vec<CharWithOrigin>) -> Result<(), Fault> {
+    fn expand(&mut self, word: &mut Vec<CharWithOrigin>) -> Result<(), ConfigError> {
         let (here, opened) = (self.here(), self.line);
         match (self.peek(0), self.peek(1)) {
             (Some('`'), _) => {
@@ -296,7 +296,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// What stands between a bracket, which is next, and the one that closes it.
-    fn enclosed(&mut self, open: char, close: char) -> Result<String, Fault> {
+    fn enclosed(&mut self, open: char, close: char) -> Result<String, ConfigError> {
         let (opened, mut inner, mut depth) = (self.line, String::new(), 0);
         loop {
             let letter = self.peek(0).ok_or_else(|| self.endless(opened, open))?;
@@ -311,7 +311,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// What `${inner}` stands for.
-    fn parameter(&mut self, inner: &str, line: usize) -> Result<Vec<CharWithOrigin>, Fault> {
+    fn parameter(&mut self, inner: &str, line: usize) -> Result<Vec<CharWithOrigin>, ConfigError> {
         let end = inner.find(|letter| !is_of_name(letter)).unwrap_or(inner.len());
         let (name, rest) = inner.split_at(end);
         let value = self.script.value(name);

@@ -4,7 +4,7 @@
 //! 2. The security properties `login.config.url.1`, `login.config.url.2` and so on.
 //! 3. `${user.home}/.java.login.config`, if neither names a file.
 
-use super::super::fault::Fault;
+use super::super::error::ConfigError;
 use super::super::sources::{ConfiguredValues, load};
 use super::super::system_properties::SystemProperties;
 use super::PROPERTY;
@@ -21,11 +21,11 @@ pub(super) struct JaasFiles {
     pub(super) expands_properties: bool,
 }
 
-pub(super) fn locate(given: &ConfiguredValues) -> Result<JaasFiles, Fault> {
+pub(super) fn locate(given: &ConfiguredValues) -> Result<JaasFiles, ConfigError> {
     let system = &given.system_properties;
     let security = security_properties(system)?;
     if let Some(class) = security.get("login.configuration.provider").filter(|class| !PROVIDERS.contains(&class.as_str())) {
-        return Err(Fault::Rule(format!("login.configuration.provider={class} is not supported: use a JAAS file")));
+        return Err(ConfigError::Rule(format!("login.configuration.provider={class} is not supported: use a JAAS file")));
     }
     let expands_properties = security.get("policy.expandProperties").is_none_or(|value| value != "false");
     let mut paths = Vec::new();
@@ -41,27 +41,27 @@ pub(super) fn locate(given: &ConfiguredValues) -> Result<JaasFiles, Fault> {
         paths.push(resolve(name, url, system)?);
     }
     if paths.is_empty() {
-        let home = system.get("user.home").map_err(Fault::Rule)?;
+        let home = system.get("user.home").map_err(ConfigError::Rule)?;
         paths.extend(home.map(|home| Path::new(&home).join(".java.login.config")).filter(|path| path.exists()));
     }
     Ok(JaasFiles { paths, expands_properties })
 }
 
 /// Reads the JDK's `java.security`, then `-Djava.security.properties`. Like the JDK, this skips missing files.
-fn security_properties(system: &SystemProperties) -> Result<BTreeMap<String, String>, Fault> {
+fn security_properties(system: &SystemProperties) -> Result<BTreeMap<String, String>, ConfigError> {
     const OVERRIDES: &str = "java.security.properties";
-    let read = |path: PathBuf| -> Result<BTreeMap<String, String>, Fault> {
+    let read = |path: PathBuf| -> Result<BTreeMap<String, String>, ConfigError> {
         let properties = if path.exists() { load(&path)? } else { Vec::new() };
         Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
     };
     let mut security = BTreeMap::new();
-    if let Some(home) = system.get("java.home").map_err(Fault::Rule)? {
+    if let Some(home) = system.get("java.home").map_err(ConfigError::Rule)? {
         for directory in ["jre/lib", "lib", "conf"] {
             security.extend(read(Path::new(&home).join(directory).join("security/java.security"))?);
         }
     }
     if is_enabled(&security, "security.overridePropertiesFile")
-        && let Some(location) = system.get(OVERRIDES).map_err(Fault::Rule)?
+        && let Some(location) = system.get(OVERRIDES).map_err(ConfigError::Rule)?
     {
         let exclusive = location.strip_prefix('=');
         if exclusive.is_some() {
@@ -78,9 +78,9 @@ fn is_enabled(security: &BTreeMap<String, String>, name: &str) -> bool {
 }
 
 /// Converts the path or `file:` URL in the property `name` to a path.
-fn resolve(name: &str, location: &str, system: &SystemProperties) -> Result<PathBuf, Fault> {
-    let location = system.expand(location).map_err(|why| Fault::Rule(format!("{name}: {why}")))?;
-    let not_local = || Fault::Rule(format!("{name}: only paths and local file: URLs are supported"));
+fn resolve(name: &str, location: &str, system: &SystemProperties) -> Result<PathBuf, ConfigError> {
+    let location = system.expand(location).map_err(|why| ConfigError::Rule(format!("{name}: {why}")))?;
+    let not_local = || ConfigError::Rule(format!("{name}: only paths and local file: URLs are supported"));
     let (scheme, rest) = location.split_once(':').unwrap_or_default();
     let path = match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
         ("file", None) => rest,

@@ -2,13 +2,14 @@
 
 use super::super::flags::UNKNOWN;
 use super::{
-    ConfiguredValues, Fault, JavaKeyLookup, KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey, keys,
+    ConfigError, ConfiguredValues, JavaKeyLookup, KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey,
+    keys,
 };
 use std::collections::BTreeMap;
 
 impl ConfiguredValues {
     /// Takes what counts in Java. What is unknown, or about the JVM, is passed over.
-    pub(super) fn with_flags(mut self, flags: SystemPropertyFlags) -> Result<ConfiguredValues, Fault> {
+    pub(super) fn with_flags(mut self, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
         self.warnings.extend(flags.warnings);
         // Of two that say the same the latter counts.
         let mut latest: BTreeMap<String, SystemPropertyFlag> = BTreeMap::new();
@@ -39,7 +40,7 @@ impl ConfiguredValues {
                 continue;
             }
             if let Some(sentence) = unreadable(&flag) {
-                return Err(Fault::At { place, sentence });
+                return Err(ConfigError::At { place, sentence });
             }
             let stated = LocatedValue { key: format!("-D{}", flag.name), value: flag.value, place };
             if !stated.counts(key, &mut self.warnings)? {

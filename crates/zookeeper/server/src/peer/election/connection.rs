@@ -1,9 +1,9 @@
 //! Sends and receives notifications over an established connection.
 
-use super::super::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
-use super::super::lists::ServerLists;
-use super::super::socket::ClientOrPeerSocket;
 use super::{ElectionTransport, node};
+use crate::membership::ServerLists;
+use crate::net::socket::ClientOrPeerSocket;
+use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use bytes::{Bytes, BytesMut};
 use consensus::LinkKind;
 use std::io::{self, ErrorKind};

@@ -1,8 +1,8 @@
 //! Opening a connection to another server's election port.
 
-use super::super::address::connect;
-use super::super::socket::ClientOrPeerSocket;
 use super::ElectionTransport;
+use crate::net::address::connect;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use consensus::LinkLoss;
 use runtime::cuts;

@@ -1,8 +1,8 @@
 //! Connections that other servers open to the election port.
 
-use super::super::address::accept;
-use super::super::socket::ClientOrPeerSocket;
 use super::{ElectionTransport, UNGREETED_MAX};
+use crate::net::address::accept;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use runtime::task::spawn_local;
 use std::io::{self, ErrorKind};

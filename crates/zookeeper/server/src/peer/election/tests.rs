@@ -1,10 +1,10 @@
 //! Tests of the election port, over real sockets.
 
-use super::super::address::{listen, take};
-use super::super::config::Config;
-use super::super::inbox::{Inbox, PeerEvent};
-use super::super::lists::ServerLists;
 use super::ElectionTransport;
+use crate::config::Config;
+use crate::membership::ServerLists;
+use crate::net::address::{listen, take};
+use crate::peer::inbox::{Inbox, PeerEvent};
 use bytes::BytesMut;
 use consensus::{LinkKind, LinkLoss, NodeId};
 use runtime::panic_watch::PanicWatch;

@@ -1,9 +1,9 @@
 //! Opens a learner's connection to its leader.
 
-use super::super::address::connect;
-use super::super::socket::ClientOrPeerSocket;
 use super::QuorumTransport;
-use super::wire::SocketWithCutSwitch;
+use super::socket::SocketWithCutSwitch;
+use crate::net::address::connect;
+use crate::net::socket::ClientOrPeerSocket;
 use consensus::{LinkLoss, NodeId};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;

@@ -1,9 +1,8 @@
 //! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is read from the link meanwhile.
 
-use super::super::inbox::{PeerConnectionId, PeerEvent};
 use super::QuorumTransport;
-use super::link::fill;
-use super::wire::SocketWithCutSwitch;
+use super::socket::{SocketWithCutSwitch, fill};
+use crate::peer::inbox::{PeerConnectionId, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{NodeId, Position};
 use std::io::{self, ErrorKind};

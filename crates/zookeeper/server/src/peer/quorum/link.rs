@@ -1,9 +1,9 @@
 //! Reads and writes packets on an established link.
 
-use super::super::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use super::outbox::{Outbox, OutboxWriteResult, OutgoingSnapshot};
-use super::wire::SocketWithCutSwitch;
+use super::socket::{READ_BYTES, SocketWithCutSwitch, fill};
 use super::{QuorumTransport, incoming_snapshot};
+use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId};
 use std::cell::{Cell, RefCell};
@@ -18,10 +18,6 @@ use zookeeper_wire::config::list_in;
 use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
 use zookeeper_wire::txn;
 
-/// Room for what is read at a time.
-const READ_BYTES: usize = 64 << 10;
-/// With less room than this, new room is made.
-const READ_BYTES_MIN: usize = 4 << 10;
 /// About what a proposal and its commit take on average. Room for the messages of a read is made by it.
 const PACKET_BYTES_USUAL: usize = 128;
 /// Unsent bytes for the leader above which a follower stops reading from its observers. Its own clients' writes stay below this.
@@ -251,22 +247,5 @@ fn check(packet: &Packet, is_changed_by_log: bool) -> Result<(), String> {
             read.map_err(|why| format!("its list of servers cannot be read: {why}"))
         }
         _ => Ok(()),
-    }
-}
-
-/// Reads more; an error at the end.
-pub(crate) async fn fill(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
-    // Transactions are kept in the memory that they were read into: many share one piece of it, and little of it is lost.
-    if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
-        buffer.reserve(READ_BYTES);
-    }
-    loop {
-        stream.readable().await?;
-        match stream.try_read_buf(buffer) {
-            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(_) => return Ok(()),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
     }
 }

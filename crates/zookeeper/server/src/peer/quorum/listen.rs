@@ -1,10 +1,9 @@
 //! Connections that learners open to the quorum port, and observers to theirs.
 
-use super::super::address::accept;
-use super::super::socket::ClientOrPeerSocket;
-use super::link::fill;
-use super::wire::SocketWithCutSwitch;
+use super::socket::{SocketWithCutSwitch, fill};
 use super::{FIRST_PACKET, QuorumTransport, UNKNOWN_MAX};
+use crate::net::address::accept;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use consensus::NodeId;
 use runtime::task::spawn_local;

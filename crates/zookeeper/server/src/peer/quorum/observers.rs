@@ -3,10 +3,10 @@
 //! Like Java's, it is open only while the protocol serves observers. An observer that tries this port on the leader is refused, and moves
 //! on to the next server. A connected observer has a link like that of any learner, with the same TLS and the same login.
 
-use super::super::address::{listen, take};
-use super::super::config::Config;
 use super::QuorumTransport;
 use super::listen::{self as learners, PortKind};
+use crate::config::Config;
+use crate::net::address::{listen, take};
 use consensus::NodeId;
 use runtime::task::spawn_local;
 use std::cell::RefCell;

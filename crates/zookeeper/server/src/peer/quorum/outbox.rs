@@ -1,6 +1,6 @@
 //! The queue of outgoing data for a peer.
 
-use super::wire::SocketWithCutSwitch;
+use super::socket::SocketWithCutSwitch;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};

@@ -1,12 +1,16 @@
 //! The socket of a link. `quorate dev` can cut a connection that this server opened (see [`runtime::cuts`]). Then no bytes pass over it.
 
-use super::super::socket::ClientOrPeerSocket;
+use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use runtime::cuts::{CutSwitch, way};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 
+/// Room for what is read at a time.
+pub(super) const READ_BYTES: usize = 64 << 10;
+/// With less room than this, new room is made.
+const READ_BYTES_MIN: usize = 4 << 10;
 /// So much is decrypted at a time: a record.
 const PIECE: usize = 16 << 10;
 
@@ -86,6 +90,23 @@ impl Drop for SocketWithCutSwitch {
     fn drop(&mut self) {
         if let (Some(way), Some(ClientOrPeerSocket::Plain(socket))) = (&self.way, self.socket.take()) {
             way.close(socket);
+        }
+    }
+}
+
+/// Reads more; an error at the end.
+pub(crate) async fn fill(stream: &SocketWithCutSwitch, buffer: &mut BytesMut) -> io::Result<()> {
+    // Transactions are kept in the memory that they were read into: many share one piece of it, and little of it is lost.
+    if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
+        buffer.reserve(READ_BYTES);
+    }
+    loop {
+        stream.readable().await?;
+        match stream.try_read_buf(buffer) {
+            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+            Ok(_) => return Ok(()),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
         }
     }
 }

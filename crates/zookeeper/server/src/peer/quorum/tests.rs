@@ -1,10 +1,10 @@
 //! Tests of a leader's quorum port and its learners, over real sockets.
 
-use super::super::address::{listen, take};
-use super::super::config::Config;
-use super::super::inbox::{Inbox, PeerConnectionId, PeerEvent};
-use super::super::lists::ServerLists;
 use super::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot, QuorumTransport};
+use crate::config::Config;
+use crate::membership::ServerLists;
+use crate::net::address::{listen, take};
+use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
 use runtime::panic_watch::PanicWatch;

@@ -1,0 +1,16 @@
+//! This process's environment and command line.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+pub(super) fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.is_empty())
+}
+
+/// This program, called as it was.
+pub(super) fn this_program() -> std::io::Result<Command> {
+    let mut arguments = std::env::args_os();
+    let mut program = Command::new(std::env::current_exe()?);
+    program.arg0(arguments.next().unwrap_or_default()).args(arguments);
+    Ok(program)
+}

@@ -1,0 +1,5 @@
+//! Addresses, sockets and TLS, for both client and peer connections.
+
+pub(crate) mod address;
+pub(crate) mod encryption;
+pub(crate) mod socket;

@@ -1,0 +1,97 @@
+//! Binds a server's ports before it loads its data, and opens them afterwards.
+
+use crate::admin::{self, HttpServiceKind};
+use crate::clients::{self, Clients};
+use crate::config::Config;
+use crate::error::StartError;
+use crate::net::address::{ReservedPort, listen, take_in_time};
+use runtime::task::spawn_local;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use tokio::net::TcpListener;
+use tracing::warn;
+use zookeeper_wire::config::QuorumAndElectionAddress;
+
+/// Listen backlog of the admin and metrics ports.
+const HTTP_BACKLOG: u32 = 64;
+
+/// The ports of this server.
+pub(super) struct Ports {
+    /// Peers wait for a server that is connected and does not vote, but not for one that refuses connections. So this server refuses until
+    /// it can vote.
+    pub(super) election: Vec<ReservedPort>,
+    pub(super) quorum: Vec<TcpListener>,
+    pub(super) clients: ReservedClientHttpPorts,
+}
+
+impl Ports {
+    pub(super) async fn bind(config: &Config) -> Result<Ports, StartError> {
+        let clients = ReservedClientHttpPorts::take(config)?;
+        if config.is_standalone() {
+            return Ok(Ports { election: Vec::new(), quorum: Vec::new(), clients });
+        }
+        let me = config.own_server().ok_or(StartError::NotAServer { id: config.id })?;
+        let places = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
+        let take = async |places: Vec<_>| take_in_time(&places, config.quorum_listen_on_all_ips, config.port_attempts).await;
+        Ok(Ports {
+            election: take(places(QuorumAndElectionAddress::election)).await?,
+            quorum: listen(take(places(QuorumAndElectionAddress::quorum)).await?)?,
+            clients,
+        })
+    }
+}
+
+/// The client, admin and metrics ports. They are bound first, so that a server finds out early if another one listens there. (If two start at once,
+/// the second finds out after loading its data.) A client that connects while this server loads its data is refused, and tries another server.
+pub(super) struct ReservedClientHttpPorts {
+    clients: Option<ReservedPort>,
+    secure_clients: Option<ReservedPort>,
+    admin: Option<ReservedPort>,
+    metrics: Option<ReservedPort>,
+}
+
+impl ReservedClientHttpPorts {
+    /// Takes what the configuration names.
+    fn take(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
+        let take = |address: Option<SocketAddr>| address.map(ReservedPort::new).transpose();
+        let admin = match take(config.admin_address) {
+            // Java's servers of an ensemble do without, too.
+            Err(error) if !config.is_standalone() => {
+                warn!(%error, "there is no admin server: its port is taken");
+                None
+            }
+            taken => taken?,
+        };
+        let (clients, secure_clients) = (take(config.client_address)?, take(config.secure_client_address)?);
+        Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: take(config.metrics_address)? })
+    }
+
+    /// Starts serving on the ports, and returns the bound client addresses. Must run on a [`tokio::task::LocalSet`].
+    pub(super) fn open(self, clients: &Rc<Clients>) -> Result<Vec<SocketAddr>, StartError> {
+        let addresses = self.clients.iter().chain(&self.secure_clients).map(ReservedPort::address).collect();
+        clients::serve(clients, self.clients, self.secure_clients)?;
+        for (port, service) in [(self.admin, HttpServiceKind::Commands), (self.metrics, HttpServiceKind::Metrics)] {
+            if let Some(port) = port {
+                spawn_local(clients.core().panic_watch.task(admin::serve(clients.clone(), port.listen(HTTP_BACKLOG)?, service)));
+            }
+        }
+        Ok(addresses)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{Ipv4Addr, TcpListener as Listener};
+    use zookeeper_wire::config::Server;
+
+    #[test]
+    fn only_a_server_that_stands_alone_needs_its_admin_port() {
+        let other = Listener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let mut config = Config::new("unused");
+        config.admin_address = Some(other.local_addr().unwrap());
+        assert!(ReservedClientHttpPorts::take(&config).is_err());
+        config.ensemble.servers.insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None });
+        assert!(ReservedClientHttpPorts::take(&config).is_ok_and(|ports| ports.admin.is_none()));
+    }
+}
