@@ -118,7 +118,7 @@ fn a_member_tells_nothing_of_the_time_before_it_came_and_stays_away_once_it_was_
         let status = http_get(&url, "/quorate/status").expect("it runs");
         let status: Value = serde_json::from_str(status.split_once("\r\n\r\n").expect("an answer").1).expect("JSON");
         let (id, decisions) = (status["id"].as_str().expect("an id"), status["decisions"].as_array().expect("decisions"));
-        let told = |decision: &&Value| decision["text"].as_str().is_some_and(|text| text.starts_with("voters are now"));
+        let told = |decision: &&Value| decision["event"]["kind"] == "membership_changed";
         assert!(decisions.iter().filter(told).all(|decision| decision.to_string().contains(id)), "{status}");
     }
     // Somebody else asks for it, not the page.

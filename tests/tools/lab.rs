@@ -71,6 +71,11 @@ fn every_story_plays_to_its_end() {
         for step in steps(&film) {
             assert!(step["moments"].as_array().is_some_and(|moments| !moments.is_empty()), "{id}: {step}");
         }
+        if id == "R7" {
+            // The page shows the leader's table in the steps whose narration uses this term of the Raft paper.
+            let names_table = |step: &&Value| step["en"].as_str().is_some_and(|text| text.contains("matchIndex"));
+            assert!(steps(&film).filter(names_table).any(|step| step["moments"].to_string().contains(r#""progress":"#)));
+        }
         if id == "R1" {
             let members = last_members(&film);
             assert_eq!(

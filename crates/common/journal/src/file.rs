@@ -1,29 +1,34 @@
-//! The journal: a member's decisions and their reasons, as plain text for the operator.
+//! The journal file: appending, rotation and syncing.
 //!
 //! ```text
-//!   journal        the latest lines: when, a space, a sentence
-//!   journal.old    those before them; replaced when `journal` has grown to 256 KiB
+//!   journal        the latest lines: a timestamp, a space, and the output of `encode`
+//!   journal.old    those before them; replaced when `journal` has grown to 512 KiB
 //! ```
 //!
 //! Where other programs look after the folder, too, it goes by a name that says whose it is.
 //!
 //! It is synced when its writer finds the time. A power failure may tear the last line or take the last few; nothing depends on them.
 
-use crate::disk::{Disk, File, fault};
-use crate::error::{DiskOperation, Fault};
-use std::io;
+use std::{fmt, io};
+use storage::{Disk, DiskOperation, Fault, File, escape_controls, fault};
 
 const LOCK: &str = "lock";
 const FILE: &str = "journal";
-const BYTES_MAX: u64 = 256 << 10;
+const BYTES_MAX: u64 = 512 << 10;
 
 /// One line of the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JournalLine {
     /// When, as it was written.
     pub time: String,
-    /// What was decided.
+    /// The rest of the line.
     pub text: String,
+}
+
+impl fmt::Display for JournalLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{} {}", self.time, self.text)
+    }
 }
 
 /// The journal of a running member.
@@ -151,7 +156,7 @@ fn line(time: &str, text: &str) -> String {
 }
 
 fn one_line(text: &str) -> String {
-    crate::escape_controls(&text.replace(['\n', '\r'], " "), &[])
+    escape_controls(&text.replace(['\n', '\r'], " "), &['\t'])
 }
 
 /// What the journal before this one is called.

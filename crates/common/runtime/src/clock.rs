@@ -1,6 +1,7 @@
 //! The clock and randomness, for code that must not get them from the system directly.
 
 use consensus::{Instant, WallTime};
+use journal::Event;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -45,8 +46,8 @@ pub fn wall() -> WallTime {
 
 /// A moment since 1970 as people read it: `2026-12-18T16:49:07.123Z`.
 pub fn moment(since_1970: Duration) -> String {
-    let millis = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
-    etcd_wire::json::rfc3339(Duration::from_millis(millis))
+    let millis = i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX);
+    jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX).to_string()
 }
 
 /// A number that nobody could have foreseen, never 0: for seeds, and for telling processes apart.
@@ -73,8 +74,8 @@ impl ClockJumpDetector {
         ClockJumpDetector { clock, ahead: ahead(clock.now(), wall()) }
     }
 
-    /// Says what happened if the wall clock has jumped since the last look. `now` and `wall` were read one after the other.
-    pub fn look(&mut self, now: Instant, wall: WallTime) -> Option<String> {
+    /// Returns an event and its sentence if the wall clock has jumped since the last look. `now` and `wall` were read one after the other.
+    pub fn look(&mut self, now: Instant, wall: WallTime) -> Option<(Event, String)> {
         let found = ahead(now, wall);
         if (found - self.ahead).abs() < JUMP {
             self.ahead = found;
@@ -88,7 +89,8 @@ impl ClockJumpDetector {
         }
         self.ahead += jump;
         let (way, millis) = (if jump > 0 { "forward" } else { "back" }, jump.unsigned_abs() / 1_000_000);
-        Some(format!("its clock jumped {way} by {}.{:03} s", millis / 1_000, millis % 1_000))
+        let event = Event::ClockJumped { forward: jump > 0, by_ms: u64::try_from(millis).unwrap_or(u64::MAX) };
+        Some((event, format!("its clock jumped {way} by {}.{:03} s", millis / 1_000, millis % 1_000)))
     }
 }
 
@@ -102,6 +104,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn timestamps_have_milliseconds_without_trailing_zeros() {
+        assert_eq!(moment(Duration::from_micros(1_120_999)), "1970-01-01T00:00:01.12Z");
+        assert_eq!(moment(Duration::ZERO), "1970-01-01T00:00:00Z");
+    }
+
+    #[test]
     fn a_clock_that_was_set_is_told_from_a_process_that_stood_still() {
         let clock = Clock::new();
         let mut watch = ClockJumpDetector::new(clock);
@@ -110,11 +118,8 @@ mod tests {
         assert_eq!(watch.look(clock.now(), WallTime(wall().0 + Duration::from_secs(9))), None);
         // Simulate that the system clock was set back since the last check.
         watch.ahead += 3_600 * 1_000_000_000;
-        let told = watch.look(clock.now(), wall()).expect("a jump");
-        assert!(
-            told.starts_with("its clock jumped back by 3600.0") || told.starts_with("its clock jumped back by 3599.9"),
-            "{told}"
-        );
+        let (event, _) = watch.look(clock.now(), wall()).expect("a jump");
+        assert!(matches!(event, Event::ClockJumped { forward: false, by_ms: 3_599_900..3_600_100 }), "{event:?}");
         assert_eq!(watch.look(clock.now(), wall()), None, "once");
     }
 }

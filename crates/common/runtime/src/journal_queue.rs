@@ -5,12 +5,13 @@
 //! ```
 
 use crate::clock::moment;
+use journal::{Event, Journal, JournalLine};
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use storage::{Disk, Fault, Journal, JournalLine};
+use storage::{Disk, Fault};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
@@ -49,8 +50,8 @@ impl BacklogAndRepeatLimiter {
 
     /// What of `text` is worth a line. A member that looks for a majority all night says the same thousands of times, and the journal is to
     /// tell in the morning how that began.
-    pub fn worth(&self, text: &str) -> Option<String> {
-        self.repeats.lock().unwrap_or_else(PoisonError::into_inner).worth(text, Instant::now())
+    pub fn worth(&self, event: &Event, text: &str) -> Option<String> {
+        self.repeats.lock().unwrap_or_else(PoisonError::into_inner).worth(event, text, Instant::now())
     }
 
     /// A note of `text`, decided at `wall`, if there is room.
@@ -70,8 +71,8 @@ impl BacklogAndRepeatLimiter {
 struct RepeatCounter(HashMap<String, (u32, Instant)>);
 
 impl RepeatCounter {
-    fn worth(&mut self, text: &str, now: Instant) -> Option<String> {
-        let kind: String = text.chars().filter(|letter| !letter.is_ascii_digit()).collect();
+    fn worth(&mut self, event: &Event, text: &str, now: Instant) -> Option<String> {
+        let kind: String = format!("{event:?}{text}").chars().filter(|letter| !letter.is_ascii_digit()).collect();
         if self.0.len() >= KINDS_MAX && !self.0.contains_key(&kind) {
             self.0.clear();
         }
@@ -96,7 +97,7 @@ where
     let disk = Disk::real(folder);
     let lines = tokio::task::spawn_blocking(move || tail(&disk, usize::MAX)).await;
     match lines {
-        Ok(Ok(lines)) => Ok(lines.iter().map(|line| format!("{} {}\n", line.time, line.text)).collect()),
+        Ok(Ok(lines)) => Ok(lines.iter().map(JournalLine::to_string).collect()),
         Ok(Err(fault)) => Err(format!("{fault}\n")),
         Err(_) => Err("this member ends\n".to_owned()),
     }
@@ -180,7 +181,9 @@ mod tests {
     #[test]
     fn a_night_without_a_majority_leaves_room_for_how_it_began() {
         let (mut repeats, begin) = (RepeatCounter::default(), Instant::now());
-        let said = |repeats: &mut RepeatCounter, text: &str, second| repeats.worth(text, begin + Duration::from_secs(second));
+        let said = |repeats: &mut RepeatCounter, text: &str, second| {
+            repeats.worth(&Event::Unknown, text, begin + Duration::from_secs(second))
+        };
         // Every two seconds, for ten hours.
         let lines: Vec<String> = (0..18_000)
             .filter_map(|n| said(&mut repeats, &format!("stood for pre-vote of term 3: no leader for {n} s"), 2 * n))

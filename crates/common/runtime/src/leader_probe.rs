@@ -1,5 +1,6 @@
 //! The result of probing a silent leader. It is for operators, who may not have that leader's own journal.
 
+use journal::ProbeResult;
 use std::fmt;
 use std::time::Duration;
 
@@ -16,6 +17,17 @@ pub enum SilentLeaderDiagnosis {
     Gone,
     /// No connection comes about.
     Unreachable,
+}
+
+impl From<SilentLeaderDiagnosis> for ProbeResult {
+    fn from(diagnosis: SilentLeaderDiagnosis) -> ProbeResult {
+        match diagnosis {
+            SilentLeaderDiagnosis::Answers(_) => ProbeResult::Responded,
+            SilentLeaderDiagnosis::StandsStill | SilentLeaderDiagnosis::Accepts => ProbeResult::Connected,
+            SilentLeaderDiagnosis::Gone => ProbeResult::Refused,
+            SilentLeaderDiagnosis::Unreachable => ProbeResult::Unreachable,
+        }
+    }
 }
 
 impl fmt::Display for SilentLeaderDiagnosis {

@@ -16,6 +16,7 @@ pub mod process_usage;
 pub mod protocol_queues;
 pub mod runtime_thread;
 pub mod second_loop;
+pub mod status_client;
 pub mod task;
 pub mod threads;
 pub mod timer;

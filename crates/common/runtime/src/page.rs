@@ -4,11 +4,9 @@
 
 mod leader_history;
 mod view;
-mod vote;
 
 pub use leader_history::{LeaderHistory, LeaderPeriod};
 pub use view::{ClusterView, EventText, Link, LinkState, Member, Vote, wall_ms};
-pub use vote::vote_in;
 
 use std::borrow::Cow;
 
@@ -66,7 +64,8 @@ pub async fn at(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<P
     if name != "events" {
         return file(name);
     }
-    let event = format!("retry: {AGAIN_MS}\ndata: {}\n\n", etcd_wire::json::to_string(&view().await));
+    let json = serde_json::to_string(&view().await).expect("a view is valid JSON");
+    let event = format!("retry: {AGAIN_MS}\ndata: {json}\n\n");
     Some(PageResource { kind: "text/event-stream", text: event.into() })
 }
 

@@ -1,10 +1,11 @@
-//! The status that a member reports at `/quorate/status`.
+//! A client for `/quorate/status` and `/quorate/journal` of either product.
 
+use crate::page::LinkState;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use runtime::page::LinkState;
+use journal::StatusEvent;
 use serde::Deserialize;
 use std::time::Duration;
 use tls::{Connector, HttpConnector};
@@ -24,7 +25,7 @@ pub struct MemberReport {
     #[serde(default)]
     pub pid: u32,
     /// leader, follower, candidate, pre-candidate; ZooKeeper: leader, follower, observer, looking.
-    pub(crate) role: String,
+    pub role: String,
     /// The term; ZooKeeper's epoch.
     pub term: u64,
     /// The leader's id, in hex, if it knows of one.
@@ -49,7 +50,7 @@ pub struct MemberReport {
     pub zxid: String,
     /// The last transaction of its log. ZooKeeper only.
     #[serde(default)]
-    pub(crate) logged: String,
+    pub logged: String,
     /// The last one known to be committed. ZooKeeper only.
     #[serde(default)]
     pub committed: String,
@@ -58,7 +59,7 @@ pub struct MemberReport {
     pub links: Vec<LinkReport>,
     /// The latest decisions, oldest first.
     #[serde(default)]
-    pub decisions: Vec<Decision>,
+    pub decisions: Vec<StatusEvent>,
 }
 
 /// A member's report on its link to another member.
@@ -70,15 +71,6 @@ pub struct LinkReport {
     pub state: LinkState,
     /// Grows whenever something was heard over it.
     pub heard: u64,
-}
-
-/// A decision that a member made, with its reason.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
-pub struct Decision {
-    /// Milliseconds since 1970.
-    pub wall_ms: u64,
-    /// "stood for election in term 3: its link to 8e9e05c52164694d was refused".
-    pub text: String,
 }
 
 /// Fetches members' status over persistent connections.

@@ -16,7 +16,6 @@ mod disk;
 mod error;
 mod escape;
 mod identity;
-mod journal;
 mod pacing;
 mod wal;
 
@@ -27,7 +26,6 @@ pub use disk::{
 pub use error::{DiskOperation, Fault};
 pub use escape::{escape_controls, needs_escape};
 pub use identity::Identity;
-pub use journal::{Journal, JournalLine};
 pub use pacing::{pace, paced};
 pub use wal::{
     DurablePosition, Log, LogOptions, LogReader, LogSchedule, LogStep, RecoveredLogMetadata, RecoveryError, remove_segments,

@@ -6,6 +6,7 @@ use super::disk::DataCommand;
 use super::peer::Transport;
 use super::status::StatusBoard;
 use consensus::NodeId;
+use journal::{Event, Source, StatusEvent, millis};
 use raft::{CampaignReason, Decision};
 use runtime::clock::wall;
 use runtime::journal_queue::{BacklogAndRepeatLimiter, JournalNote};
@@ -36,8 +37,9 @@ impl DecisionLogger {
     pub(crate) fn begin(&self, cluster: u64, election_timeout: Duration) {
         let text = format!("began in cluster {cluster:x}, with an election timeout of {} ms", election_timeout.as_millis());
         let wall = wall().0;
-        self.board.note_decision(wall, text.clone());
-        self.put(self.notes.heading(wall, || self.in_names(&text)));
+        let event = Event::Started { cluster: Some(format!("{cluster:x}")), timeout_ms: millis(election_timeout) };
+        self.put(self.notes.heading(wall, || self.encode(&event, &text)));
+        self.board.note_decision(StatusEvent { wall_ms: millis(wall), text, event });
     }
 
     /// The protocol has decided something.
@@ -49,45 +51,46 @@ impl DecisionLogger {
                 return;
             }
         }
-        let text = decision.to_string();
-        info!("{text}");
         if tells_who_leads(decision) {
-            self.write(text);
-        } else if let Some(text) = self.notes.worth(&text) {
-            self.write(text);
+            self.record(decision.into(), decision.to_string());
+        } else {
+            self.record_throttled(decision.into(), &decision.to_string());
         }
     }
 
     /// Something happened that happens rarely.
-    pub(crate) fn tell(&self, text: String) {
+    pub(crate) fn record(&self, event: Event, text: String) {
         info!("{text}");
-        self.write(text);
+        self.write(event, text);
     }
 
     /// Something is wrong that an operator has to look at.
-    pub(crate) fn warn(&self, text: String) {
+    pub(crate) fn warn(&self, event: Event, text: String) {
         warn!("{text}");
-        self.write(text);
+        self.write(event, text);
     }
 
     /// Something happened that may happen over and over.
-    pub(crate) fn tell_now_and_then(&self, text: &str) {
+    pub(crate) fn record_throttled(&self, event: Event, text: &str) {
         info!("{text}");
-        if let Some(text) = self.notes.worth(text) {
-            self.write(text);
+        if let Some(text) = self.notes.worth(&event, text) {
+            self.write(event, text);
         }
     }
 
-    fn write(&self, text: String) {
+    fn write(&self, event: Event, text: String) {
         let wall = wall().0;
-        let note = self.notes.note(wall, || self.in_names(&text));
-        self.board.note_decision(wall, text);
+        let note = self.notes.note(wall, || self.encode(&event, &text));
+        self.board.note_decision(StatusEvent { wall_ms: millis(wall), text, event });
         self.put(note);
     }
 
-    /// Prefixes the text with this member and replaces ids with names, for the operator who reads it later.
-    fn in_names(&self, text: &str) -> String {
-        self.transport.shared.known_members.in_names(&format!("{} {text}", self.me))
+    /// Encodes a journal line, with member names in place of ids.
+    fn encode(&self, event: &Event, text: &str) -> String {
+        let members = &self.transport.shared.known_members;
+        let name = |id: &str| u64::from_str_radix(id, 16).map_or_else(|_| id.to_owned(), |id| members.short_name(NodeId(id)));
+        let sentence = members.in_names(&format!("{} {text}", self.me));
+        journal::encode(&Source::Member(members.short_name(self.me)), &event.map_members(&name), &sentence)
     }
 
     fn put(&self, note: Option<JournalNote>) {

@@ -44,6 +44,7 @@ use etcd_storage::layout::Layout;
 use etcd_storage::{BirthsFile, BlankOrKeyspaceFolder, OpenedMemberFolder};
 use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::url::Url;
+use journal::{Journal, Source};
 use keyspace::{WatchDispatcher, WatchServerSettings};
 use replica::Refusal;
 use runtime::clock::{Clock, moment, unforeseen, wall};
@@ -54,7 +55,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use storage::{Disk, Journal, Lock, Log};
+use storage::{Disk, Lock, Log};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::{info, warn};
 
@@ -224,7 +225,9 @@ impl MemberRunner {
 /// Writes the reason for a failed start to the journal, where the operator finds all other reasons for downtime.
 fn note_refusal(config: &Config, why: &StartError) {
     let disk = Layout::of(&config.data_dir).disk(Disk::private);
-    if let Err(fault) = Journal::add(&disk, &moment(wall().0), &format!("{} did not start: {why}", config.name)) {
+    let (source, event) = (Source::Member(config.name.clone()), journal::Event::StartFailed { error: why.to_string() });
+    let line = journal::encode(&source, &event, &format!("{source} did not start: {why}"));
+    if let Err(fault) = Journal::add(&disk, &moment(wall().0), &line) {
         warn!(%fault, "could not write to the journal");
     }
 }
@@ -517,7 +520,7 @@ impl RunningMemberParts {
             () = panic_watch.panicked() => Err(FatalError::Panicked),
             order = orders.recv() => match order {
                 Some(MemberCommand::Stop) => {
-                    journal.tell("was told to stop".to_owned());
+                    journal.record(journal::Event::StopRequested, "was told to stop".to_owned());
                     announcing.abort();
                     tokio::select! {
                         stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -532,7 +535,7 @@ impl RunningMemberParts {
         protocol.abort();
         drop(replica);
         if let Err(why) = &stopped {
-            journal.tell(format!("stopped by itself: {why}"));
+            journal.record(journal::Event::Failed { error: why.to_string() }, format!("stopped by itself: {why}"));
         }
         (stopped, threads)
     }

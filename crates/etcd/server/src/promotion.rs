@@ -4,6 +4,7 @@ use super::decision_log::DecisionLogger;
 use super::membership::MembershipChangeHandle;
 use consensus::{Instant, NodeId};
 use etcd_member::CatchUp;
+use journal::Event;
 use keyspace::Member;
 use runtime::clock::Clock;
 use std::time::Duration;
@@ -33,8 +34,8 @@ pub(crate) async fn keep_promoting(membership: MembershipChangeHandle, journal: 
         shared.metrics.promotion_overdue(overdue.is_some());
         if membership.board.overdue_promotion() != overdue {
             membership.board.set_overdue_promotion(overdue.clone());
-            if let Some(warning) = overdue {
-                journal.warn(warning);
+            if let (Some(warning), Some((id, _))) = (overdue, &pending) {
+                journal.warn(Event::PromotionOverdue { peer: NodeId(*id).to_string() }, warning);
             }
         }
     }

@@ -17,6 +17,7 @@ use super::peer::snapshot::{self, IncomingSnapshotPermit};
 use super::replica_loop::MessageFromProtocol;
 use super::status::StatusBoard;
 use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, Snapshot};
+use journal::{Event, millis};
 use raft::{CampaignReason, Decision};
 use replica::ProtocolCommand;
 use runtime::clock::{Clock, ClockJumpDetector, wall};
@@ -108,8 +109,8 @@ impl ProtocolLoop {
             inputs.fill(&mut batch, &mut timer, listens).await;
             // All that was gathered happens at once.
             self.now = self.clock.now();
-            if let Some(jump) = wall_watch.look(self.now, wall()) {
-                self.outputs.journal.tell(jump);
+            if let Some((event, text)) = wall_watch.look(self.now, wall()) {
+                self.outputs.journal.record(event, text);
             }
             if let Err(stop) = self.turn(&mut batch) {
                 error!(%stop, "stopping");
@@ -174,16 +175,21 @@ impl ProtocolLoop {
                 info!("peer-id" = %peer, ?how, "peer became inactive");
                 self.outputs.metrics.peer_disconnected(me, peer);
                 if how == LinkLoss::Refused {
-                    self.outputs.journal.tell_now_and_then(&format!("misses {peer}: no process listens there any more"));
+                    let event = Event::PeerDown { peer: peer.to_string() };
+                    self.outputs.journal.record_throttled(event, &format!("misses {peer}: no process listens there any more"));
                 }
                 self.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
             }
             PeerEvent::Far { peer, round_trip } => {
-                let (took, timeout) = (round_trip.as_millis(), self.outputs.transport.shared.election_timeout.as_millis());
+                let (took, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
                 let text = format!("a word to {peer} and back takes {took} ms: too long for an election timeout of {timeout} ms");
-                self.outputs.journal.tell_now_and_then(&text);
+                let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms: took, timeout_ms: timeout };
+                self.outputs.journal.record_throttled(event, &text);
             }
-            PeerEvent::Seen { peer, sight } => self.outputs.journal.tell_now_and_then(&format!("looked for {peer}: {sight}")),
+            PeerEvent::Seen { peer, sight } => {
+                let event = Event::PeerProbed { peer: peer.to_string(), result: sight.into() };
+                self.outputs.journal.record_throttled(event, &format!("looked for {peer}: {sight}"));
+            }
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);
                 self.handle(Input::SnapshotSent { to, delivered });
@@ -237,14 +243,13 @@ impl ProtocolLoop {
                 ProtocolEffect::ChangeRole { epoch, role } => self.tell_of_role(epoch, role),
                 ProtocolEffect::ReplicaHangs(silence) => {
                     let seconds = silence.as_secs();
-                    self.outputs
-                        .journal
-                        .warn(format!("tries to hand leadership over: its state machine has not answered for {seconds} s"));
+                    let text = format!("tries to hand leadership over: its state machine has not answered for {seconds} s");
+                    self.outputs.journal.warn(Event::StateMachineHung { elapsed_ms: millis(silence) }, text);
                 }
-                ProtocolEffect::NothingApplied(waited) => self
-                    .outputs
-                    .journal
-                    .warn(format!("its state machine has applied nothing for {} s, although entries wait", waited.as_secs())),
+                ProtocolEffect::NothingApplied(waited) => {
+                    let text = format!("its state machine has applied nothing for {} s, although entries wait", waited.as_secs());
+                    self.outputs.journal.warn(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
+                }
                 ProtocolEffect::Explain(decision) => self.explain(&decision),
             }
         }
@@ -294,7 +299,8 @@ impl ProtocolLoop {
         info!("{me} became {role} at term {term}");
         let leader = role.leader(me);
         if let Some(leader) = leader.filter(|&leader| leader != me) {
-            self.outputs.journal.tell(format!("follows {leader} in term {term}"));
+            let event = Event::Following { leader: leader.to_string(), term };
+            self.outputs.journal.record(event, format!("follows {leader} in term {term}"));
         }
         match (std::mem::replace(&mut self.leader, leader), leader) {
             (None, Some(new)) => info!("raft.node: {me} elected leader {new} at term {term}"),

@@ -9,8 +9,9 @@ use super::last_member::{self, RecoverError, running_quorum};
 use super::peer::http::HttpClient;
 use etcd_storage::OpenedMemberFolder;
 use etcd_storage::layout::RECOVERY_FLAG;
+use journal::{Event, Journal, Reason};
 use std::io;
-use storage::{Disk, DiskOperation, Fault, Journal};
+use storage::{Disk, DiskOperation, Fault};
 use tracing::{info, warn};
 
 /// Applies the flags to a member that has data.
@@ -78,11 +79,14 @@ pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), Fault> {
     if !config.force_new_cluster {
         return Ok(());
     }
-    let lines = Journal::tail(disk, usize::MAX)?;
-    // Each file of the journal repeats the heading of the start.
-    let heading = lines.iter().rfind(|line| line.text.contains(" began in cluster "));
-    let mut since_start = lines.iter().skip_while(|line| Some(*line) != heading);
-    if since_start.any(|line| line.text.ends_with("it is the only voter")) { record(config, disk) } else { Ok(()) }
+    let text: String = Journal::tail(disk, usize::MAX)?.iter().map(ToString::to_string).collect();
+    let records = journal::parse(&text);
+    let Some(start) = records.iter().rposition(|line| matches!(line.event, Event::Started { .. })) else { return Ok(()) };
+    if records[start..].iter().any(|line| line.event.reason() == Some(&Reason::OnlyVoter)) {
+        record(config, disk)
+    } else {
+        Ok(())
+    }
 }
 
 fn was_seen(disk: &Disk) -> io::Result<bool> {

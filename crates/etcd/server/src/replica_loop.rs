@@ -331,7 +331,8 @@ impl ReplicaLoop {
                 Operation::Transfer(to) => {
                     let token = wait(RequestKindForMetrics::Log);
                     if let Some(to) = to {
-                        self.outputs.journal.tell(format!("was asked to hand leadership to {to}"));
+                        let event = journal::Event::TransferRequested { to: to.to_string() };
+                        self.outputs.journal.record(event, format!("was asked to hand leadership to {to}"));
                     }
                     self.handle(Event::TransferLeadership { token, to });
                 }

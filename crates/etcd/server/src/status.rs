@@ -4,11 +4,12 @@ use super::membership::LearnerProgress;
 use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap};
 use etcd_member::StartupState;
+use journal::StatusEvent;
 use runtime::page::{LeaderHistory, LeaderPeriod, wall_ms};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::watch;
 
 pub(crate) use replica::Status;
@@ -67,20 +68,12 @@ impl Leadership {
 struct StatusState {
     status: Status,
     revision: i64,
-    decisions: VecDeque<LoggedDecision>,
+    decisions: VecDeque<StatusEvent>,
     /// While this member leads.
     learners: Vec<LearnerProgress>,
     overdue_promotion: Option<String>,
     reigns: LeaderHistory,
     logs: SmallMap<NodeId, u64>,
-}
-
-/// A decision in readable form.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LoggedDecision {
-    /// Milliseconds since 1970.
-    pub(crate) wall_ms: u64,
-    pub(crate) text: String,
 }
 
 impl StatusBoard {
@@ -170,13 +163,12 @@ impl StatusBoard {
         self.inner().learners.clone()
     }
 
-    pub(crate) fn note_decision(&self, wall: Duration, text: String) {
+    pub(crate) fn note_decision(&self, event: StatusEvent) {
         let mut inner = self.inner();
         if inner.decisions.len() == DECISIONS_KEPT {
             inner.decisions.pop_front();
         }
-        let wall_ms = u64::try_from(wall.as_millis()).unwrap_or(u64::MAX);
-        inner.decisions.push_back(LoggedDecision { wall_ms, text });
+        inner.decisions.push_back(event);
     }
 
     /// Who led in the last minutes, by their ids.
@@ -217,7 +209,7 @@ impl StatusBoard {
     }
 
     /// The latest decisions, oldest first.
-    pub(crate) fn decisions(&self) -> Vec<LoggedDecision> {
+    pub(crate) fn decisions(&self) -> Vec<StatusEvent> {
         self.inner().decisions.iter().cloned().collect()
     }
 

@@ -55,7 +55,8 @@ async fn a_killed_leader_is_replaced_at_once() {
         let journal = std::fs::read_to_string(config.data_dir.join("member/journal")).expect("it has one");
         assert!(journal.lines().count() > 1, "{journal}");
         for line in journal.lines().filter(|line| !line.is_empty()) {
-            let (time, rest) = line.split_once(' ').expect("a time");
+            let (sentence, _) = line.split_once('\t').expect("an event");
+            let (time, rest) = sentence.split_once(' ').expect("a time");
             assert!(time.contains('T') && time.ends_with('Z') && rest.starts_with(&format!("{} ", config.name)), "{line}");
             // An id stands at most behind the name, or is the cluster's.
             let rest = rest.split_once("in cluster ").map_or(rest, |(_, cluster)| cluster.split_once(' ').unwrap_or_default().1);

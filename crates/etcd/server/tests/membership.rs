@@ -276,7 +276,8 @@ async fn an_overdue_promotion_is_reported_until_the_member_votes() {
     let mut cluster = Cluster::start(1, |config| config.election_timeout = Duration::from_millis(500)).await;
     let new = joiner(&mut cluster);
     add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
-    until("it is never overdue", async || cluster.http(0, "/quorate/journal").await.1.contains("promotion overdue")).await;
+    until("it is never overdue", async || cluster.http(0, "/quorate/journal").await.1.contains(r#""kind":"promotion_overdue""#))
+        .await;
     assert!(cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 1\n"));
     assert!(cluster.http(0, "/quorate/status").await.1.contains(r#""overdue_promotion":"promotion overdue"#));
     assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("promotion overdue"));

@@ -6,7 +6,8 @@ use crate::error::OpenError;
 use crate::wal_directory::Folders;
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise, StateMachine};
-use storage::{Identity, Journal, Lock, Log, LogOptions, RecoveredLogMetadata};
+use journal::Journal;
+use storage::{Identity, Lock, Log, LogOptions, RecoveredLogMetadata};
 
 /// The result of opening a folder: blank, or a member's store.
 pub enum BlankOrKeyspaceFolder {

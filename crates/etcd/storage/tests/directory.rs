@@ -5,7 +5,7 @@ use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Chance, Entry, EntryKind, Position, Promise};
 use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, OpenError, OpenedMemberFolder, open_keyspace};
-use storage::Journal;
+use journal::Journal;
 
 const PROMISE: Promise = Promise { epoch: 1, current: 0, vote: None, committed: 0 };
 
@@ -111,7 +111,7 @@ fn the_journal_keeps_the_last_lines_through_rotation_and_torn_lines() {
         journal.append("2026-12-18T16:49:07Z", &format!("stood for election:\nno heartbeat {number}")).unwrap();
     }
     let kept: usize = ["journal", "journal.old"].map(|path| disk.bytes(path).len()).iter().sum();
-    assert!(kept < 600 << 10, "{kept} bytes");
+    assert!(kept < 1_100 << 10, "{kept} bytes");
     disk.damage("journal", |bytes| bytes.truncate(bytes.len() - 5));
     let mut journal = Journal::open(&disk.disk()).unwrap();
     journal.append("2026-12-18T16:49:08Z", "refused 2").unwrap();

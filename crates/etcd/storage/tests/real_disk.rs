@@ -79,7 +79,7 @@ fn live(disk: impl Fn() -> Disk, forgets: bool) {
 fn a_member_lives_on_the_real_disk() {
     let folder = Folder::new("real");
     live(|| Disk::real(&folder.0), false);
-    assert_eq!(storage::Journal::tail(&Disk::real(&folder.0), 9).unwrap()[0].text, "led");
+    assert_eq!(journal::Journal::tail(&Disk::real(&folder.0), 9).unwrap()[0].text, "led");
 }
 
 #[test]

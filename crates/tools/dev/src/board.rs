@@ -1,7 +1,8 @@
 //! The known state of the members, and the changes to report.
 
 use super::flavor::ClusterKind;
-use super::report::{Decision, LinkReport, MemberReport};
+use journal::{Event, StatusEvent};
+use runtime::status_client::{LinkReport, MemberReport};
 use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 
@@ -11,9 +12,6 @@ const SENTENCES_KEPT: usize = 100;
 /// An event is not reported again if it repeats one of the last few and that one is recent.
 const REPEATED_WITHIN: usize = 8;
 const REPEATED_MS: u64 = 30_000;
-
-/// How `raft::Decision` tells of a change of the members, whenever a member reads of it.
-const CHANGE: &str = "voters are now ";
 
 /// The cluster's state as the supervisor sees it.
 #[derive(Debug)]
@@ -40,7 +38,7 @@ pub(super) struct Member {
     /// The last that it said.
     pub(super) report: Option<MemberReport>,
     /// The last decision that was reported.
-    told: Option<Decision>,
+    told: Option<StatusEvent>,
     /// It came, or came back, and reads in the log what the others did before: until it has this entry, it tells of changes of long ago.
     reads_up_to: Option<u64>,
     /// A different server answers at this member's address.
@@ -74,6 +72,8 @@ pub(super) struct TimestampedEventText {
     /// Milliseconds since 1970, by the clock of the process where it happened. All processes are on this machine.
     pub(super) wall_ms: u64,
     pub(super) text: String,
+    /// The index of the reporting member, and its event without durations. `None` if there is no known event.
+    pub(super) origin: Option<(usize, Event)>,
 }
 
 /// A change to show to the user.
@@ -119,7 +119,7 @@ impl ClusterView {
 
     /// Something happened here, now.
     pub(super) fn say(&mut self, text: String) {
-        self.tell(TimestampedEventText { wall_ms: wall_ms(), text });
+        self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
     }
 
     /// A process was started.
@@ -133,7 +133,7 @@ impl ClusterView {
         member.report = None;
         if again {
             let text = format!("{} is started again", member.name);
-            self.tell(TimestampedEventText { wall_ms: wall_ms(), text });
+            self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
         }
     }
 
@@ -143,7 +143,7 @@ impl ClusterView {
         let text = format!("{} is down: {why}", member.name);
         member.state = ProcessState::Down { why, restart };
         member.report = None;
-        self.tell(TimestampedEventText { wall_ms: wall_ms(), text });
+        self.tell(TimestampedEventText { wall_ms: wall_ms(), text, origin: None });
     }
 
     /// A member said something, or nothing in time.
@@ -186,9 +186,9 @@ impl ClusterView {
             Some(told) => report.decisions.iter().rposition(|decision| decision == told).map_or(0, |at| at + 1),
             None => 0,
         };
-        let mut decisions: Vec<Decision> = report.decisions[fresh..].to_vec();
+        let mut decisions: Vec<StatusEvent> = report.decisions[fresh..].to_vec();
         if let Some(upto) = member.reads_up_to {
-            decisions.retain(|decision| !decision.text.starts_with(CHANGE));
+            decisions.retain(|decision| !matches!(decision.event, Event::MembershipChanged { .. }));
             member.reads_up_to = Some(upto).filter(|&upto| report.applied < upto);
         }
         member.told = report.decisions.last().cloned().or(member.told.take());
@@ -199,7 +199,8 @@ impl ClusterView {
             self.name_in_story(index);
         }
         for decision in decisions {
-            let sentence = TimestampedEventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text) };
+            let origin = (decision.event != Event::Unknown).then(|| (index, decision.event.without_durations()));
+            let sentence = TimestampedEventText { wall_ms: decision.wall_ms, text: self.sentence(index, &decision.text), origin };
             self.tell(sentence.clone());
             news.push(MemberEventToShow::Decided(sentence));
         }
@@ -278,7 +279,9 @@ impl ClusterView {
     fn tell(&mut self, sentence: TimestampedEventText) {
         // A member that finds no majority reports it repeatedly.
         let is_told = |earlier: &TimestampedEventText| {
-            sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS && gist(&earlier.text).eq(gist(&sentence.text))
+            sentence.wall_ms.abs_diff(earlier.wall_ms) < REPEATED_MS
+                && earlier.origin == sentence.origin
+                && (sentence.origin.is_some() || earlier.text == sentence.text)
         };
         if self.story.iter().rev().take(REPEATED_WITHIN).any(is_told) {
             return;
@@ -342,13 +345,6 @@ impl Member {
     }
 }
 
-/// The words of a sentence without its measures: "lease of m3 has 990 ms left".
-fn gist(text: &str) -> impl Iterator<Item = &str> {
-    let is_unit = |word: &str| ["ms", "s"].contains(&word);
-    let next = text.split(' ').skip(1).chain([""]);
-    text.split(' ').zip(next).filter(move |(word, next)| !is_unit(word) && !is_unit(next)).map(|(word, _)| word)
-}
-
 /// Now, in milliseconds since 1970.
 pub(super) fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -372,7 +368,8 @@ mod tests {
     }
 
     fn report(id: &str, role: &str, term: u64, leader: &str, decisions: &[&str]) -> MemberReport {
-        let decisions = decisions.iter().map(|text| Decision { wall_ms: 1, text: (*text).to_owned() }).collect();
+        let decisions =
+            decisions.iter().map(|text| StatusEvent { wall_ms: 1, text: (*text).to_owned(), event: Event::Unknown }).collect();
         MemberReport {
             id: id.to_owned(),
             role: role.to_owned(),
@@ -410,7 +407,7 @@ mod tests {
         assert_eq!(
             news,
             [
-                MemberEventToShow::Decided(TimestampedEventText { wall_ms: 1, text: text.clone() }),
+                MemberEventToShow::Decided(TimestampedEventText { wall_ms: 1, text: text.clone(), origin: None }),
                 MemberEventToShow::Role { member: 1 }
             ]
         );
@@ -424,17 +421,13 @@ mod tests {
     #[test]
     fn what_differs_by_some_milliseconds_only_is_told_once() {
         let mut board = board();
-        let waits = |left| format!("keeps {} waiting: lease of {} has {left} left", IDS[1], IDS[0]);
-        board.heard(
-            2,
-            Some(report(
-                IDS[2],
-                "follower",
-                2,
-                IDS[0],
-                &[&waits("990 ms"), &waits("1.0 s"), "voted in term 3", "voted in term 4"],
-            )),
-        );
+        let campaign = |(term, elapsed_ms)| StatusEvent {
+            wall_ms: 1,
+            text: format!("{term} {elapsed_ms}"),
+            event: Event::Campaigned { term, pre_vote: true, reason: journal::Reason::NoLeader { elapsed_ms } },
+        };
+        let decisions = [(3, 990), (3, 1_000), (4, 990), (5, 990)].map(campaign).into();
+        board.heard(2, Some(MemberReport { decisions, ..report(IDS[2], "follower", 2, IDS[0], &[]) }));
         assert_eq!(board.story.len(), 3, "{:?}", board.story);
     }
 
@@ -503,15 +496,18 @@ mod tests {
         board.heard(0, Some(MemberReport { commit: 9, ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"]) }));
         board.join("m4", "http://127.0.0.1:4".to_owned(), "http://127.0.0.1:14".to_owned());
         board.started(3, 104);
-        let says =
-            |applied, decisions: &[&str]| Some(MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) });
+        let says = |applied, decisions: &[&str]| {
+            let mut report = MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) };
+            for decision in &mut report.decisions {
+                decision.event = Event::MembershipChanged { voters: vec![], outgoing: vec![], learners: vec![] };
+            }
+            Some(report)
+        };
         assert_eq!(board.heard(3, says(3, &["voters are now 1"])), [MemberEventToShow::Role { member: 3 }]);
         assert_eq!(board.heard(3, says(9, &["voters are now 1", "voters are now 2"])), []);
         assert_eq!(board.heard(3, says(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(), 1);
         let story: Vec<&str> = board.story.iter().map(|sentence| sentence.text.as_str()).collect();
         assert_eq!(story, ["m1 learners are m4", "m4 voters are now 3"], "and its id has a name by now");
-        let changed = raft::Decision::MembersChanged { configuration: consensus::Configuration::default(), old: [].into() };
-        assert!(changed.to_string().starts_with(CHANGE));
     }
 
     #[test]

@@ -28,13 +28,10 @@ mod links;
 mod members;
 mod page;
 mod plan;
-mod report;
 mod screen;
 mod supervisor;
 mod terminal;
 mod writer;
-
-pub use report::{Decision, MemberReport, StatusClient};
 
 use crate::certificates::CertificateFolder;
 use cli::dev_endpoints::{DevEndpointsFile, Product, forget_dev, remember_dev};

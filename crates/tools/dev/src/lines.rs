@@ -112,7 +112,7 @@ impl LineFormat for PlainLines {
 }
 
 fn now(text: String) -> TimestampedEventText {
-    TimestampedEventText { wall_ms: wall_ms(), text }
+    TimestampedEventText { wall_ms: wall_ms(), text, origin: None }
 }
 
 fn sentence(board: &ClusterView, news: &MemberEventToShow) -> Option<TimestampedEventText> {

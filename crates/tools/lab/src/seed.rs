@@ -78,10 +78,9 @@ fn steps(protocol: Protocol, scenes: Vec<RecordedStep>, end: (String, String)) -
         let leads = scene.members.iter().filter(|member| member.role == ShownRole::Leader).map(|member| (member.id, member.era));
         let leads: Vec<(u64, u64)> = leads.collect();
         let new = leads.iter().find(|leader| !leaders.contains(*leader));
-        let fault = scene.lines.iter().find_map(|line| line.strip_prefix("** "));
         let said = if at + 1 == count {
             Some(end.clone())
-        } else if let Some(fault) = fault {
+        } else if let Some(fault) = &scene.fault {
             Some((format!("What happens: {fault}"), format!("发生：{fault}")))
         } else if let Some((id, era)) = new {
             let word = match protocol {

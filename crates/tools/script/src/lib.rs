@@ -126,7 +126,7 @@ pub use members::ClusterMembership;
 pub use player::{Player, ScriptFailure, ScriptLimits, on_raft, on_zab};
 pub use protocol::{CommandResult, Protocol, RecoveredState};
 pub use raft::Raft;
-pub use recorded_step::{MemberState, RecordedStep, SentMessage, ShownEntry, ShownRole};
+pub use recorded_step::{FollowerProgress, MemberState, RecordedEvent, RecordedStep, SentMessage, ShownEntry, ShownRole};
 pub use runner::Runner;
 pub use world::World;
 pub use zab::Zab;

@@ -117,6 +117,9 @@ pub trait Protocol: Sized + 'static {
         Self::Kept::default()
     }
 
+    /// The typed form of a decision.
+    fn event(decision: &Self::Decision) -> journal::Event;
+
     /// The message's name, by which scripts select it.
     fn name(message: &Self::Message) -> &'static str;
 

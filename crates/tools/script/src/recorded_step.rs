@@ -10,6 +10,15 @@ pub struct RecordedStep {
     pub at: f64,
     /// What a script prints for it.
     pub lines: Vec<String>,
+    /// The members' decisions. The page analyzes these and only displays `lines`.
+    #[serde(default)]
+    pub events: Vec<RecordedEvent>,
+    /// The leader's replication state, if the command printed it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub progress: Vec<FollowerProgress>,
+    /// A description of the first fault that the simulator injected in this step.
+    #[serde(skip)]
+    pub fault: Option<String>,
     /// The message.
     pub moved: Option<SentMessage>,
     /// The members, by their ids.
@@ -26,13 +35,36 @@ pub struct RecordedStep {
 impl RecordedStep {
     /// Several scenes as one: how things stand at the end, and the members' reasons and what was lost on the way there.
     pub(crate) fn of_all(scenes: Vec<RecordedStep>) -> Option<RecordedStep> {
-        let reasons = scenes.iter().flat_map(|scene| &scene.lines).map(|line| line.trim_start());
-        let reasons = reasons.filter(|line| line.split_once(": ").is_some_and(|(who, _)| who.parse::<u64>().is_ok()));
-        let lines = reasons.map(str::to_owned).collect();
+        let (mut lines, mut events) = (Vec::new(), Vec::new());
+        for scene in &scenes {
+            for event in &scene.events {
+                events.push(RecordedEvent { line: lines.len(), ..event.clone() });
+                lines.push(scene.lines[event.line].trim_start().to_owned());
+            }
+        }
         let lost = scenes.iter().filter_map(|scene| scene.moved.as_ref()).filter(|sent| sent.arrived == Some(false));
         let lost = lost.map(|sent| (sent.from, sent.to)).collect();
-        Some(RecordedStep { lines, moved: None, lost, ..scenes.into_iter().next_back()? })
+        Some(RecordedStep { lines, events, progress: Vec::new(), moved: None, lost, ..scenes.into_iter().next_back()? })
     }
+}
+
+/// A member's decision.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RecordedEvent {
+    pub member: u64,
+    pub event: journal::Event,
+    /// The sentence without its subject. For display only.
+    pub text: String,
+    /// The index of its line in [`RecordedStep::lines`].
+    pub line: usize,
+}
+
+/// A Raft leader's `nextIndex` and `matchIndex` for one follower.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FollowerProgress {
+    pub follower: u64,
+    pub next: u64,
+    pub matched: u64,
 }
 
 /// A message.

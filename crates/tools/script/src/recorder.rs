@@ -5,7 +5,8 @@ use crate::member::Member;
 use crate::network::InFlight;
 use crate::player::{LimitExceeded, ScriptLimits};
 use crate::protocol::Protocol;
-use crate::recorded_step::{MemberState, RecordedStep, SentMessage, ShownEntry, ShownRole};
+use crate::recorded_step::{MemberState, RecordedEvent, RecordedStep, SentMessage, ShownEntry, ShownRole};
+use crate::transcript::LineKind;
 use crate::words;
 use crate::world::World;
 use consensus::{Consensus, Entry, EntryKind, Instant, NodeId, Position, Role, SmallMap};
@@ -128,7 +129,7 @@ impl<P: Protocol> World<P> {
         let from = recorder.told;
         recorder.told = self.transcript.len();
         let lost = |line: &str| recorder.lost.iter().any(|sent| *line.trim_start() == lost_line(sent));
-        let lines = self.transcript.since(from).filter(|line| !lost(line)).map(str::to_owned).collect::<Vec<_>>();
+        let lines = self.transcript.since(from).filter(|(line, _)| !lost(line)).cloned().collect::<Vec<_>>();
         // Whatever a command does is a scene, unless all that it did was to lose messages.
         if moved.is_some() || !lines.is_empty() || recorder.lost.is_empty() {
             self.push_scene(lines, moved);
@@ -139,16 +140,28 @@ impl<P: Protocol> World<P> {
     fn keep_lost(&mut self) {
         let Some(recorder) = &mut self.recorder else { return };
         for sent in core::mem::take(&mut recorder.lost) {
-            self.push_scene(vec![lost_line(&sent)], Some(sent));
+            self.push_scene(vec![(lost_line(&sent), LineKind::Plain)], Some(sent));
         }
     }
 
-    fn push_scene(&mut self, lines: Vec<String>, moved: Option<SentMessage>) {
+    fn push_scene(&mut self, lines: Vec<(String, LineKind)>, moved: Option<SentMessage>) {
+        let (lines, kinds): (Vec<_>, Vec<_>) = lines.into_iter().unzip();
+        let (mut events, mut progress) = (Vec::new(), Vec::new());
+        for (line, kind) in kinds.into_iter().enumerate() {
+            match kind {
+                LineKind::Decision { member, event, text } => events.push(RecordedEvent { member, event, text, line }),
+                LineKind::Progress(follower) => progress.push(follower),
+                LineKind::Plain | LineKind::TimeHeading => {}
+            }
+        }
         let flying = self.network.flights().take(FLIGHTS_SHOWN);
         let flying = flying.map(|flight| sent(flight.from, flight.to, P::name(&flight.message), said(flight), None));
         let scene = RecordedStep {
             at: milliseconds(self.now.since(Instant::ZERO)),
             lines,
+            events,
+            progress,
+            fault: None,
             moved,
             members: self.members.values().map(|member| stands(member, self.now)).collect(),
             cut: self.network.cuts().map(|(from, to)| (from.0, to.0)).collect(),
@@ -183,7 +196,10 @@ fn size(scene: &RecordedStep) -> usize {
     let texts = |sent: &SentMessage| 60 + sent.name.len() + sent.text.len();
     let members = scene.members.iter().map(|member| 120 + member.log.iter().map(|entry| 70 + entry.text.len()).sum::<usize>());
     let lines = scene.lines.iter().map(String::len).sum::<usize>();
-    80 + lines + members.sum::<usize>() + scene.moved.iter().chain(&scene.flying).map(texts).sum::<usize>()
+    80 + lines
+        + 200 * scene.events.len()
+        + members.sum::<usize>()
+        + scene.moved.iter().chain(&scene.flying).map(texts).sum::<usize>()
 }
 
 fn stands<P: Protocol>(member: &Member<P>, now: Instant) -> MemberState {

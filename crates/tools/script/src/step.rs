@@ -73,7 +73,7 @@ impl<P: Protocol> World<P> {
                 Output::InstallSnapshot { snapshot, entries } => self.install(id, snapshot, &entries, inputs)?,
                 Output::Told { from, note } => self.told(id, from, note)?,
                 Output::ChangeRole { epoch, role } => self.change_role(id, epoch, role)?,
-                Output::Explain(decision) => self.say(format!("{id}: {decision}")),
+                Output::Explain(decision) => self.transcript.decision(self.now, id, P::event(&decision), decision.to_string()),
                 Output::Connect { peer, link } => self.open_link(id, peer, link, inputs)?,
                 Output::Disconnect { peer, link, .. } => self.close_link(id, peer, link)?,
             }

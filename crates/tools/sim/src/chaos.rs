@@ -6,6 +6,7 @@ use crate::member;
 use crate::network::PathConditions;
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{self, BlockedPaths};
+use crate::trace::TraceLine;
 use crate::world::{FaultEnd, Phase, SimEvent, World, id};
 use replica::{Event, RequestToken};
 use std::time::Duration;
@@ -93,7 +94,9 @@ impl<P: SystemUnderTest> World<P> {
                 _ => conditions.long_delay = rate,
             }
         }
-        self.trace.note(self.now, 16, || format!("** bad weather: {fault}, {rate} in a million, on {} paths", paths.len()));
+        self.trace.note(self.now, 16, || {
+            TraceLine::Fault(format!("bad weather: {fault}, {rate} in a million, on {} paths", paths.len()))
+        });
         let span = self.span(200, 10_000);
         self.after(span, SimEvent::FaultEnds(FaultEnd::RestoreNetwork(paths)));
     }
@@ -348,7 +351,7 @@ impl<P: SystemUnderTest> World<P> {
             self.network.mend(from, to);
         }
         if !cuts.is_empty() {
-            self.trace.note(self.now, 17, || format!("** mended: {}", pairs(cuts)));
+            self.trace.note(self.now, 17, || TraceLine::Fault(format!("mended: {}", pairs(cuts))));
         }
     }
 

@@ -4,6 +4,7 @@ use crate::checked_core::CheckedCore;
 use crate::invariant::Invariant;
 use crate::member::{DiskEvent, LogJob, LogThreadState, Member};
 use crate::system_under_test::{Decision, FIRST_CLIENT_TOKEN, Machine, Message, ResponseOf, Store, SystemUnderTest};
+use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, member_index};
 use consensus::{Input, Instant, StateMachine, WallTime};
 use replica::{Answer, Effect, Event, ProtocolEffect, ProtocolEffects, ProtocolRunner};
@@ -115,7 +116,11 @@ impl<P: SystemUnderTest> World<P> {
                 });
             }
             ProtocolEffect::Explain(decision) => {
-                self.trace.note(self.now, 7, || format!("m{}: {decision}", member + 1));
+                self.trace.note(self.now, 7, || TraceLine::Decision {
+                    member: member as u64 + 1,
+                    event: Box::new(<P::Script as script::Protocol>::event(&decision)),
+                    text: decision.to_string(),
+                });
             }
             ProtocolEffect::ReplicaHangs(silence) => {
                 self.trace
@@ -144,7 +149,8 @@ impl<P: SystemUnderTest> World<P> {
         let operator = token > self.next_transfer_token;
         self.trace.note(self.now, token << 8 | 3, || {
             let whom = if operator { "the operator".to_owned() } else { format!("operation {token}") };
-            format!("m{} answers {whom}: {}", member + 1, crate::describe::describe_answer::<Machine<P>>(&answer))
+            let text = format!("m{} answers {whom}: {}", member + 1, crate::describe::describe_answer::<Machine<P>>(&answer));
+            if operator { TraceLine::Plain(text) } else { TraceLine::Traffic(text) }
         });
         if operator {
             return;

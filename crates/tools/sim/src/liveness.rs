@@ -9,6 +9,7 @@ use crate::member::RestartPolicy;
 use crate::registers::RegisterMachine;
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::shuffle;
+use crate::trace::TraceLine;
 use crate::workload::ClientCall;
 use crate::world::{Phase, SimEvent, World, id};
 use consensus::{Consensus, Position, Role};
@@ -305,7 +306,7 @@ impl<P: SystemUnderTest> World<P> {
     fn reconnect_returning(&mut self, outside: &[MemberConnectivityAfterChaos]) {
         let healthy_conditions = self.plan.healthy_conditions;
         for member in (0..outside.len()).filter(|&member| outside[member] == MemberConnectivityAfterChaos::Returns) {
-            self.trace.note(self.now, 21, || format!("** m{} returns", member + 1));
+            self.trace.note(self.now, 21, || TraceLine::Fault(format!("m{} returns", member + 1)));
             let there = |&other: &usize| {
                 other != member
                     && matches!(outside[other], MemberConnectivityAfterChaos::Full | MemberConnectivityAfterChaos::Returns)
@@ -322,7 +323,7 @@ impl<P: SystemUnderTest> World<P> {
         self.phase = Phase::Calm { core: core.to_vec() };
         self.end_copy();
         let names: Vec<String> = core.iter().map(|member| format!("m{}", member + 1)).collect();
-        self.trace.note(self.now, 18, || format!("** the core is {}; {outside:?}", names.join(", ")));
+        self.trace.note(self.now, 18, || TraceLine::Fault(format!("the core is {}; {outside:?}", names.join(", "))));
         for from in 0..self.members.len() {
             for to in (0..self.members.len()).filter(|&to| to != from) {
                 self.set_path(from, to, outside[from], outside[to]);

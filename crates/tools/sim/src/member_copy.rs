@@ -9,6 +9,7 @@
 
 use crate::fault::Fault;
 use crate::system_under_test::{CoreOutput, Message, Store, SystemUnderTest};
+use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id, member_index};
 use consensus::{Chance, Consensus, Input, Instant, LinkKind, LinkLoss, Output};
 use std::collections::VecDeque;
@@ -172,7 +173,7 @@ impl<P: SystemUnderTest> World<P> {
 
     pub(crate) fn end_copy(&mut self) {
         let Some(copy) = self.copies.running.take() else { return };
-        self.trace.note(self.now, 24, || format!("** the copy of m{} is stopped", copy.of + 1));
+        self.trace.note(self.now, 24, || TraceLine::Fault(format!("the copy of m{} is stopped", copy.of + 1)));
         for (member, incarnation) in copy.accepted_by.iter().enumerate() {
             if let &Some(incarnation) = incarnation {
                 self.schedule_copy_event(Duration::ZERO, CopyEvent::LinkLost { member, of: copy.of, incarnation });

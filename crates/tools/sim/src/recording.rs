@@ -6,9 +6,10 @@ use crate::invariant::Violation;
 use crate::options::SimOptions;
 use crate::run::{Outcome, run};
 use crate::system_under_test::{Message, SystemUnderTest};
+use crate::trace::TraceLine;
 use crate::world::World;
 use consensus::{Instant, Role};
-use script::{MemberState, Protocol, RecordedStep, SentMessage, ShownEntry, ShownRole};
+use script::{MemberState, Protocol, RecordedEvent, RecordedStep, SentMessage, ShownEntry, ShownRole};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -83,16 +84,15 @@ impl<P: SystemUnderTest> World<P> {
 
     /// Keeps how things stand, if anything has changed that can be seen.
     fn cut_film(&mut self, last: Option<String>) {
-        let text = self.trace.take();
+        let mut lines = self.trace.take_lines();
         let Some(mut film) = self.film.take() else { return };
         let arrived = film.arrived.take();
-        let mut lines: Vec<String> = text.lines().filter_map(|line| Some(line.split_once(" s  ")?.1.to_owned())).collect();
         let looks = self.looks();
-        let happened = lines.iter().any(|line| line.starts_with("** ") || is_decision(line));
+        let happened = lines.iter().any(|line| !matches!(line, TraceLine::Plain(_) | TraceLine::Traffic(_)));
         if happened || looks != film.shown || last.is_some() {
             // What clients do, and what is sent, is seen by what follows from it.
-            lines.retain(|line| !line.contains(" answers operation ") && !is_sending(line));
-            lines.extend(last);
+            lines.retain(|line| !matches!(line, TraceLine::Traffic(_)));
+            lines.extend(last.map(TraceLine::Plain));
             film.shown = looks;
             let scene = self.scene(lines, arrived);
             film.scenes.push_back(scene);
@@ -112,7 +112,16 @@ impl<P: SystemUnderTest> World<P> {
         self.members.iter().zip(&checker.members).map(looks).collect()
     }
 
-    fn scene(&self, lines: Vec<String>, moved: Option<SentMessage>) -> RecordedStep {
+    fn scene(&self, trace: Vec<TraceLine>, moved: Option<SentMessage>) -> RecordedStep {
+        let lines = trace.iter().map(TraceLine::to_string).collect();
+        let (mut events, mut fault) = (Vec::new(), None);
+        for (line, traced) in trace.into_iter().enumerate() {
+            match traced {
+                TraceLine::Decision { member, event, text } => events.push(RecordedEvent { member, event: *event, text, line }),
+                TraceLine::Fault(text) => fault = fault.or(Some(text)),
+                _ => {}
+            }
+        }
         let count = self.members.len();
         let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
         let cut = pairs.filter(|&(from, to)| from != to && !self.network.passes(from, to));
@@ -121,6 +130,9 @@ impl<P: SystemUnderTest> World<P> {
         RecordedStep {
             at: milliseconds(self.now.since(Instant::ZERO)),
             lines,
+            events,
+            progress: Vec::new(),
+            fault,
             moved,
             flying: flying.collect(),
             members: (0..count).map(|member| self.standing(member)).collect(),
@@ -176,14 +188,4 @@ fn sent<P: SystemUnderTest>(from: u64, to: u64, message: &Message<P>, arrived: O
 
 fn milliseconds(span: Duration) -> f64 {
     span.as_micros() as f64 / 1e3
-}
-
-/// `m1: refused …`
-fn is_decision(line: &str) -> bool {
-    line.split_once(": ").is_some_and(|(who, _)| who.starts_with('m') && !who.contains(' '))
-}
-
-/// `m1 to m2: …`
-fn is_sending(line: &str) -> bool {
-    line.split_once(": ").is_some_and(|(who, _)| who.starts_with('m') && who.contains(" to m"))
 }

@@ -27,7 +27,7 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The protocol core.
     type Core: Consensus<Message: Clone + fmt::Debug>;
     /// The same protocol in scripts, which name its messages.
-    type Script: script::Protocol<Message = <Self::Core as Consensus>::Message>;
+    type Script: script::Protocol<Message = <Self::Core as Consensus>::Message, Decision = <Self::Core as Consensus>::Decision>;
     /// The state machine.
     type Machine: RegisterMachine;
     /// Encodes the commands.

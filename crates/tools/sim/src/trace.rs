@@ -2,14 +2,48 @@
 
 use crate::registers::mix;
 use consensus::Instant;
-use std::fmt::Write as _;
+use journal::Event;
+use std::fmt::{self, Write as _};
 
 /// The trace of a run. The hash covers all events, even if no text is recorded.
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     wanted: bool,
-    text: String,
+    lines: Vec<(Instant, TraceLine)>,
     hash: u64,
+}
+
+/// A line of the trace. The variant determines how a recording treats it.
+#[derive(Debug)]
+pub(crate) enum TraceLine {
+    Plain(String),
+    /// A sent message or a response to a client. Recordings show only its effects.
+    Traffic(String),
+    /// A member noticed the loss of a connection.
+    Disconnect(String),
+    /// The simulator injected or repaired a fault.
+    Fault(String),
+    Decision {
+        member: u64,
+        event: Box<Event>,
+        text: String,
+    },
+}
+
+impl From<String> for TraceLine {
+    fn from(text: String) -> TraceLine {
+        TraceLine::Plain(text)
+    }
+}
+
+impl fmt::Display for TraceLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TraceLine::Plain(text) | TraceLine::Traffic(text) | TraceLine::Disconnect(text) => f.write_str(text),
+            TraceLine::Fault(text) => write!(f, "** {text}"),
+            TraceLine::Decision { member, text, .. } => write!(f, "m{member}: {text}"),
+        }
+    }
 }
 
 impl Trace {
@@ -19,10 +53,10 @@ impl Trace {
 
     /// Records an event: `what` goes into the hash, `line` into the text.
     #[inline]
-    pub(crate) fn note(&mut self, now: Instant, what: u64, line: impl FnOnce() -> String) {
+    pub(crate) fn note<L: Into<TraceLine>>(&mut self, now: Instant, what: u64, line: impl FnOnce() -> L) {
         self.hash = mix(mix(self.hash, now.as_nanos()), what);
         if self.wanted {
-            self.write(now, &line());
+            self.lines.push((now, line().into()));
         }
     }
 
@@ -36,18 +70,23 @@ impl Trace {
         self.wanted
     }
 
-    fn write(&mut self, now: Instant, line: &str) {
-        let nanos = now.as_nanos();
-        writeln!(self.text, "{:>6}.{:06} s  {line}", nanos / 1_000_000_000, nanos / 1_000 % 1_000_000)
-            .expect("writing to a string never fails");
-    }
-
     pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
 
     /// Returns the text so far.
     pub(crate) fn take(&mut self) -> String {
-        std::mem::take(&mut self.text)
+        let mut text = String::new();
+        for (now, line) in self.lines.drain(..) {
+            let nanos = now.as_nanos();
+            writeln!(text, "{:>6}.{:06} s  {line}", nanos / 1_000_000_000, nanos / 1_000 % 1_000_000)
+                .expect("writing to a string never fails");
+        }
+        text
+    }
+
+    /// Removes and returns the lines so far.
+    pub(crate) fn take_lines(&mut self) -> Vec<TraceLine> {
+        self.lines.drain(..).map(|(_, line)| line).collect()
     }
 }

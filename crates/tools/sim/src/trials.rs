@@ -3,6 +3,7 @@
 use crate::invariant::Invariant;
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{BlockedPaths, shuffle};
+use crate::trace::TraceLine;
 use crate::world::{World, id};
 use std::time::Duration;
 
@@ -39,8 +40,9 @@ impl<P: SystemUnderTest> World<P> {
         let pairs = core.iter().flat_map(|&from| core.iter().map(move |&to| (from, to)));
         let spare = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
         let cuts: BlockedPaths = spare.collect::<Vec<_>>().into_iter().filter(|_| self.chance.one_in(1, 2)).collect();
-        self.trace
-            .note(self.now, 26, || format!("** links are down that m{} can spare: {}", leader + 1, crate::chaos::pairs(&cuts)));
+        self.trace.note(self.now, 26, || {
+            TraceLine::Fault(format!("links are down that m{} can spare: {}", leader + 1, crate::chaos::pairs(&cuts)))
+        });
         self.cut(&cuts);
         let timeout = self.liveness_timeout();
         for _ in 0..4 {
@@ -69,7 +71,7 @@ impl<P: SystemUnderTest> World<P> {
     fn keep_leader_busy(&mut self, core: &[usize]) -> bool {
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        self.trace.note(self.now, 27, || format!("** m{} is busy", leader + 1));
+        self.trace.note(self.now, 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
         self.call_every_member(core);
         let soon = self.chance.between(Duration::ZERO, Duration::from_millis(2));
         if !self.run_until(self.now + soon) {
@@ -132,7 +134,8 @@ impl<P: SystemUnderTest> World<P> {
         let timeout = self.liveness_timeout();
         let Some(leader) = self.agreed_leader(core) else { return true };
         let (changes, excused) = (self.checker.borrow().leader_changes, P::excused_changes(&self.checker.borrow()));
-        self.trace.note(self.now, 24, || format!("** {} members stand still, and the leader is one", paused.len()));
+        self.trace
+            .note(self.now, 24, || TraceLine::Fault(format!("{} members stand still, and the leader is one", paused.len())));
         for &member in paused {
             let late = self.chance.between(Duration::ZERO, Duration::from_millis(20));
             self.pause(member, timeout * 2 + late);
@@ -154,7 +157,7 @@ impl<P: SystemUnderTest> World<P> {
         if !self.is_quorum(&rest) || self.has_slow_network() {
             return true;
         }
-        self.trace.note(self.now, 28, || format!("** the disk of m{} hangs", leader + 1));
+        self.trace.note(self.now, 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
         self.members[leader].next_sync_delay = timeout * 12;
         self.call_every_member(core);
         if !self.run_until(self.now + timeout * 8) {
@@ -174,7 +177,7 @@ impl<P: SystemUnderTest> World<P> {
         let timeout = P::election_timeout(&self.plan.config);
         let Some(leader) = self.agreed_leader(core) else { return true };
         let changes = self.checker.borrow().leader_changes;
-        self.trace.note(self.now, 25, || "** all disks of the core are slow".to_owned());
+        self.trace.note(self.now, 25, || TraceLine::Fault("all disks of the core are slow".to_owned()));
         for &member in core {
             self.members[member].sync_latency = (timeout * 11 / 20, timeout * 13 / 20);
         }

@@ -15,7 +15,7 @@ use crate::plan::Plan;
 use crate::recording::Recording;
 use crate::system_under_test::{LinkEvent, Machine, SystemUnderTest};
 use crate::topology::BlockedPaths;
-use crate::trace::Trace;
+use crate::trace::{Trace, TraceLine};
 use crate::workload::{ClientCall, Workload};
 use crate::{clock::Clock, disk::SimDisk};
 use consensus::{Chance, Instant, NodeId};
@@ -252,7 +252,7 @@ impl<P: SystemUnderTest> World<P> {
     /// Counts a fault, and adds it to the trace.
     pub(crate) fn fault(&mut self, fault: Fault, line: impl FnOnce() -> String) {
         self.faults.count(fault);
-        self.trace.note(self.now, 1_000 + fault as u64, || format!("** {fault}: {}", line()));
+        self.trace.note(self.now, 1_000 + fault as u64, || TraceLine::Fault(format!("{fault}: {}", line())));
     }
 
     pub(crate) fn violate(&mut self, invariant: Invariant, what: impl Into<String>) {

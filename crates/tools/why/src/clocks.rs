@@ -7,13 +7,12 @@
 //!   m2   06:00:01.203  voted for m1 in term 7               ┘ or one of the two is wrong otherwise
 //! ```
 
-use super::journals::Entry;
-use super::{exact, span_of};
+use super::entry::Entry;
+use super::exact;
 use jiff::{SignedDuration, Timestamp};
+use journal::Event;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How a member says that its clock was set.
-pub(super) const JUMPED: &str = "its clock jumped ";
 /// A vote may be late. One that seems later than this is from another clock …
 const LATE: SignedDuration = SignedDuration::from_secs(5);
 /// … and so are several that are late by the same time …
@@ -75,7 +74,7 @@ fn differences(entries: &[Entry]) -> Vec<(usize, usize, SignedDuration)> {
     }
     for (place, entry) in entries.iter().enumerate() {
         let before = place.checked_sub(1).map(|place| &entries[place]).filter(|before| before.member == entry.member);
-        if let (Some(jump), Some(before)) = (jump(entry), before) {
+        if let (Some(jump), Some(before)) = (entry.clock_jump(), before) {
             let slept = jump.is_positive() && was_missed(entries, &entry.member, entry.at.checked_sub(jump).unwrap_or(entry.at));
             found.push((before.clock, entry.clock, if slept { SignedDuration::ZERO } else { jump }));
         }
@@ -83,56 +82,54 @@ fn differences(entries: &[Entry]) -> Vec<(usize, usize, SignedDuration)> {
     found
 }
 
+/// An occurrence that several members record at about the same time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum SharedMoment<'a> {
+    Campaign { candidate: &'a str, term: u64 },
+    Election { leader: &'a str, round: i64, epoch: u64 },
+}
+
 /// What several members write of at the same moment: by which clock, and when.
-fn moments(entries: &[Entry]) -> BTreeMap<String, Vec<(usize, Timestamp)>> {
-    let mut moments = BTreeMap::<String, Vec<(usize, Timestamp)>>::new();
+fn moments(entries: &[Entry]) -> BTreeMap<SharedMoment<'_>, Vec<(usize, Timestamp)>> {
+    let mut moments = BTreeMap::<_, Vec<(usize, Timestamp)>>::new();
     // The election that a server took part in last. Rounds are counted anew by each process, epochs are not.
-    let mut elected = BTreeMap::<usize, (&str, Timestamp)>::new();
+    let mut elected = BTreeMap::<usize, (&str, i64, Timestamp)>::new();
     let mut looked = BTreeMap::<usize, Timestamp>::new();
     for entry in entries {
-        let text = entry.text.as_str();
-        if let Some(term) = text.strip_prefix("stood for election in term ") {
-            let term = term.split(':').next().unwrap_or_default();
-            moments.entry(format!("{} in term {term}", entry.member)).or_default().push((entry.clock, entry.at));
-        } else if let Some(voted) = text.strip_prefix("voted for ") {
-            moments.entry(voted.to_owned()).or_default().push((entry.clock, entry.at));
-        } else if let Some((election, _)) = text.split_once(": ").filter(|(begin, _)| begin.contains(" is elected in round ")) {
-            if looked.get(&entry.clock).is_none_or(|since| entry.at.duration_since(*since) < CUT_OFF) {
-                elected.insert(entry.clock, (election, entry.at));
+        let mut add = |moment, at| moments.entry(moment).or_default().push((entry.clock, at));
+        match &entry.event {
+            Event::Campaigned { term, pre_vote: false, .. } => {
+                add(SharedMoment::Campaign { candidate: &entry.member, term: *term }, entry.at)
             }
-        } else if text.starts_with("joins ") || text.starts_with("looks for ") {
-            elected.remove(&entry.clock);
-            looked.insert(entry.clock, entry.at);
-        } else if let Some(epoch) = epoch(text)
-            && let Some((election, at)) = elected.remove(&entry.clock)
-        {
-            moments.entry(format!("{election}, epoch {epoch}")).or_default().push((entry.clock, at));
+            Event::VoteGranted { candidate, term, pre_vote: false } => {
+                add(SharedMoment::Campaign { candidate, term: *term }, entry.at)
+            }
+            Event::ElectionEnded { leader, round, .. }
+                if looked.get(&entry.clock).is_none_or(|since| entry.at.duration_since(*since) < CUT_OFF) =>
+            {
+                elected.insert(entry.clock, (leader, *round, entry.at));
+            }
+            Event::LeaderFound { .. } | Event::Looking { .. } => {
+                elected.remove(&entry.clock);
+                looked.insert(entry.clock, entry.at);
+            }
+            Event::Leading { term, .. } | Event::Following { term, .. } => {
+                if let Some((leader, round, at)) = elected.remove(&entry.clock) {
+                    add(SharedMoment::Election { leader, round, epoch: *term }, at);
+                }
+            }
+            _ => {}
         }
     }
     moments
 }
 
-/// "leads epoch 5: …" and "follows 2 in epoch 5 and serves".
-fn epoch(text: &str) -> Option<&str> {
-    let epoch = text.strip_prefix("leads epoch ").or_else(|| Some(text.strip_prefix("follows ")?.split_once(" in epoch ")?.1))?;
-    epoch.split([':', ' ']).next()
-}
-
-/// How far a clock was set forward, if that is what the entry tells.
-pub(super) fn jump(entry: &Entry) -> Option<SignedDuration> {
-    let (way, span) = entry.text.strip_prefix(JUMPED)?.split_once(" by ")?;
-    let span = span_of(span)?;
-    Some(if way == "back" { -span } else { span })
-}
-
 /// Whether the others heard nothing of `member` from about then on: its machine slept, and its clock was right before and after.
 fn was_missed(entries: &[Entry], member: &str, from: Timestamp) -> bool {
-    let name = member.trim_start_matches("server ");
-    let words = [format!("no heartbeat from {name} for "), format!("left {name}: heard nothing for ")];
-    entries.iter().filter(|entry| entry.member != member).any(|entry| {
-        let lasted = words.iter().find_map(|words| span_of(entry.text.split_once(words.as_str())?.1));
-        lasted.is_some_and(|lasted| (entry.at - lasted).duration_since(from).abs() < MISSED)
-    })
+    entries
+        .iter()
+        .filter(|entry| entry.member != member)
+        .any(|entry| entry.silence_of(member).is_some_and(|lasted| (entry.at - lasted).duration_since(from).abs() < MISSED))
 }
 
 /// By how much each clock is ahead of some other, as far as they are connected. A clock of which nothing is known is taken for right.
@@ -176,6 +173,7 @@ fn shared(ahead: &OffsetsByClock, owners: &BTreeMap<usize, &str>) -> OffsetsByCl
     ahead.iter().map(|(&clock, &by)| (clock, by - best)).collect()
 }
 
+// FROZEN: the journal lines below are in the legacy format. Do not reword them.
 #[cfg(test)]
 mod tests {
     use super::super::journals::{Journals, parse};

@@ -1,22 +1,9 @@
 //! The members' journals, merged into one.
 
 use super::clocks;
+use super::entry::Entry;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
-
-/// One entry of a member's journal.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Entry {
-    /// By the clock of most members.
-    pub(super) at: Timestamp,
-    /// "m1", or "server 1".
-    pub(super) member: String,
-    pub(super) text: String,
-    /// It is the first that its process wrote.
-    pub(super) is_first: bool,
-    /// The clock that timed this entry. Each process start and each clock jump counts as a new clock.
-    pub(super) clock: usize,
-}
 
 /// All entries of one cluster, by their time.
 pub(super) struct Journals {
@@ -31,7 +18,9 @@ impl Journals {
         let remarks = clocks::align(&mut entries);
         entries.sort_by(|one, other| (one.at, &one.member).cmp(&(other.at, &other.member)));
         // A member's folder and its URL say the same, and so does a copy.
-        entries.dedup_by(|one, other| (one.at, &one.member, &one.text) == (other.at, &other.member, &other.text));
+        entries.dedup_by(|one, other| {
+            (one.at, &one.member, &one.event, &one.text) == (other.at, &other.member, &other.event, &other.text)
+        });
         let members = entries.iter().map(|entry| entry.member.clone()).collect();
         Journals { entries, members, remarks }
     }
@@ -57,28 +46,11 @@ impl Journals {
 
 /// The entries of a journal. A line that a power failure tore is none.
 pub(super) fn parse(journal: &str) -> Vec<Entry> {
-    let (mut is_first, mut clock) = (true, 0);
-    let mut entries: Vec<Entry> = Vec::new();
-    for line in journal.lines() {
-        if line.trim().is_empty() {
-            // A process begins with an empty line, for the last one may be torn.
-            is_first = true;
-            continue;
+    let mut entries = Vec::new();
+    for record in journal::parse(journal) {
+        if let Ok(at) = record.time.parse() {
+            Entry::push(&mut entries, at, &record.source, record.event, record.text, record.is_first);
         }
-        let Some(mut entry) = entry(line) else { continue };
-        let begins = entry.text.starts_with("began ");
-        if begins && entries.iter().any(|known| (known.at, &known.text) == (entry.at, &entry.text)) {
-            // Each file of a journal begins with whose it is.
-            continue;
-        }
-        // An entry that only reports a failed start does not count as a restart.
-        entry.is_first = (is_first || begins) && !entry.text.starts_with("did not start");
-        if entry.is_first || is_first || entry.text.starts_with(clocks::JUMPED) {
-            clock += 1;
-        }
-        entry.clock = clock;
-        entries.push(entry);
-        is_first = false;
     }
     // Before it joins and after it is removed, a member has a number for a name.
     let is_name = |entry: &&Entry| !entry.member.chars().all(|letter| letter.is_ascii_hexdigit());
@@ -88,39 +60,7 @@ pub(super) fn parse(journal: &str) -> Vec<Entry> {
     entries
 }
 
-fn entry(line: &str) -> Option<Entry> {
-    let (time, said) = line.trim().split_once(' ')?;
-    let at = time.parse().ok()?;
-    let said = without_addresses(said);
-    // "server 2 left 3: …", and of etcd's members "m1 voted for m2 …".
-    let name = match said.strip_prefix("server ") {
-        Some(rest) => "server ".len() + rest.find(' ')?,
-        None => said.find(' ')?,
-    };
-    let (member, text) = said.split_at(name);
-    Some(Entry { at, member: member.to_owned(), text: text.trim_start().to_owned(), is_first: false, clock: 0 })
-}
-
-/// "m1 (c16db3925ffeac36 at http://127.0.0.1:2380) voted" is "m1 voted": the name is enough here.
-fn without_addresses(mut text: &str) -> String {
-    let mut short = String::new();
-    while let Some(open) = text.find(" (") {
-        let inside = &text[open + 2..];
-        let id = inside.find(|letter: char| !letter.is_ascii_hexdigit()).unwrap_or(inside.len());
-        match inside.find(')').filter(|_| id > 0 && inside[id..].starts_with(" at ")) {
-            Some(close) => {
-                short += &text[..open];
-                text = &inside[close + 1..];
-            }
-            None => {
-                short += &text[..open + 2];
-                text = inside;
-            }
-        }
-    }
-    short + text
-}
-
+// FROZEN: the journal lines below are in the legacy format. Do not reword them.
 #[cfg(test)]
 mod tests {
     use super::*;

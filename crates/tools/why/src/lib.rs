@@ -8,14 +8,19 @@ extern crate cli;
 pub mod args;
 mod cause;
 mod clocks;
+mod entry;
 mod journals;
 mod leader_period;
 mod places;
 mod running;
+#[cfg(test)]
+mod tests;
 
 use cause::LeadershipLossCause;
+use entry::Entry;
 use jiff::{SignedDuration, Timestamp};
-use journals::{Entry, Journals};
+use journal::Event;
+use journals::Journals;
 use leader_period::{LeaderPeriod, LeadershipWitnessRole};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -119,7 +124,8 @@ fn told(journals: &Journals, reigns: &[LeaderPeriod], place: usize, is_short: bo
 }
 
 fn leads(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
-    let (leader, era, since) = (&reign.leader, format!("{} {}", reign.era, reign.number), shown(reign.at));
+    let unit = if reign.is_zookeeper { "epoch" } else { "term" };
+    let (leader, era, since) = (&reign.leader, format!("{unit} {}", reign.number), shown(reign.at));
     let mut told = match next {
         None => format!("{leader} has led since {since} ({era})."),
         Some(_) => format!("{leader} led from {since} on ({era})."),
@@ -154,8 +160,8 @@ fn why(cause: &LeadershipLossCause) -> String {
 fn around(journals: &Journals, gone: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
     let mut story = String::new();
     let mut own = journals.between(gone.at, Timestamp::MAX).rev().filter(|entry| entry.member == gone.leader);
-    if let Some((entry, why)) = own.next().and_then(|last| Some((last, last.text.strip_prefix("did not start: ")?))) {
-        story += &format!("Also: {} does not start since {}: {why}.\n", gone.leader, shown(entry.at));
+    if let Some(Entry { at, event: Event::StartFailed { error }, .. }) = own.next() {
+        story += &format!("Also: {} does not start since {}: {error}.\n", gone.leader, shown(*at));
     }
     if let Some(advice) = &cause.advice {
         story += &format!("What helps: {advice}.\n");
@@ -169,10 +175,13 @@ fn around(journals: &Journals, gone: &LeaderPeriod, cause: &LeadershipLossCause)
 /// Reports the members whose clock was set during this leader period. Operators look for a connection, but there is none.
 fn clocks_set(journals: &Journals, reign: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
     let until = next.map_or(Timestamp::MAX, |next| next.at);
-    let jumps = journals.between(reign.at, until).filter(|entry| clocks::jump(entry).is_some());
-    let told = jumps.map(|entry| {
-        let text = entry.text.trim_start_matches("its ");
-        format!("Also: the {text} on {} at {}. Elections and leases do not go by it.\n", entry.member, shown(entry.at))
+    let told = journals.between(reign.at, until).filter_map(|entry| {
+        let jump = entry.clock_jump()?;
+        let direction = if jump.is_positive() { "forward" } else { "back" };
+        let (seconds, member, at) = (jump.abs().as_secs_f64(), &entry.member, shown(entry.at));
+        Some(format!(
+            "Also: the clock jumped {direction} by {seconds:.3} s on {member} at {at}. Elections and leases do not go by it.\n"
+        ))
     });
     told.collect()
 }
@@ -190,7 +199,7 @@ fn lines(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
     let mut day = String::new();
     let line = |(entry, times): &(&Entry, u32)| {
         // A server's number and the next word would run into each other.
-        let colon = if entry.member.starts_with("server ") { ":" } else { "" };
+        let colon = if entry.is_zookeeper { ":" } else { "" };
         let today = entry.at.strftime("%Y-%m-%d").to_string();
         let begins = if today == day { String::new() } else { format!("  {today}, UTC\n") };
         day = today;
@@ -223,16 +232,4 @@ fn span(lasted: SignedDuration) -> String {
 /// For what may have lasted a day.
 fn exact(lasted: SignedDuration) -> String {
     format!("{}.{} s", lasted.as_secs(), lasted.subsec_millis() / 100)
-}
-
-/// "1.3 s" or "983 ms", with whatever follows.
-fn span_of(text: &str) -> Option<SignedDuration> {
-    let mut words = text.split([' ', ':', ';', ',']);
-    let number: f64 = words.next()?.parse().ok()?;
-    let unit = match words.next()? {
-        "s" => 1.0,
-        "ms" => 0.001,
-        _ => return None,
-    };
-    SignedDuration::try_from_secs_f64(number * unit).ok()
 }

@@ -1,8 +1,10 @@
 //! Finds journals, and groups them by cluster.
 
-use super::journals::{Entry, Journals, parse};
+use super::entry::Entry;
+use super::journals::{Journals, parse};
 use super::running;
 use cli::text;
+use journal::Event;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -106,10 +108,10 @@ fn journals(folder: &Path) -> Vec<Vec<PathBuf>> {
 }
 
 fn cluster(entries: &[Entry]) -> ClusterIdentity {
-    if entries.iter().any(|entry| entry.member.starts_with("server ")) {
+    if entries.iter().any(|entry| entry.is_zookeeper) {
         return ClusterIdentity::ZooKeeper;
     }
-    let id = |entry: &Entry| Some(entry.text.strip_prefix("began in cluster ")?.split(',').next()?.to_owned());
+    let id = |entry: &Entry| if let Event::Started { cluster, .. } = &entry.event { cluster.clone() } else { None };
     ClusterIdentity::Etcd(entries.iter().rev().find_map(id))
 }
 
@@ -144,7 +146,7 @@ fn refuse_two_ensembles(sources: &[LoadedJournal]) -> Result<(), String> {
             let (Some(end), Some(last)) = (one.entries.last(), other.entries.last()) else { continue };
             let overlap = begin.at <= last.at && first.at <= end.at;
             let share =
-                || one.entries.iter().any(|entry| other.entries.iter().any(|it| (it.at, &it.text) == (entry.at, &entry.text)));
+                || one.entries.iter().any(|entry| other.entries.iter().any(|it| (it.at, &it.event) == (entry.at, &entry.event)));
             if begin.member == first.member && overlap && !share() {
                 return Err(format!(
                     "{} and {} are both journals of {}, and tell different things: they are of two ensembles. Give the journals of one",
@@ -167,16 +169,11 @@ fn renumbered(sources: Vec<LoadedJournal>) -> Vec<Entry> {
     all
 }
 
+// FROZEN: the journal lines below are in the legacy format. Do not reword them.
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::{Args, FromArgMatches};
-
-    fn tls() -> etcd_client::args::TlsArgs {
-        let words = clap::Command::new("why").disable_help_flag(true);
-        let read = etcd_client::args::TlsArgs::augment_args(words).get_matches_from(["why"]);
-        etcd_client::args::TlsArgs::from_arg_matches(&read).expect("defaults")
-    }
+    use crate::tests::tls;
 
     #[test]
     fn journals_of_different_clusters_are_told_apart() {

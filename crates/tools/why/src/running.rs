@@ -1,10 +1,11 @@
 //! Fetches the journals of running members, or at least their latest decisions.
 
-use super::clocks::JUMPED;
-use super::journals::{Entry, parse};
-use dev::{MemberReport, StatusClient};
+use super::entry::Entry;
+use super::journals::parse;
 use etcd_client::client::http_connector;
 use jiff::Timestamp;
+use journal::{Event, Source};
+use runtime::status_client::{MemberReport, StatusClient};
 use std::time::Duration;
 
 /// How long a member may take to answer.
@@ -34,20 +35,19 @@ pub(super) fn ask(urls: &[&str], tls: &etcd_client::args::TlsArgs) -> Result<Vec
     Ok(told)
 }
 
-fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> {
+pub(super) fn entries(report: &MemberReport, all: &[(String, MemberReport)]) -> Vec<Entry> {
     // ZooKeeper's servers have numbers for names, and use them.
-    let member = if report.name.is_empty() { format!("server {}", report.id) } else { report.name.clone() };
+    let source = if report.name.is_empty() { Source::Server(report.id.clone()) } else { Source::Member(report.name.clone()) };
     let named = |text: &str| {
         let named = all.iter().map(|(_, other)| other).filter(|other| !other.name.is_empty());
         named.fold(text.to_owned(), |text, other| text.replace(&other.id, &other.name))
     };
-    let mut clock = 1;
-    let entry = |decision: &dev::Decision| {
-        let at = Timestamp::from_millisecond(i64::try_from(decision.wall_ms).ok()?).ok()?;
-        clock += usize::from(decision.text.starts_with(JUMPED));
-        // A member says only what it has decided since its start, and of that no more than the latest.
-        let is_first = decision.text.starts_with("began ");
-        Some(Entry { at, member: member.clone(), text: named(&decision.text), is_first, clock })
-    };
-    report.decisions.iter().filter_map(entry).collect()
+    let mut entries = Vec::new();
+    for decision in &report.decisions {
+        let Ok(at) = Timestamp::from_millisecond(decision.wall_ms.cast_signed()) else { continue };
+        // The status holds only the latest events, so its first one need not be a start.
+        let is_first = matches!(decision.event, Event::Started { .. });
+        Entry::push(&mut entries, at, &source, decision.event.map_members(&named), named(&decision.text), is_first);
+    }
+    entries
 }

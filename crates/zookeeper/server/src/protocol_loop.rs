@@ -23,6 +23,7 @@ use crate::reconfig::DynamicConfigFiles;
 use crate::status::{SharedStatus, lock};
 use bytes::Bytes;
 use consensus::{FetchRecipient, Input, Instant, LinkKind, LinkLoss, NodeId, Persist, Position, Role, SmallMap, SmallSet};
+use journal::{Event, millis};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
@@ -165,9 +166,9 @@ impl ProtocolLoop {
             queues.fill(&mut batch, &mut timer, listens).await;
             // All that was gathered happens at once.
             self.now = self.clock.now();
-            if let Some(jump) = wall_watch.look(self.now, wall()) {
-                info!("{jump}");
-                self.journal.write(jump);
+            if let Some((event, text)) = wall_watch.look(self.now, wall()) {
+                info!("{text}");
+                self.journal.record(event, text);
             }
             if let Err(stop) = self.turn(&mut batch) {
                 return stop;
@@ -360,12 +361,12 @@ impl ProtocolLoop {
             ProtocolEffect::ReplicaHangs(silence) => {
                 let text = format!("tries to hand leadership over: its tree has not answered for {} s", silence.as_secs());
                 error!("{text}");
-                self.journal.write(text);
+                self.journal.record(Event::StateMachineHung { elapsed_ms: millis(silence) }, text);
             }
             ProtocolEffect::NothingApplied(waited) => {
                 let text = format!("its tree has applied nothing for {} s, although transactions wait", waited.as_secs());
                 warn!("{text}");
-                self.journal.write(text);
+                self.journal.record(Event::ApplyStalled { elapsed_ms: millis(waited) }, text);
             }
             ProtocolEffect::Explain(decision) => {
                 self.explain(&decision);
@@ -414,9 +415,9 @@ impl ProtocolLoop {
             Decision::Leads { .. } | Decision::Serves { .. } | Decision::StoppedLeading { epoch: Some(_), .. }
         );
         if tells_who_leads {
-            self.journal.write(text);
+            self.journal.record(decision.into(), text);
         } else {
-            self.journal.write_now_and_then(&text);
+            self.journal.record_throttled(decision.into(), &text);
         }
         if let Decision::Left { leader, because: LeaveReason::Silence { .. } } = *decision {
             self.quorum.look(leader);

@@ -116,7 +116,7 @@ impl ReplicaLoop {
             }
             if let Err(stop) = self.turn(&mut batch) {
                 error!(%stop, "stopping");
-                self.journal.write(format!("stopped by itself: {stop}"));
+                self.journal.record(journal::Event::Failed { error: stop.to_string() }, format!("stopped by itself: {stop}"));
                 self.clients.turn_away();
                 return stop;
             }
@@ -215,9 +215,9 @@ impl ReplicaLoop {
     fn on_asked(&mut self, asked: CommandsFromClients) {
         let CommandsFromClients { requests, hand_over, orders, news } = asked;
         self.orders.add(orders);
-        for text in news {
+        for (event, text) in news {
             info!("{text}");
-            self.journal.write(text.to_owned());
+            self.journal.record(event, text.to_owned());
         }
         for event in requests.into_events() {
             self.handle(event);
@@ -236,7 +236,7 @@ impl ReplicaLoop {
                     if let ProtocolCommand::CloseLink { peer, reason, .. } = &command {
                         let text = format!("closes the connection to {peer} to keep its clients' writes in order: {reason}");
                         warn!("{text}");
-                        self.journal.write_now_and_then(&text);
+                        self.journal.record_throttled(journal::Event::ConnectionClosed { peer: peer.0.to_string() }, &text);
                     }
                     self.tell_protocol(MessageFromReplica::Command(command));
                 }

@@ -17,8 +17,9 @@ use crate::disk::UploadedSnapshotImporter;
 use crate::engine::{Replica, Tree};
 use crate::messages::AdminRequest;
 use crate::metrics::MemberCounters;
-use crate::status::{LoggedDecision, ProtocolStatus, SharedStatus, lock};
+use crate::status::{ProtocolStatus, SharedStatus, lock};
 use consensus::{NodeId, Position, Role};
+use journal::StatusEvent;
 use replica::RequestToken;
 use runtime::clock::Clock;
 use runtime::page::LeaderHistory;
@@ -61,7 +62,7 @@ pub(crate) struct CommandsFromClients {
     pub(crate) hand_over: Vec<(RequestToken, oneshot::Sender<Outcome>)>,
     pub(crate) orders: Vec<AdminRequest>,
     /// To be written down.
-    pub(crate) news: Vec<&'static str>,
+    pub(crate) news: Vec<(journal::Event, &'static str)>,
 }
 
 impl CommandsFromClients {
@@ -123,7 +124,7 @@ impl ReplicaThreadState {
     }
 
     /// Why the protocol did what it did last, oldest first.
-    pub(crate) fn decisions(&self) -> VecDeque<LoggedDecision> {
+    pub(crate) fn decisions(&self) -> VecDeque<StatusEvent> {
         lock(&self.shared.decisions).clone()
     }
 
@@ -159,8 +160,8 @@ impl ReplicaThreadState {
     }
 
     /// Wants this written into the journal.
-    pub(crate) fn tell(&self, news: &'static str) {
-        self.asked.borrow_mut().news.push(news);
+    pub(crate) fn record(&self, event: journal::Event, text: &'static str) {
+        self.asked.borrow_mut().news.push((event, text));
         self.wake();
     }
 

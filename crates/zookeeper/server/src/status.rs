@@ -13,6 +13,7 @@ use crate::engine::Protocol;
 use crate::metrics::MemberCounters;
 use crate::peer::quorum::LinkReceivedAndUnsent;
 use consensus::{Instant, NodeId, Position};
+use journal::StatusEvent;
 use links::LinkStates;
 use peer_infos::PeerImplementationTable;
 use std::collections::{BTreeSet, VecDeque};
@@ -32,7 +33,7 @@ pub(crate) struct SharedStatus {
     pub(crate) ensemble: Mutex<Option<EnsembleState>>,
     pub(crate) metrics: Mutex<MemberCounters>,
     /// The latest decisions, oldest first.
-    pub(crate) decisions: Mutex<VecDeque<LoggedDecision>>,
+    pub(crate) decisions: Mutex<VecDeque<StatusEvent>>,
     /// What stands between this server and the others.
     pub(crate) links: LinkStates,
     /// What the other servers are.
@@ -58,14 +59,6 @@ impl SharedStatus {
     pub(crate) fn servers(&self) -> Arc<Ensemble> {
         lock(&self.servers).clone()
     }
-}
-
-/// A decision, as human-readable text.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LoggedDecision {
-    /// Milliseconds since 1970.
-    pub(crate) wall_ms: u64,
-    pub(crate) text: String,
 }
 
 /// The protocol at the end of its last turn. See [`zab::Zab`] for the methods of the same name.

@@ -10,8 +10,9 @@ use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
 use crate::standalone;
 use bytes::Bytes;
 use consensus::{Entry, Position, Promise};
+use journal::{Journal, JournalLine};
 use std::io;
-use storage::{Disk, DiskOperation, Fault, Journal, JournalLine, fault, list_dir};
+use storage::{Disk, DiskOperation, Fault, fault, list_dir};
 
 /// The marker file of an etcd data directory in formats 1 and 2.
 const ETCD_MARKER: &str = "quorate";

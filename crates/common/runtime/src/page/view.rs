@@ -94,6 +94,16 @@ pub struct Vote {
     pub yes: bool,
 }
 
+impl Vote {
+    /// So long it is shown.
+    const SHOWN_MS: u64 = 5_000;
+
+    /// Whether it is still to be shown.
+    pub fn is_fresh(&self, now: u64) -> bool {
+        self.at + Vote::SHOWN_MS > now
+    }
+}
+
 /// Something that happened, in plain words.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct EventText {
@@ -101,6 +111,8 @@ pub struct EventText {
     pub at: u64,
     /// What.
     pub text: String,
+    /// Whether the page dims the event.
+    pub routine: bool,
 }
 
 /// Now, in milliseconds since 1970.

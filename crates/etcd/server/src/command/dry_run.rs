@@ -7,6 +7,7 @@ use crate::{ClusterState, Config};
 use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
 use etcd_storage::layout::{Contents, Layout};
 use etcd_wire::url::{Address, Url};
+use journal::Event;
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
@@ -68,12 +69,13 @@ fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFaul
 /// The file that a running member has locked.
 const LOCK: &str = "lock";
 
-/// The name of the member that last wrote into a folder, by its journal: when, who, an address in brackets, and what it did.
+/// The name of the member that last ran in a data directory, according to its journal.
 fn last_name(folder: &Path) -> Option<String> {
     let journal = fs::read(Layout::of(folder).path("journal")).ok()?;
-    let journal = String::from_utf8_lossy(&journal);
-    // A power failure may have torn the last line.
-    journal.lines().rev().find_map(|line| Some(line.split_once(' ')?.1.split_once(" (")?.0.to_owned()))
+    let records = journal::parse(&String::from_utf8_lossy(&journal));
+    // A failed start may have been configured with the wrong name.
+    let mut reliable = records.iter().rev().filter(|record| !matches!(record.event, Event::StartFailed { .. }));
+    reliable.find_map(|record| record.source.member_name()).map(str::to_owned)
 }
 
 /// Where it will listen, as far as that has an address now.

@@ -6,6 +6,7 @@ use super::release::SpaceRelease;
 use super::{DataEvent, DiskThreadsEvent, failed};
 use etcd_member::DataFileId;
 use etcd_storage::DataFile;
+use journal::Journal;
 use keyspace::FlushBatch;
 use runtime::disk_thread::DiskThread;
 use runtime::journal_queue::{JournalNote, JournalWriter};
@@ -13,7 +14,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Instant;
-use storage::{Journal, Lock};
+use storage::Lock;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the data thread. Commands run in order.

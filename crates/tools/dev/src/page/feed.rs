@@ -4,7 +4,7 @@ use super::super::board::{ClusterView, Member, ProcessState, wall_ms};
 use super::super::flavor::ClusterKind;
 use super::super::links::LinkCutCommander;
 use super::super::writer::FinishedWrite;
-use runtime::page::{self, EventText, LeaderHistory, Link, LinkState, Vote, vote_in};
+use runtime::page::{self, EventText, LeaderHistory, Link, LinkState, Vote};
 use serde::Serialize;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -80,7 +80,11 @@ impl ClusterViewPublisher {
         if self.view.receiver_count() < 2 {
             return;
         }
-        let story = board.story.iter().map(|sentence| EventText { at: sentence.wall_ms, text: sentence.text.clone() });
+        let story = board.story.iter().map(|sentence| EventText {
+            at: sentence.wall_ms,
+            text: sentence.text.clone(),
+            routine: board.flavor == ClusterKind::Etcd && sentence.origin.as_ref().is_some_and(|(_, event)| event.is_routine()),
+        });
         let view = page::ClusterView {
             title: "quorate dev".to_owned(),
             now,
@@ -161,41 +165,10 @@ fn votes(board: &ClusterView, now: u64) -> Vec<Vote> {
     let told = board.members.iter().flat_map(|member| {
         let decisions = member.report.iter().flat_map(|report| &report.decisions);
         decisions.filter_map(|decision| {
-            let (candidate, yes) = vote_in(&decision.text)?;
+            let (candidate, yes) = decision.event.vote()?;
             let to = board.name_of(candidate).filter(|name| *name != member.name)?;
             Some(Vote { at: decision.wall_ms, from: member.name.clone(), to: to.to_owned(), yes })
         })
     });
     told.filter(|vote| vote.is_fresh(now)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use consensus::{NodeId, Position};
-
-    #[test]
-    fn votes_are_known_by_the_sentences_of_both_protocols() {
-        let (candidate, term) = (NodeId(0x8e9e_05c5), 3);
-        let (real, pre) = (raft::VoteKind::Real, raft::VoteKind::Pre);
-        let refused = |ballot| raft::Decision::RefusedVote { candidate, ballot, term, because: raft::Refusal::Leads };
-        for (decision, yes) in [
-            (raft::Decision::Voted { candidate, ballot: real, term }, true),
-            (raft::Decision::Voted { candidate, ballot: pre, term }, true),
-            (refused(real), false),
-            (refused(pre), false),
-            (raft::Decision::KeptWaiting { candidate, leader: NodeId(1), left: std::time::Duration::ZERO }, false),
-        ] {
-            assert_eq!(vote_in(&decision.to_string()), Some((candidate.to_string().as_str(), yes)), "{decision}");
-        }
-        assert_eq!(vote_in(&raft::Decision::Won { term, votes: 2, of: 3 }.to_string()), None);
-        let vote = |leader| zab::Vote { epoch: 1, zxid: 5, leader };
-        for decision in
-            [zab::Decision::Looks { round: 1, vote: vote(3) }, zab::Decision::Prefers { vote: vote(3), over: vote(1) }]
-        {
-            assert_eq!(vote_in(&decision.to_string()), Some(("3", true)), "{decision}");
-        }
-        let leads = zab::Decision::Leads { epoch: 1, last: Position::ZERO, have: 2, of: 3 };
-        assert_eq!(vote_in(&leads.to_string()), None);
-    }
 }

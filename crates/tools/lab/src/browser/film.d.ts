@@ -30,6 +30,10 @@ export interface Moment {
   at: number;
   /** What a golden script prints for it. */
   lines: string[];
+  /** The members' decisions. The page analyzes these and only displays `lines`. */
+  events: RecordedEvent[];
+  /** The leader's replication state, if the command printed it. */
+  progress?: { follower: number; next: number; matched: number }[];
   moved: null | { from: number; to: number; name: string; text: string; arrived: boolean };
   members: Member[];
   /** Directed links that lose everything. */
@@ -38,6 +42,38 @@ export interface Moment {
   flying: { from: number; to: number; name: string; text: string }[];
   /** Of a command in parentheses: between whom messages were lost. */
   lost?: [number, number][];
+}
+export interface RecordedEvent {
+  member: number;
+  event: JournalEvent;
+  /** For display only. */
+  text: string;
+  /** The index of its line in `Moment.lines`. */
+  line: number;
+}
+/** The fields of `journal::Event` that the page uses. */
+export interface JournalEvent {
+  kind: string;
+  term?: number | null;
+  round?: number;
+  pre_vote?: boolean;
+  leader?: string;
+  candidate?: string | null;
+  votes?: number;
+  rejections?: number;
+  voters?: number | string[];
+  reason?: JournalReason;
+}
+/** The fields of `journal::Reason`. */
+export interface JournalReason {
+  code: string;
+  leader?: string;
+  peer?: string;
+  term?: number;
+  votes?: number;
+  reachable?: number;
+  voters?: number;
+  elapsed_ms?: number;
 }
 export interface Member {
   id: number;

@@ -103,10 +103,9 @@ export function showLogs(list, moment, era, places, sentence) {
  * @param {Moment} moment
  * @param {string} sentence
  */
-function progress({ lines }, sentence) {
+function progress(moment, sentence) {
   if (sentence !== "" && !sentence.includes("matchIndex")) return new Map();
-  const rows = lines.map((line) => /^\s*follower (\d+): (nextIndex \d+, matchIndex \d+)/.exec(line) ?? []);
-  return new Map(rows.filter(([row]) => row).map(([, id, numbers]) => [Number(id), numbers]));
+  return new Map(moment.progress?.map(({ follower, next, matched }) => [follower, `nextIndex ${next}, matchIndex ${matched}`]));
 }
 
 /**

@@ -13,6 +13,7 @@ pub(super) const FILES: &[(&str, &str)] = &[
     ("server.js", include_str!("server.js")),
     ("line.js", include_str!("line.js")),
     ("log.js", include_str!("log.js")),
+    ("events.js", include_str!("events.js")),
     ("reason.js", include_str!("reason.js")),
     ("bands.js", include_str!("bands.js")),
     ("ring.js", include_str!("ring.js")),

@@ -158,11 +158,6 @@ export function spans(take) {
   return spans;
 }
 
-/** What a ZooKeeper member says when it votes: first for itself, then for who is better. */
-const VOTES = /^\s*(\d+): (?:looks for a leader in round \d+: votes for (\d+)|(\d+) is better than my|left round \d+ for)/;
-const ROUND = /^\s*(\d+): (?:looks for a leader in round |left round \d+ for \d+'s round )(\d+)/;
-const LEADS = /^\s*(\d+): leads epoch /;
-
 /**
  * Fills in what ZooKeeper's members have only said: for whom they vote while they still look for a leader, and in which round. Who is elected
  * does not lead before a quorum has its history.
@@ -178,11 +173,9 @@ export function hearVotes(film) {
     /** @type {Map<number, number>} */
     const rounds = new Map();
     for (const moment of moments) {
-      for (const line of moment.lines) {
-        const [, member, first, better] = VOTES.exec(line) ?? [];
-        if (member) heard.set(Number(member), Number(first ?? better ?? member));
-        const [, voter, round] = ROUND.exec(line) ?? [];
-        if (voter) rounds.set(Number(voter), Number(round));
+      for (const { member, event } of moment.events) {
+        if (event.candidate || event.kind === "round_joined") heard.set(member, Number(event.candidate ?? member));
+        if (event.kind === "looking" || event.kind === "round_joined") rounds.set(member, Number(event.round));
       }
       for (const member of moment.members) {
         if (member.role !== "candidate") continue;
@@ -205,7 +198,7 @@ function awaitQuorum(moments, id) {
   for (const moment of moments) {
     const member = moment.members.find((other) => other.id === id);
     if (member?.role !== "leader") leads = false;
-    else if (moment.lines.some((line) => LEADS.exec(line)?.[1] === String(id))) leads = true;
+    else if (moment.events.some((recorded) => recorded.member === id && recorded.event.kind === "leading")) leads = true;
     if (member?.role === "leader" && !leads) waiting.push(member);
   }
   for (const member of waiting) member.role = "candidate";

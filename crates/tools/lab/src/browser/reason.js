@@ -1,4 +1,5 @@
 // Who leads and why, from what the members said.
+import { describeEvent } from "./events.js";
 import { groupsAt, hierarchy } from "./groups.js";
 import { canTalk, isRunning, silence } from "./links.js";
 import { leaders, momentAt, removed } from "./moments.js";
@@ -10,42 +11,8 @@ import { enumerate, language, say } from "./words.js";
 /** @typedef {import("./moments.js").Place} Place */
 
 /** How a member says that it began to lead, and why nobody does. */
-const BEGAN = /^(won the election|leads epoch)/;
-const WITHOUT = /^(stood for|stepped down|stopped leading|lost the|left |stood back|hands over)/;
-
-/** The same sentences as told by somebody else. What is not here stays as the member said it. @type {[RegExp, string, string][]} */
-const TOLD = [
-  [/^won the election of term (\d+): (\d+) of (\d+) votes$/, "it won with the first $2 of $3 votes", "收到 $3 票中的 $2 票时，它就当选了"],
-  [/^leads epoch \d+: (\d+) of (\d+) have its history.*$/, "it began to lead when $1 of $2 voters had its data", "$2 个有投票权的成员中有 $1 个数据与它一致时，它开始领导"],
-  [/^\d+ is elected in round \d+: (\d+) of (\d+) vote as I do.*$/, "it won with the first $1 of $2 votes", "收到 $2 票中的 $1 票时，它当选"],
-  [/^stood for election in term (\d+): /, "asks for votes in term $1: ", "在任期 $1 请求投票："],
-  [/^stood for pre-vote of term (\d+): /, "asks for support for term $1: ", "为任期 $1 征求支持："],
-  [/^stood back for (\d+), which asked first$/, "lets member $1 go first, which asked earlier", "让先询问的成员 $1 参选"],
-  [/^stood back for (\d+): .*greater$/, "lets member $1 go first, which has an equal log and the larger id", "让日志相同而 id 更大的成员 $1 参选"],
-  [/^stood back for (\d+): .*$/, "lets member $1 go first, which has the newer log", "让日志更新的成员 $1 参选"],
-  [/^stepped down in term (\d+): /, "stepped down in term $1: ", "在任期 $1 退位："],
-  [/^stopped leading epoch (\d+): /, "stopped leading epoch $1: ", "在纪元 $1 退位："],
-  [/^left (\d+): /, "left member $1: ", "不再跟随成员 $1："],
-  [/^lost the vote of term (\d+): (\d+) of (\d+) said no$/, "was not elected in term $1: $2 of $3 members said no", "在任期 $1 落选：$3 个成员中有 $2 个拒绝"],
-  [/^lost the pre-vote of term (\d+): (\d+) of (\d+) said no$/, "got no support for term $1: $2 of $3 members said no", "在任期 $1 得不到支持：$3 个成员中有 $2 个拒绝"],
-  [/no leader for ([\d.]+) (m?s)$/, "it waited $1 $2 for a leader", "它等了 $1 $2，没有等到领导者"],
-  [/no heartbeat from (\d+) for ([\d.]+) (m?s)$/, "no heartbeat from member $1 for $2 $3", "$2 $3 没有收到成员 $1 的心跳"],
-  [/its link to (\d+) was refused$/, "member $1 accepts no connections", "成员 $1 不接受连接"],
-  [/(\d+) hands leadership over$/, "member $1 hands over to it", "成员 $1 把领导权交给它"],
-  [/it is the only voter$/, "it is the only voter", "只有它有投票权"],
-  [/it is no voter any more$/, "it is no voter any more", "它不再有投票权"],
-  [/its (?:own )?log write has been open for ([\d.]+) (m?s)$/, "its disk has been busy for $1 $2", "它的磁盘 $1 $2 没有写完"],
-  // A member includes itself when it counts the members that it hears.
-  [/heard from (\d+) of (\d+) for ([\d.]+) (m?s)$/, "for $3 $4 it was in contact with too few, $1 of $2 members, itself included", "$3 $4 内，算上它自己，$2 个成员中只有 $1 个保持联系"],
-  [/the last election had no result$/, "the last election had no result", "上一次选举没有结果"],
-  [/(\d+) has term (\d+)$/, "member $1 is already in term $2", "成员 $1 已在任期 $2"],
-  [/(\d+) of (\d+) would vote for it$/, "before that, $1 of $2 members had said that they would vote for it", "事先询问时，$2 个成员中有 $1 个愿意投给它"],
-];
-
-/** @param {string} words of a member */
-function retold(words) {
-  return TOLD.reduce((text, [pattern, english, chinese]) => text.replace(pattern, language() === "zh" ? chinese : english), words);
-}
+const BEGAN = ["leading"];
+const WITHOUT = ["campaigned", "stepped_down", "campaign_lost", "leader_left", "round_joined", "campaign_withdrawn", "transfer_needed"];
 
 /**
  * Every moment up to this place, the latest first.
@@ -61,17 +28,13 @@ function* backwards(film, place) {
 }
 
 /**
- * The last thing that one of these members (or any) said in this moment and that fits. The simulator calls them m1, m2, ….
+ * The last thing that one of these members (or any) said in this moment and that fits.
  * @param {Moment} moment
  * @param {number[] | null} members
- * @param {RegExp} wanted
+ * @param {string[]} wanted event kinds
  */
 function said(moment, members, wanted) {
-  for (const line of moment.lines.toReversed()) {
-    const [, who, words] = /^\s*m?(\d+): (.*)$/.exec(line) ?? [];
-    if (who && (members === null || members.includes(Number(who))) && wanted.test(words)) return { who, words };
-  }
-  return null;
+  return moment.events.findLast(({ member, event }) => (members === null || members.includes(member)) && wanted.includes(event.kind)) ?? null;
 }
 
 /**
@@ -104,13 +67,13 @@ function elected(film, place, leader) {
   // Where one group's votes have weights, their number says nothing.
   if (groupsAt(film.takes[place.take], momentAt(film, place)).length === 1) return "";
   const reasons = [];
-  const signs = film.era === "epoch" ? [/ is elected /, BEGAN] : [BEGAN];
+  const signs = film.era === "epoch" ? [["election_ended"], BEGAN] : [BEGAN];
   // How many have its data says little where a few can be a quorum.
   for (const wanted of countsHeads(film, place) ? signs : signs.slice(0, 1)) {
     for (const moment of backwards(film, place)) {
       const reason = said(moment, [leader], wanted);
       if (reason) {
-        reasons.push(retold(reason.words));
+        reasons.push(describeEvent(reason, film.era));
         break;
       }
     }
@@ -174,18 +137,18 @@ function without(film, place, now) {
   if (candidates.length > 1) return text([say("rivals", enumerate(candidates.map(({ id }) => id))), ...candidates.map((member) => say("has_votes", member.id, ...tally(now, member)))]);
   let ended = "";
   for (const moment of asking.length > 0 ? backwards(film, place) : []) {
-    const end = said(moment, null, /^stepped down/);
-    if (end && !ended) ended = sentence(say("told_by", end.who, retold(end.words)));
-    const reason = said(moment, heard.map(({ id }) => id), /^stood for/);
-    if (reason) return text([ended, sentence(say("told_by", reason.who, retold(reason.words))), ...candidates.map((member) => soFar(now, member))]);
+    const end = said(moment, null, ["stepped_down"]);
+    if (end && !ended) ended = sentence(say("told_by", end.member, describeEvent(end, film.era)));
+    const reason = said(moment, heard.map(({ id }) => id), ["campaigned"]);
+    if (reason) return text([ended, sentence(say("told_by", reason.member, describeEvent(reason, film.era))), ...candidates.map((member) => soFar(now, member))]);
   }
   for (const moment of backwards(film, place)) {
     const reason = said(moment, null, WITHOUT);
-    if (reason && /^stood for/.test(reason.words)) return say("idle");
-    const [, term] = /^lost the vote of term (\d+)/.exec(reason?.words ?? "") ?? [];
+    if (reason?.event.kind === "campaigned") return say("idle");
+    const term = reason?.event.kind === "campaign_lost" && !reason.event.pre_vote ? Number(reason.event.term) : 0;
     const lost = term ? losers(film, place, term) : [];
     if (lost.length > 1) return say("split", enumerate(lost), term);
-    if (reason) return sentence(say("told_by", reason.who, retold(reason.words)));
+    if (reason) return sentence(say("told_by", reason.member, describeEvent(reason, film.era)));
     const [last] = leaders(moment);
     const gone = now.members.find((member) => member.id === last?.id);
     if (gone) return say("fell", gone.id, say(film.era, last.era), say(gone.role === "paused" ? "is_paused" : "is_down"));
@@ -235,12 +198,12 @@ function soFar(now, candidate) {
  * Who stood in a term and lost.
  * @param {Film} film
  * @param {Place} place
- * @param {string} term
+ * @param {number} term
  */
 function losers(film, place, term) {
-  const lines = [...backwards(film, place)].flatMap((moment) => moment.lines);
-  const lost = lines.map((line) => /^\s*m?(\d+): lost the vote of term (\d+):/.exec(line) ?? []).filter(([, , when]) => when === term);
-  return [...new Set(lost.map(([, who]) => Number(who)))].sort((a, b) => a - b);
+  const events = [...backwards(film, place)].flatMap((moment) => moment.events);
+  const lost = events.filter(({ event }) => event.kind === "campaign_lost" && !event.pre_vote && event.term === term);
+  return [...new Set(lost.map(({ member }) => member))].sort((a, b) => a - b);
 }
 
 /**

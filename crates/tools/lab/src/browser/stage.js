@@ -114,10 +114,10 @@ export class Stage {
    */
   #tell(step, place) {
     const commands = step.commands.map((command) => part("li", { class: "command" }, command));
-    const lines = step.moments.flatMap((moment, index) => moment.lines.map((line) => {
+    const lines = step.moments.flatMap((moment, index) => moment.lines.map((line, number) => {
       const item = part("li", { "data-moment": index }, line);
       if (/^\s/.test(line)) item.className = "effect";
-      if (/^\s*m?\d+: /.test(line)) item.classList.add("reason");
+      if (moment.events.some((recorded) => recorded.line === number)) item.classList.add("reason");
       item.addEventListener("click", () => this.jump({ ...place, moment: index }));
       return item;
     }));

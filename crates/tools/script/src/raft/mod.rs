@@ -82,6 +82,10 @@ impl Protocol for Raft {
         }
     }
 
+    fn event(decision: &Self::Decision) -> journal::Event {
+        decision.into()
+    }
+
     fn name(message: &Message) -> &'static str {
         words::name(&message.body)
     }

@@ -3,6 +3,8 @@
 use super::Raft;
 use crate::args::Args;
 use crate::protocol::CommandResult;
+use crate::recorded_step::FollowerProgress;
+use crate::transcript::LineKind;
 use crate::world::World;
 use raft::ReplicationMode;
 
@@ -11,13 +13,14 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
     let id = args.node()?;
     let member = world.running(id)?;
     let core = member.core();
-    let mut lines = vec![format!(
+    let heading = format!(
         "{id} {}: log ends {}, commitIndex {}, lastApplied {}",
         member.tell(),
         core.last(),
         core.commit_index(),
         member.machine.applied.index
-    )];
+    );
+    let mut lines = vec![(heading, LineKind::Plain)];
     for (follower, progress) in core.progress() {
         let pace = match progress.pace() {
             ReplicationMode::Probe { waiting: false } => "probe".into(),
@@ -25,10 +28,12 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
             ReplicationMode::Replicate => format!("replicate, {} under way", progress.inflight()),
             ReplicationMode::Snapshot { index } => format!("snapshot up to {index} under way"),
         };
-        lines.push(format!("  follower {follower}: nextIndex {}, matchIndex {}; {pace}", progress.next(), progress.matched()));
+        let (next, matched) = (progress.next(), progress.matched());
+        let kind = LineKind::Progress(FollowerProgress { follower: follower.0, next, matched });
+        lines.push((format!("  follower {follower}: nextIndex {next}, matchIndex {matched}; {pace}"), kind));
     }
-    for line in lines {
-        world.transcript.state(line);
+    for (line, kind) in lines {
+        world.transcript.push(line, kind);
     }
     Ok(())
 }

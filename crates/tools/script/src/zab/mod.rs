@@ -101,6 +101,10 @@ impl Protocol for Zab {
         core.memberships().cloned().collect()
     }
 
+    fn event(decision: &Self::Decision) -> journal::Event {
+        decision.into()
+    }
+
     fn name(message: &Message) -> &'static str {
         words::name(message)
     }

@@ -6,6 +6,7 @@ use crate::on_raft::operator::Operator;
 use crate::on_raft::snapshot_transfer::SnapshotTransfer;
 use crate::on_raft::{Raft, Stack};
 use crate::system_under_test;
+use crate::trace::TraceLine;
 use crate::world::{SimEvent, World, id};
 use consensus::{Birth, Births, Input, Instant, LinkKind, LinkLoss};
 use etcd_member::{LinkState, SinglePeerLinkTracker};
@@ -240,8 +241,9 @@ impl<S: Stack> World<Raft<S>> {
         if how == LinkLoss::Refused {
             self.checker.borrow_mut().members[at].protocol.ended_incarnations[peer] = last_incarnation;
         }
-        self.trace
-            .note(self.now, (at << 8 | peer << 16 | 13) as u64, || format!("m{}: the link to m{} is {how:?}", at + 1, peer + 1));
+        self.trace.note(self.now, (at << 8 | peer << 16 | 13) as u64, || {
+            TraceLine::Disconnect(format!("m{}: the link to m{} is {how:?}", at + 1, peer + 1))
+        });
         self.step(at, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how });
     }
 

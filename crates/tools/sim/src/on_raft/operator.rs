@@ -17,6 +17,7 @@ use crate::on_raft::{Raft, Stack};
 use crate::options::SimOptions;
 use crate::plan::Plan;
 use crate::registers::{Change, Command, RegisterMachine};
+use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id, member_index};
 use consensus::{Chance, Configuration, NodeId, Position};
 use replica::{Event, RequestToken};
@@ -117,7 +118,7 @@ impl<S: Stack> World<Raft<S>> {
     }
 
     fn switch_off(&mut self, member: usize) {
-        self.trace.note(self.now, 28, || format!("** m{} was removed and is switched off", member + 1));
+        self.trace.note(self.now, 28, || TraceLine::Fault(format!("m{} was removed and is switched off", member + 1)));
         let it = &mut self.members[member];
         (it.switched_off, it.restart_policy) = (true, RestartPolicy::StayDown);
         if it.process.is_some() {

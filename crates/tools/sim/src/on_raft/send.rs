@@ -5,6 +5,7 @@ use crate::network::Delivery;
 use crate::on_raft::describe::describe_message;
 use crate::on_raft::links::{RaftWorldEvent, Route, StreamKind};
 use crate::on_raft::{Raft, Stack};
+use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id};
 use consensus::Input;
 use raft::{Body, Message};
@@ -26,7 +27,7 @@ impl<S: Stack> World<Raft<S>> {
             Delivery::Lost => self.fault(Fault::Drop, || format!("m{} to m{}: {}", from + 1, to + 1, describe_message(&message))),
             Delivery::Arrives { at, again, reordered, delayed } => {
                 self.trace.note(self.now, (from << 8 | to << 16 | 1 << 24) as u64 ^ message.term << 32, || {
-                    format!("m{} to m{}: {}", from + 1, to + 1, describe_message(&message))
+                    TraceLine::Traffic(format!("m{} to m{}: {}", from + 1, to + 1, describe_message(&message)))
                 });
                 if reordered {
                     self.faults.count(Fault::Reorder);

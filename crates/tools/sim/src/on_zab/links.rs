@@ -4,6 +4,7 @@ use crate::fault::Fault;
 use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
 use crate::on_zab::describe::describe_message;
 use crate::on_zab::{Stack, Zab};
+use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id};
 use consensus::{Input, Instant, LinkKind, LinkLoss};
 use std::time::Duration;
@@ -26,13 +27,13 @@ impl<S: Stack> World<Zab<S>> {
         }
         let slot = self.links.slot(from, to, message.link());
         self.trace.note(self.now, (from << 8 | to << 16 | 1 << 24) as u64, || {
-            format!(
+            TraceLine::Traffic(format!(
                 "m{} to m{}: {}{}",
                 from + 1,
                 to + 1,
                 describe_message(&message),
                 if slot.is_none() { " (no link)" } else { "" }
-            )
+            ))
         });
         let sender = self.members[from].process.as_ref();
         let beside = sender.map(|process| process.protocol.consensus().core().beside(&message)).unwrap_or_default();
@@ -368,7 +369,7 @@ impl<S: Stack> World<Zab<S>> {
             return;
         }
         self.trace.note(self.now, (at << 8 | peer << 16 | 13) as u64, || {
-            format!("m{}: the {link:?} link to m{} is {how:?}", at + 1, peer + 1)
+            TraceLine::Disconnect(format!("m{}: the {link:?} link to m{} is {how:?}", at + 1, peer + 1))
         });
         self.step(at, Input::Disconnected { peer: id(peer), link, how });
     }

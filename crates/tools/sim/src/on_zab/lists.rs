@@ -7,6 +7,7 @@ use crate::member::RestartPolicy;
 use crate::on_zab::connections::LinkOrClientEvent;
 use crate::on_zab::{Stack, Zab};
 use crate::topology::shuffle;
+use crate::trace::TraceLine;
 use crate::world::{Phase, SimEvent, World, id};
 use consensus::Configuration;
 use std::time::Duration;
@@ -148,7 +149,7 @@ impl<S: Stack> World<Zab<S>> {
 
     fn restart_with_target(&mut self, member: usize) {
         if self.links.lists.set_target(member) && self.members[member].process.is_some() {
-            self.trace.note(self.now, 22, || format!("** m{} is restarted with the new list", member + 1));
+            self.trace.note(self.now, 22, || TraceLine::Fault(format!("m{} is restarted with the new list", member + 1)));
             self.crash(member, false);
         }
     }

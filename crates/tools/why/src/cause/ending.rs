@@ -1,38 +1,17 @@
 //! The end of a leader period, and the journal entries about it.
 
-use super::super::journals::{Entry, Journals};
+use super::super::entry::{Entry, QuorumLoss};
+use super::super::journals::Journals;
 use super::super::leader_period::LeaderPeriod;
-use super::super::span_of;
 use super::LeadershipLossCause;
 use jiff::{SignedDuration, Timestamp};
+use journal::Event;
 use std::collections::BTreeSet;
 
 /// Attempts to replace a leader that follow each other so closely belong together.
 const PAUSE: SignedDuration = SignedDuration::from_secs(15);
 /// Members notice the same thing one after the other.
 pub(super) const SOON: SignedDuration = SignedDuration::from_millis(300);
-
-/// What is written about a leader that says nothing …
-pub(super) const SILENCE: [&str; 2] = ["no heartbeat from {} for ", "left {}: heard nothing for "];
-/// … and about one whose process is gone.
-pub(super) const GONE: [&str; 4] = [
-    "its link to {} was refused",
-    "misses {}: no process listens there",
-    "left {}: no process listens there",
-    "left {}: its quorum link is gone",
-];
-/// The same, where it is sure that no process is there.
-pub(super) const REFUSED: [&str; 2] = ["left {}: no process listens there", "looked for {}: no process listens there"];
-/// What a leader writes that goes.
-const GOES: [&str; 7] = [
-    "stepped down",
-    "hands leadership to",
-    "hands over",
-    "stopped leading",
-    "was told to stop",
-    "was asked to hand leadership",
-    "stopped by itself",
-];
 
 /// The end of a leader period.
 pub(super) struct LeadershipEndEvidence<'a> {
@@ -72,39 +51,42 @@ impl<'a> LeadershipEndEvidence<'a> {
     /// Whether the leader is gone though nobody followed it. One member that lost sight of it for a moment proves nothing.
     pub(super) fn is_sure(&self) -> bool {
         let name = self.name();
-        let again = [format!("joins {name}:"), format!("follows {name} in ")];
-        let last = self.others.iter().rposition(|entry| again.iter().any(|words| entry.text.starts_with(words)));
+        let rejoins =
+            |entry: &&Entry| entry.follows(name) || matches!(&entry.event, Event::LeaderFound { leader, .. } if leader == name);
+        let last = self.others.iter().rposition(rejoins);
         let since: Vec<&&Entry> = self.others.iter().skip(last.map_or(0, |last| last + 1)).collect();
-        let told = |words: &[&str]| {
-            since.iter().filter(|entry| words.iter().any(|words| entry.text.contains(&words.replace("{}", name)))).count()
-        };
-        self.own.iter().any(|entry| is_sign(entry, self.ended)) || told(&GONE) > 0 || told(&SILENCE) > 2
+        self.own.iter().any(|entry| is_sign(entry, self.ended))
+            || since.iter().any(|entry| entry.lost_connection_to(name))
+            || since.iter().filter_map(|entry| entry.silence_of(name)).count() > 2
     }
 
-    /// How others name the leader in what they write.
+    /// The leader's name.
     pub(super) fn name(&self) -> &'a str {
-        self.ended.leader.trim_start_matches("server ")
+        &self.ended.leader
     }
 
     pub(super) fn cause(&self, sentence: String, advice: Option<String>) -> LeadershipLossCause {
         LeadershipLossCause { sentence, advice, from: Some(self.silent_since().unwrap_or(self.begun)), begun: self.begun }
     }
 
-    /// The leader's first entry with these words before the next leader took over, and the text after the words.
-    pub(super) fn own(&self, words: &str) -> Option<(&'a Entry, &'a str)> {
-        self.own.iter().take_while(|entry| entry.at <= self.until).find_map(|entry| Some((*entry, after(entry, words)?)))
+    /// The leader's entries until the next leader took over.
+    pub(super) fn own_until_successor(&self) -> impl Iterator<Item = &'a Entry> {
+        self.own.iter().copied().take_while(|entry| entry.at <= self.until)
     }
 
-    /// The first thing that the others wrote about the leader with one of these words.
-    pub(super) fn others(&self, words: &[&str]) -> Option<(&'a Entry, &'a str)> {
-        let words: Vec<String> = words.iter().map(|words| words.replace("{}", self.name())).collect();
-        self.others.iter().find_map(|entry| Some((*entry, words.iter().find_map(|words| after(entry, words))?)))
+    /// The leader's first report of a quorum loss.
+    pub(super) fn quorum_loss(&self) -> Option<QuorumLoss> {
+        self.own_until_successor().find_map(Entry::quorum_loss)
     }
 
-    /// Since when the others had heard nothing.
+    /// The time at which another member first lost its connection to the leader.
+    pub(super) fn disconnected_at(&self) -> Option<Timestamp> {
+        self.others.iter().find(|entry| entry.lost_connection_to(self.name())).map(|entry| entry.at)
+    }
+
+    /// The time of the leader's last message, according to the first member that timed out.
     pub(super) fn silent_since(&self) -> Option<Timestamp> {
-        let (entry, lasted) = self.others(&SILENCE)?;
-        Some(entry.at - span_of(lasted)?)
+        self.others.iter().find_map(|entry| Some(entry.at - entry.silence_of(self.name())?))
     }
 
     /// When the leader's process began anew, if it did.
@@ -115,15 +97,14 @@ impl<'a> LeadershipEndEvidence<'a> {
     /// Whether that process wrote anything more.
     pub(super) fn lived(&self) -> bool {
         let more = self.own.iter().find(|entry| entry.at > self.begun);
-        more.is_some_and(|entry| !entry.is_first && !entry.text.starts_with("did not start"))
+        more.is_some_and(|entry| entry.continues_process())
     }
 
     /// Members that restarted before there was a new leader. One that followed the old leader after its restart was back earlier, and is left out.
     pub(super) fn others_back(&self) -> Vec<&'a str> {
-        let follows = format!("follows {} in ", self.name());
         let followed = |first: &Entry| {
             let then = self.others.iter().filter(|entry| entry.member == first.member && entry.at >= first.at);
-            then.take_while(|entry| entry.at <= self.begun).any(|entry| entry.text.starts_with(&follows))
+            then.take_while(|entry| entry.at <= self.begun).any(|entry| entry.follows(self.name()))
         };
         let back = self.others.iter().filter(|entry| entry.is_first && !followed(entry)).map(|entry| entry.member.as_str());
         back.collect::<BTreeSet<_>>().into_iter().collect()
@@ -133,23 +114,19 @@ impl<'a> LeadershipEndEvidence<'a> {
     pub(super) fn others_there(&self) -> BTreeSet<&'a str> {
         let mut seen = BTreeSet::new();
         let first = self.others.iter().filter(|entry| entry.at >= self.begun && seen.insert(entry.member.as_str()));
-        first
-            .filter(|entry| !entry.is_first && !entry.text.starts_with("did not start"))
-            .map(|entry| entry.member.as_str())
-            .collect()
+        first.filter(|entry| entry.continues_process()).map(|entry| entry.member.as_str()).collect()
     }
 }
 
 /// Whether this entry is a sign that the leader was about to lose leadership.
 fn is_sign(entry: &Entry, ended: &LeaderPeriod) -> bool {
     if entry.member == ended.leader {
-        return GOES.iter().any(|words| entry.text.starts_with(words));
+        return entry.starts_transfer()
+            || matches!(
+                entry.event,
+                Event::SteppedDown { .. } | Event::StopRequested | Event::TransferRequested { .. } | Event::Failed { .. }
+            );
     }
-    let name = ended.leader.trim_start_matches("server ");
-    let about = |words: &&str| entry.text.contains(&words.replace("{}", name));
-    GONE.iter().chain(&SILENCE).any(about) || entry.text.ends_with(&format!("{name} hands leadership over"))
-}
-
-pub(super) fn after<'a>(entry: &'a Entry, words: &str) -> Option<&'a str> {
-    Some(&entry.text[entry.text.find(words)? + words.len()..])
+    let name = &ended.leader;
+    entry.lost_connection_to(name) || entry.silence_of(name).is_some() || entry.receives_transfer_from(name)
 }

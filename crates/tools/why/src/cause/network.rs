@@ -11,10 +11,11 @@
 //!   the others were gone   "heard from 1 of 3"                nothing, or that they begin anew
 //! ```
 
-use super::super::{exact, shown, span_of};
+use super::super::{exact, shown};
 use super::LeadershipLossCause;
-use super::ending::{GONE, LeadershipEndEvidence, SILENCE, SOON, after};
+use super::ending::{LeadershipEndEvidence, SOON};
 use jiff::SignedDuration;
+use journal::{Event, ProbeResult, Reason};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A link that is lost so often …
@@ -34,18 +35,17 @@ impl LeadershipEndEvidence<'_> {
     /// Words take longer than elections bear: between several members, for one that is busy is no slow network. Nor is a link that is cut.
     pub(super) fn too_far_apart(&self) -> Option<LeadershipLossCause> {
         let around = || self.journals.between(self.begun - BORNE, self.begun + MEASURED);
-        let cut = format!("looked for {}: no connection comes about", self.name());
-        if around().any(|entry| entry.text.starts_with(&cut)) {
+        if around().any(|entry| entry.probe_of(self.name()) == Some(ProbeResult::Unreachable)) {
             return None;
         }
         let far = around().filter_map(|entry| {
-            let (to, said) = entry.text.strip_prefix("a word to ")?.split_once(" and back takes ")?;
-            Some(((entry.member.as_str(), to), said.split_once(": too long for an election timeout of ")?))
+            let Event::PeerSlow { peer, round_trip_ms, timeout_ms } = &entry.event else { return None };
+            Some(((&entry.member, peer), (round_trip_ms, timeout_ms)))
         });
         let far: BTreeMap<_, _> = far.collect();
         let (took, timeout) = far.values().next().filter(|_| far.len() > 1)?;
         let sentence = format!(
-            "the election timeout of {timeout} is too short for this network: a word to another member and back took {took}"
+            "the election timeout of {timeout} ms is too short for this network: a word to another member and back took {took} ms"
         );
         let advice = "give all members the same --election-timeout, ten times as long as a word and its answer take, and see why the network is slow";
         Some(self.cause(sentence, Some(advice.to_owned())))
@@ -54,19 +54,19 @@ impl LeadershipEndEvidence<'_> {
     /// The leader lost sight of the others again and again.
     pub(super) fn came_and_went(&self) -> Option<LeadershipLossCause> {
         let name = self.name();
-        let about = SILENCE.map(|words| words.replace("{}", name));
         let mut times = Vec::new();
         let mut is_lost = false;
         for entry in self.journals.between(self.begun - FLAPPING, self.begun + FLAPPING) {
             let is_own = entry.member == self.ended.leader;
             let loses = if is_own {
-                let sight = ["no heartbeat from ", ": heard nothing for ", ": heard from "];
-                sight.iter().any(|words| entry.text.contains(words))
+                matches!(
+                    entry.event.reason(),
+                    Some(Reason::LeaderSilent { .. } | Reason::PeerSilent { .. } | Reason::QuorumLost { .. })
+                )
             } else {
-                about.iter().any(|words| entry.text.contains(words))
+                entry.silence_of(name).is_some()
             };
-            let finds =
-                is_own && ["follows ", "won the election", "leads epoch"].iter().any(|words| entry.text.starts_with(words));
+            let finds = is_own && matches!(entry.event, Event::Following { .. } | Event::Leading { .. });
             if loses && !is_lost {
                 times.push(entry.at);
             }
@@ -89,17 +89,13 @@ impl LeadershipEndEvidence<'_> {
         let leader = &self.ended.leader;
         let see = |what: &str| Some(format!("see what happened to the network of {leader}: {what}"));
         let silent = self.silent_since();
-        if let Some((gave_up, said)) = self.own("heard from ")
-            && let Some((heard, lasted)) = said.split_once(" for ")
-        {
-            let lasted = span_of(lasted)?;
-            let heard_until = gave_up.at - lasted;
+        if let Some(loss) = self.quorum_loss() {
+            let heard = &format!("{} of {}", loss.reachable, loss.voters);
+            let heard_until = loss.at - loss.elapsed;
             // They heard it until it gave up: they say so, or none of them missed it.
-            let all_are_here =
-                || heard.split(" of ").nth(1).is_some_and(|all| all.parse() == Ok(self.journals.members().count()));
             let was_heard = match silent {
-                Some(silent) => silent.duration_since(heard_until) * 2 > lasted,
-                None => self.others(&GONE).is_some() || all_are_here(),
+                Some(silent) => silent.duration_since(heard_until) * 2 > loss.elapsed,
+                None => self.disconnected_at().is_some() || loss.voters == self.journals.members().count(),
             };
             if (was_heard || silent.is_none()) && self.others_there().is_empty() {
                 return self.elected_without_it(heard);
@@ -133,17 +129,16 @@ impl LeadershipEndEvidence<'_> {
         }
         let then =
             self.back().map_or_else(String::new, |back| format!(". Its process ended later, and was back at {}", shown(back)));
-        let looked = format!("looked for {}: ", self.name());
         // A look takes longer than an election.
-        let found = self.journals.between(self.begun, self.until.saturating_add(LOOK).unwrap_or(self.until));
-        let found = found.filter_map(|entry| after(entry, &looked)).next().unwrap_or_default();
-        let (what, advice) = if found.contains("takes connections") {
+        let mut entries = self.journals.between(self.begun, self.until.saturating_add(LOOK).unwrap_or(self.until));
+        let found = entries.find_map(|entry| entry.probe_of(leader));
+        let (what, advice) = if found == Some(ProbeResult::Connected) {
             let what = "stood still, as far as the others could see: its machine took connections, and it said nothing";
             (
                 format!("{leader} {what}"),
                 "look for a paused process, virtual machine or container, swapping, or a disk that hangs",
             )
-        } else if found.contains("no connection comes about") {
+        } else if found == Some(ProbeResult::Unreachable) {
             (
                 format!("the machine of {leader} could not be reached: it or its network was gone"),
                 "look at that machine and its network",
@@ -168,19 +163,22 @@ impl LeadershipEndEvidence<'_> {
 
     /// Whether the leader that had given up was asked for its vote, say, while the others looked for another.
     fn hears_of_the_election(&self) -> bool {
-        let heard = ["would vote for ", "voted for ", "refused ", "adopted term ", "follows ", "hears "];
+        let is_contact = |event: &Event| event.is_reaction() || matches!(event, Event::PeerReachable { .. });
         let until = self.until.saturating_add(SOON).unwrap_or(self.until);
-        self.own.iter().any(|entry| entry.at <= until && heard.iter().any(|words| entry.text.starts_with(words)))
+        self.own.iter().any(|entry| entry.at <= until && is_contact(&entry.event))
     }
 
     /// The other members' journals are absent. If the old leader returns to find a new leader that it did not vote for, it was the one cut off.
     fn elected_without_it(&self, heard: &str) -> Option<LeadershipLossCause> {
         let (next, leader) = (self.next?, &self.ended.leader);
-        let term = next.number;
-        let voted = [format!("voted for {} in term {term}", next.leader), format!("stood for election in term {term}:")];
-        let took_part = |text: &str| text.starts_with("misses ") || voted.iter().any(|words| text.starts_with(words.as_str()));
-        let took_part = next.leader == *leader || self.own.iter().any(|entry| took_part(&entry.text));
-        (next.era == "term" && !took_part && !self.journals.has(&next.leader)).then(|| self.cut_in_some_way(heard, &next.leader))
+        let took_part = |event: &Event| match event {
+            Event::VoteGranted { candidate, term, pre_vote: false } => *candidate == next.leader && *term == next.number,
+            Event::Campaigned { term, pre_vote: false, .. } => *term == next.number,
+            Event::PeerDown { .. } => true,
+            _ => false,
+        };
+        let took_part = next.leader == *leader || self.own.iter().any(|entry| took_part(&entry.event));
+        (!next.is_zookeeper && !took_part && !self.journals.has(&next.leader)).then(|| self.cut_in_some_way(heard, &next.leader))
     }
 
     fn cut_in_some_way(&self, heard: &str, next: &str) -> LeadershipLossCause {
@@ -195,27 +193,26 @@ impl LeadershipEndEvidence<'_> {
     /// Other members that had just been found not to answer, and that wrote nothing since.
     fn unanswering(&self) -> BTreeSet<&str> {
         let just_now = || self.journals.between(self.begun - JUST_NOW, self.begun);
-        let wrote_since =
-            |member: &str, at| just_now().any(|entry| entry.at > at && entry.member.trim_start_matches("server ") == member);
+        let wrote_since = |member: &str, at| just_now().any(|entry| entry.at > at && entry.member == member);
         let silent = just_now().filter_map(|entry| {
-            let (member, found) = entry.text.strip_prefix("looked for ")?.split_once(": ")?;
-            let is_silent = member != self.name() && !found.starts_with("it answered") && !wrote_since(member, entry.at);
-            is_silent.then_some(member)
+            let Event::PeerProbed { peer, result } = &entry.event else { return None };
+            let is_silent = peer != self.name() && *result != ProbeResult::Responded && !wrote_since(peer, entry.at);
+            is_silent.then_some(peer.as_str())
         });
         silent.collect()
     }
 
     pub(super) fn heard_too_few(&self) -> Option<LeadershipLossCause> {
         let leader = &self.ended.leader;
-        let (gave_up, heard) = self.own("heard from ")?;
-        let (heard, lasted) = heard.split_once(" for ")?;
-        let from = gave_up.at - span_of(lasted)?;
+        let loss = self.quorum_loss()?;
+        let heard = format!("{} of {}", loss.reachable, loss.voters);
+        let from = loss.at - loss.elapsed;
         // It sees them go before it gives up.
         let own = self.journals.between(from - SOON * 5, self.until).filter(|entry| entry.member == *leader);
-        let ended = own.filter_map(|entry| after(entry, "misses ")?.split(':').next());
+        let ended = own.filter_map(|entry| if let Event::PeerDown { peer } = &entry.event { Some(peer.as_str()) } else { None });
         let ended: BTreeSet<&str> = ended.chain(self.others_back()).collect();
         // A member that runs without a leader writes that to its journal.
-        let wrote: BTreeSet<&str> = self.journals.between(gave_up.at, self.until).map(|entry| entry.member.as_str()).collect();
+        let wrote: BTreeSet<&str> = self.journals.between(loss.at, self.until).map(|entry| entry.member.as_str()).collect();
         let silent = self.unanswering();
         if ended.is_empty() && silent.is_empty() && self.journals.members().all(|member| wrote.contains(member)) {
             let sentence = format!(

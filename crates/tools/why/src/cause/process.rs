@@ -1,22 +1,29 @@
 //! Leader changes caused by the leader's own process, machine or disk, or by an operator.
 
-use super::super::{shown, span, span_of};
+use super::super::entry::duration;
+use super::super::{shown, span};
 use super::LeadershipLossCause;
-use super::ending::{GONE, LeadershipEndEvidence, REFUSED, SILENCE, SOON, after};
+use super::ending::{LeadershipEndEvidence, SOON};
 use jiff::{SignedDuration, Timestamp};
+use journal::{Event, ProbeResult, Reason};
+
+/// FROZEN: the operating system's message for `ENOSPC`.
+const ENOSPC_MESSAGE: &str = "No space left";
 
 impl LeadershipEndEvidence<'_> {
     pub(super) fn was_removed(&self) -> Option<LeadershipLossCause> {
-        let is_without = |voters: &str| {
-            let voters =
-                voters.split([';']).next().unwrap_or_default().split(", and for the time being").next().unwrap_or_default();
-            !voters.split(", ").any(|voter| voter == self.ended.leader)
-        };
-        self.own("it is no voter any more").map(|_| ()).or_else(|| {
-            let (_, voters) = self.others(&["voters are now "])?;
-            is_without(voters).then_some(())
-        })?;
-        Some(self.cause(format!("{} was removed from the cluster", self.ended.leader), None))
+        let resigned = self.own_until_successor().any(|entry| {
+            matches!(
+                entry.event,
+                Event::SteppedDown { reason: Reason::NotVoter, .. } | Event::TransferNeeded { reason: Reason::NotVoter }
+            )
+        });
+        let voters = self.others.iter().find_map(|entry| match &entry.event {
+            Event::MembershipChanged { voters, .. } => Some(voters),
+            _ => None,
+        });
+        let was_removed = resigned || voters.is_some_and(|voters| !voters.contains(&self.ended.leader));
+        was_removed.then(|| self.cause(format!("{} was removed from the cluster", self.ended.leader), None))
     }
 
     pub(super) fn all_were_down(&self) -> Option<LeadershipLossCause> {
@@ -30,7 +37,11 @@ impl LeadershipEndEvidence<'_> {
     }
 
     pub(super) fn hung_disk(&self) -> Option<LeadershipLossCause> {
-        let (_, lasted) = self.own("its log write has been open for ")?;
+        let mut as_leader = self.own_until_successor().filter(|entry| !matches!(entry.event, Event::LeaderLeft { .. }));
+        let lasted = as_leader.find_map(|entry| match entry.event.reason()? {
+            Reason::DiskStalled { elapsed_ms } => Some(span(duration(*elapsed_ms))),
+            _ => None,
+        })?;
         let sentence = format!(
             "{}'s disk hung: a write to its log had not ended after {lasted}, so it gave up leadership",
             self.ended.leader
@@ -43,26 +54,29 @@ impl LeadershipEndEvidence<'_> {
         let this_process = || self.own.iter().take_while(|entry| !entry.is_first);
         let leader = &self.ended.leader;
         let advice = "look for a paused virtual machine or container, swapping, or a machine that is too busy at that time";
-        let slept = this_process().find_map(|entry| Some((*entry, after(entry, "its clock jumped forward by ")?)));
-        if let Some((entry, lasted)) = slept
-            && let (Some(silent), Some(jump)) = (self.silent_since(), span_of(lasted))
+        let slept = this_process().find_map(|entry| Some((*entry, entry.clock_jump().filter(SignedDuration::is_positive)?)));
+        if let Some((entry, jump)) = slept
+            && let Some(silent) = self.silent_since()
             && (entry.at - jump).duration_since(silent).abs() < SOON * 10
         {
             // Its own clock stood, too, so it noticed nothing else.
-            let sentence = format!("{leader} stood still for {lasted}: its whole machine was paused, or slept");
+            let sentence =
+                format!("{leader} stood still for {:.3} s: its whole machine was paused, or slept", jump.as_secs_f64());
             return Some(self.cause(sentence, Some(advice.to_owned())));
         }
         // A busy machine stalls now and then. What nobody could have noticed was not the end, and what came later is another story.
-        let missed = || span_of(self.own("heard from ")?.1.split_once(" for ")?.1);
-        let silence = self.others(&SILENCE).and_then(|(_, lasted)| span_of(lasted)).or_else(missed).unwrap_or(SOON);
+        let missed = || Some(self.quorum_loss()?.elapsed);
+        let silence = self.others.iter().find_map(|entry| entry.silence_of(leader)).or_else(missed).unwrap_or(SOON);
         let own = self.journals.between(self.ended.at, Timestamp::MAX).filter(|entry| entry.member == *leader);
         let own = own.skip_while(|entry| entry.at < self.begun - silence - SOON).take_while(|entry| !entry.is_first);
-        let stalls = own.filter_map(|entry| Some((entry.at, after(entry, "stood still for ")?.split(" or more").next()?)));
-        let mut stalls = stalls.filter(|(at, lasted)| {
-            let is_long = |lasted: SignedDuration| lasted * 2 >= silence && *at - lasted / 2 >= self.begun - silence;
-            span_of(lasted).is_some_and(|lasted| is_long(lasted) && *at - lasted <= self.begun + SOON)
+        let mut stalls = own.filter_map(|entry| match entry.event {
+            Event::Paused { elapsed_ms } => Some((entry.at, duration(elapsed_ms))),
+            _ => None,
         });
-        let lasted = stalls.next().map(|(_, lasted)| lasted.to_owned()).or_else(|| self.gave_up_late())?;
+        let stall = stalls.find(|&(at, lasted)| {
+            lasted * 2 >= silence && at - lasted / 2 >= self.begun - silence && at - lasted <= self.begun + SOON
+        });
+        let lasted = stall.map(|(_, lasted)| span(lasted)).or_else(|| self.gave_up_late())?;
         let sentence =
             format!("{leader} stood still for {lasted}: its process or the whole machine was paused, or got no processor time");
         Some(self.cause(sentence, Some(advice.to_owned())))
@@ -73,21 +87,23 @@ impl LeadershipEndEvidence<'_> {
     fn gave_up_late(&self) -> Option<String> {
         // By then another member may be the leader.
         let mut this_process = self.own.iter().take_while(|entry| !entry.is_first);
-        let (at, said) = this_process.find_map(|entry| Some((entry.at, after(entry, "heard from ")?)))?;
-        let lasted = span_of(said.split_once(" for ")?.1).filter(|lasted| at - *lasted <= self.begun + SOON)?;
-        let own = self.journals.all().rev().filter(|entry| entry.member == self.ended.leader);
-        let limits = ["with an election timeout of ", "with a limit of "];
-        let limit = own.filter_map(|entry| limits.iter().find_map(|words| span_of(after(entry, words)?))).next()?;
+        let loss = this_process.find_map(|entry| entry.quorum_loss());
+        let lasted = loss.filter(|loss| loss.at - loss.elapsed <= self.begun + SOON)?.elapsed;
+        let mut own = self.journals.all().rev().filter(|entry| entry.member == self.ended.leader);
+        let limit = own.find_map(|entry| match entry.event {
+            Event::Started { timeout_ms, .. } => Some(duration(timeout_ms)),
+            _ => None,
+        })?;
         (lasted > limit * 3).then(|| format!("about {}", span(lasted - limit)))
     }
 
     /// The leader's process was shut down gracefully.
     pub(super) fn was_stopped(&self) -> Option<LeadershipLossCause> {
-        let (stopped, _) = self.own("was told to stop")?;
+        let stopped = self.own_until_successor().find(|entry| entry.event == Event::StopRequested)?;
         // If the member had been in trouble long before it was stopped, the stop is not the cause.
         (stopped.at <= self.begun + SOON).then(|| {
             let leader = &self.ended.leader;
-            let sentence = match self.own("hands ") {
+            let sentence = match self.own_until_successor().find(|entry| entry.starts_transfer()) {
                 Some(_) => format!("{leader} was told to stop, and handed leadership over first"),
                 None => format!("{leader} was told to stop, and nobody was there to take over"),
             };
@@ -96,9 +112,12 @@ impl LeadershipEndEvidence<'_> {
     }
 
     pub(super) fn ended_by_itself(&self) -> Option<LeadershipLossCause> {
-        let (_, why) = self.own("stopped by itself: ")?;
+        let why = self.own_until_successor().find_map(|entry| match &entry.event {
+            Event::Failed { error } => Some(error),
+            _ => None,
+        })?;
         let leader = &self.ended.leader;
-        let advice = if why.contains("No space left") {
+        let advice = if why.contains(ENOSPC_MESSAGE) {
             format!("make room on the disk of {leader}, and start it again")
         } else {
             format!("see the last lines of {leader}'s log")
@@ -108,18 +127,31 @@ impl LeadershipEndEvidence<'_> {
 
     pub(super) fn handed_over(&self) -> Option<LeadershipLossCause> {
         let own = self.own.iter().take_while(|entry| entry.at <= self.until && !entry.is_first);
-        let last = own.filter(|entry| entry.text.contains("hand leadership to") || entry.text.contains("hands ")).last();
-        let hands = last.map(|entry| !entry.text.contains("did not hand"));
-        if !hands.unwrap_or_else(|| self.others(&["{} hands leadership over"]).is_some()) {
+        let transfers = own.filter_map(|entry| match entry.event {
+            Event::TransferRequested { .. } => Some(true),
+            Event::TransferFailed { .. } => Some(false),
+            _ => entry.starts_transfer().then_some(true),
+        });
+        if !transfers.last().unwrap_or_else(|| self.others.iter().any(|entry| entry.receives_transfer_from(self.name()))) {
             return None;
         }
         let leader = &self.ended.leader;
-        if let Some((_, hung)) = self.own("tries to hand leadership over: ") {
+        let hung_seconds = self.own_until_successor().find_map(|entry| match &entry.event {
+            Event::StateMachineHung { elapsed_ms } => Some(elapsed_ms / 1_000),
+            _ => None,
+        });
+        if let Some(seconds) = hung_seconds {
+            let machine = if self.ended.is_zookeeper { "tree" } else { "state machine" };
+            let sentence = format!("{leader} handed leadership over: its {machine} has not answered for {seconds} s");
             let advice = format!("see {leader}'s log, and restart it if it has not recovered");
-            return Some(self.cause(format!("{leader} handed leadership over: {hung}"), Some(advice)));
+            return Some(self.cause(sentence, Some(advice)));
         }
-        let sentence = match self.own("was asked to hand leadership to ") {
-            Some((_, to)) => format!("somebody moved leadership from {leader} to {to}, as with `etcdctl move-leader`"),
+        let target = self.own_until_successor().find_map(|entry| match &entry.event {
+            Event::TransferRequested { to } => Some(to),
+            _ => None,
+        });
+        let sentence = match target {
+            Some(to) => format!("somebody moved leadership from {leader} to {to}, as with `etcdctl move-leader`"),
             None if self.journals.has(leader) => {
                 format!("{leader} handed leadership over: it was stopped, or somebody asked for it")
             }
@@ -129,12 +161,12 @@ impl LeadershipEndEvidence<'_> {
     }
 
     pub(super) fn died(&self) -> Option<LeadershipLossCause> {
-        let (sign, _) = self.others(&GONE)?;
+        let disconnected_at = self.disconnected_at()?;
         if self.lived() {
             return None;
         }
-        if self.ended.era == "epoch" && !self.journals.has(&self.ended.leader) {
-            return Some(LeadershipLossCause { from: Some(sign.at), ..self.closed_its_links() });
+        if self.ended.is_zookeeper && !self.journals.has(&self.ended.leader) {
+            return Some(LeadershipLossCause { from: Some(disconnected_at), ..self.closed_its_links() });
         }
         let others = self.others_back();
         let too = if others.is_empty() {
@@ -142,14 +174,19 @@ impl LeadershipEndEvidence<'_> {
         } else {
             format!(". There was no majority until {} was back, too", others.join(", "))
         };
-        Some(LeadershipLossCause { from: Some(sign.at), ..self.without_a_word(&too) })
+        Some(LeadershipLossCause { from: Some(disconnected_at), ..self.without_a_word(&too) })
     }
 
     /// A ZooKeeper server that is stopped, or that gives up, does not say so to the others. They see that its links end, and whether its process
     /// is there for the next election.
     fn closed_its_links(&self) -> LeadershipLossCause {
         let leader = &self.ended.leader;
-        let is_gone = self.others(&REFUSED).is_some() || self.others(&[" not running"]).is_some();
+        let is_gone = self.others.iter().any(|entry| match &entry.event {
+            Event::LeaderLeft { leader: peer, reason: Reason::ConnectionRefused }
+            | Event::PeerProbed { peer, result: ProbeResult::Refused } => peer == leader,
+            Event::ElectionEnded { down: Some(1..), .. } => true,
+            _ => false,
+        });
         let what = if is_gone {
             "process ended: it was killed, it crashed, or it was stopped"
         } else {

@@ -1,6 +1,10 @@
+//! FROZEN: the input lines are in the legacy format; do not reword them. The analysis gets their events with scrambled text.
+
 use super::super::journals::{Journals, parse};
 use super::super::leader_period::{self, LeadershipWitnessRole};
 use super::*;
+use crate::entry::Entry;
+use crate::tests::scramble;
 
 /// A member's name and its journal entries, each with its time in seconds. An empty text marks a restart.
 type MemberJournal<'a> = (&'a str, &'a [(u32, &'a str)]);
@@ -15,7 +19,7 @@ fn journals(told: &[MemberJournal<'_>]) -> Journals {
         // What came before does not matter here.
         parse(&format!("2026-12-22T04:00:00Z {member} was there\n{journal}"))
     });
-    Journals::of(entries.collect())
+    Journals::of(entries.map(|entry| Entry { text: scramble(&entry.text), ..entry }).collect())
 }
 
 /// What is found for the end of the last leader but one.

@@ -21,7 +21,6 @@ pub(super) fn role(core: &ReplicaThreadState) -> &'static str {
 pub(super) fn status(clients: &Clients) -> String {
     let core = clients.core();
     let status = core.status();
-    let decisions: Vec<_> = core.decisions().iter().map(|told| json!({ "wall_ms": told.wall_ms, "text": told.text })).collect();
     let links: Vec<_> = core
         .shared
         .links
@@ -41,7 +40,7 @@ pub(super) fn status(clients: &Clients) -> String {
         "logged": format!("0x{:x}", core.protocol().last.zxid()),
         "committed": format!("0x{:x}", status.committed.zxid()),
         "links": links,
-        "decisions": decisions,
+        "decisions": core.decisions(),
     });
     format!("{page}\n")
 }

@@ -6,7 +6,7 @@ use crate::clients::Clients;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, vote_in, wall_ms};
+use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, at, wall_ms};
 use std::rc::Rc;
 
 /// The answer to a request, if it is for the page.
@@ -54,10 +54,11 @@ fn view(clients: &Clients) -> ClusterView {
     members.sort_by_key(|member| member.name.parse::<u64>().ok());
     let decisions = core.decisions();
     let votes = decisions.iter().filter_map(|told| {
-        let (candidate, yes) = vote_in(&told.text)?;
+        let (candidate, yes) = told.event.vote()?;
         Some(Vote { at: told.wall_ms, from: me.to_string(), to: candidate.to_owned(), yes })
     });
-    let story = decisions.iter().map(|told| EventText { at: told.wall_ms, text: format!("server {me}: {}", told.text) });
+    let story =
+        decisions.iter().map(|told| EventText { at: told.wall_ms, text: format!("server {me}: {}", told.text), routine: false });
     ClusterView {
         title: format!("server {me}, ZooKeeper"),
         now,

@@ -3,8 +3,8 @@
 
 use super::{VERSION, mode_name};
 use crate::clients::Clients;
-use crate::status::LoggedDecision;
 use consensus::{Instant, NodeId, Role};
+use journal::StatusEvent;
 use runtime::clock::moment;
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -90,7 +90,7 @@ fn decisions(clients: &Clients) -> String {
     let decisions = clients.core().decisions();
     let last = decisions.iter().skip(decisions.len().saturating_sub(DECISIONS));
     let line =
-        |LoggedDecision { wall_ms, text }: &LoggedDecision| format!("  {} {text}\n", moment(Duration::from_millis(*wall_ms)));
+        |StatusEvent { wall_ms, text, .. }: &StatusEvent| format!("  {} {text}\n", moment(Duration::from_millis(*wall_ms)));
     std::iter::once("last decisions:\n".to_owned()).chain(last.map(line)).collect()
 }
 

@@ -4,6 +4,7 @@ use super::ProtocolLoop;
 use crate::disk::SnapshotAndFetchCommand;
 use crate::peer::inbox::{PeerConnectionId, PeerEvent};
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Position};
+use journal::Event;
 use tracing::info;
 use zab::{Message, Notification, Packet};
 
@@ -33,7 +34,8 @@ impl ProtocolLoop {
             PeerEvent::Said { peer, link, connection, messages, also, room } => {
                 drop(room);
                 if link == LinkKind::Election && self.unheard.remove(&peer) {
-                    self.journal.write(format!("hears {peer} at its election port"));
+                    let event = Event::PeerReachable { peer: peer.0.to_string() };
+                    self.journal.record(event, format!("hears {peer} at its election port"));
                 }
                 let mut also = also.into_iter().peekable();
                 for (place, mut message) in messages.into_iter().enumerate() {
@@ -78,7 +80,7 @@ impl ProtocolLoop {
             PeerEvent::Seen { peer, sight } => {
                 let text = format!("looked for {peer}: {sight}");
                 info!("{text}");
-                self.journal.write_now_and_then(&text);
+                self.journal.record_throttled(Event::PeerProbed { peer: peer.0.to_string(), result: sight.into() }, &text);
             }
             PeerEvent::Stranger { sid, room } => {
                 drop(room);

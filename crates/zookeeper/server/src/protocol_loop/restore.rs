@@ -20,6 +20,7 @@ use crate::engine::{Replica, Tree};
 use crate::error::FatalError;
 use crate::messages::{MessageFromProtocol, PreparedRestore};
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Persist, Position, Promise, Ticket};
+use journal::Event;
 use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 use tracing::warn;
@@ -46,7 +47,8 @@ impl ProtocolLoop {
         }
         let leads = self.protocol.consensus().established().is_some_and(|epoch| epoch as i64 == vote.epoch);
         if leads && !self.status.is_restoring.load(Ordering::Relaxed) {
-            self.journal.write(format!("makes way for {peer}, which is to restore a snapshot"));
+            let event = Event::YieldedForRestore { peer: peer.0.to_string() };
+            self.journal.record(event, format!("makes way for {peer}, which is to restore a snapshot"));
             self.handle(Input::TransferLeadership { to: Some(peer) });
             let notification = Notification { state: State::Looking, vote, round: self.protocol.consensus().round() };
             self.handle(Input::Receive { from: peer, message: Message::Notification(notification) });
@@ -98,7 +100,7 @@ impl ProtocolLoop {
         };
         let text = format!("put an operator's snapshot in the place of its data, as zxid 0x{:x}", position.zxid());
         warn!("{text}");
-        self.journal.write(text);
+        self.journal.record(Event::SnapshotRestored { zxid: format!("{:#x}", position.zxid()) }, text);
         let replica = Box::new(self.restart(promise, position, *tree));
         self.publish();
         self.for_replica.push(MessageFromProtocol::Restored { replica, tell });

@@ -21,6 +21,7 @@ use crate::replica_loop::ReplicaLoop;
 use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
 use consensus::{Position, Role};
+use journal::{Event, Source};
 use runtime::busy::busy;
 use runtime::clock::{Clock, moment, wall};
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
@@ -82,7 +83,8 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     drop(local);
     let (stopped, threads) = lived.inspect_err(|why| {
         // Record the reason in the journal, where the operator finds all other reasons for an outage.
-        let text = format!("server {id} did not start: {why}");
+        let (source, event) = (Source::Server(id.to_string()), Event::StartFailed { error: why.to_string() });
+        let text = journal::encode(&source, &event, &format!("{source} did not start: {why}"));
         if let Err(fault) = journal_add(&kept, &moment(wall().0), &text) {
             warn!(%fault, "could not write to the journal");
         }
@@ -124,7 +126,7 @@ async fn live(data: Disk, log: Disk, mut config: Config, control: Control) -> Re
         request = stop => if request.is_err() {
             Ok(())
         } else {
-            core.tell("was told to stop");
+            core.record(Event::StopRequested, "was told to stop");
             tokio::select! {
                 stopped = &mut turns => Err(stopped.unwrap_or(FatalError::Panicked)),
                 () = farewell(&core, &clients) => Ok(()),

@@ -71,9 +71,6 @@ function sentence(now) {
   return `${leader} ${there} of ${present.length} members answer.`;
 }
 
-/** What goes on all the time, and explains nothing by itself. */
-const ROUTINE = /^\S+ (follows|adopted term|would vote for|voted for|refused|keeps|began in) /;
-
 /** @type {Intl.DateTimeFormatOptions} */
 const TO_THE_MILLISECOND = { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3, hourCycle: "h23" };
 const clock = new Intl.DateTimeFormat(undefined, TO_THE_MILLISECOND);
@@ -84,17 +81,17 @@ function tell(story) {
   const now = JSON.stringify(story);
   if (now === told) return;
   told = now;
-  /** @type {{ at: number, text: string, times: number }[]} */
+  /** @type {{ at: number, text: string, routine: boolean, times: number }[]} */
   const lines = [];
-  for (const { at, text } of story.toReversed()) {
+  for (const { at, text, routine } of story.toReversed()) {
     const last = lines.at(-1);
     // Whoever finds no majority says so again and again.
     if (last?.text === text) last.times += 1;
-    else lines.push({ at, text, times: 1 });
+    else lines.push({ at, text, routine, times: 1 });
   }
-  find("story", HTMLOListElement).replaceChildren(...lines.map(({ at, text, times }) => {
+  find("story", HTMLOListElement).replaceChildren(...lines.map(({ at, text, routine, times }) => {
     const item = document.createElement("li");
-    if (ROUTINE.test(text)) item.className = "routine";
+    if (routine) item.className = "routine";
     const time = item.appendChild(document.createElement("time"));
     time.dateTime = new Date(at).toISOString();
     time.textContent = clock.format(at);

@@ -44,6 +44,7 @@ export interface Write {
 export interface Sentence {
   at: number;
   text: string;
+  routine: boolean;
 }
 
 /** What each event carries. */

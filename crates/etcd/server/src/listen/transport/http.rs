@@ -15,10 +15,10 @@ use etcd_wire::version::{SERVER, UNDECIDED};
 use http_body_util::Full;
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
+use journal::Journal;
 use keyspace::{Answer, Query};
 use runtime::page::LinkState;
 use serde::Serialize;
-use storage::Journal;
 use tonic::body::Body;
 
 /// Why a member that does not take part yet is not ready.
@@ -215,6 +215,7 @@ struct DecisionJson {
     time: String,
     wall_ms: u64,
     text: String,
+    event: journal::Event,
 }
 
 fn status(port: &ClientServiceContext) -> String {
@@ -223,6 +224,7 @@ fn status(port: &ClientServiceContext) -> String {
         time: json::rfc3339(Duration::from_millis(told.wall_ms)),
         wall_ms: told.wall_ms,
         text: told.text,
+        event: told.event,
     });
     let status = StatusJson {
         name: port.config.name.clone(),

@@ -8,7 +8,7 @@ use consensus::{NodeId, Role, SmallMap};
 use http_body_util::Full;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use runtime::page::{self, ClusterView, EventText, Link, LinkState, Member, Vote, vote_in, wall_ms};
+use runtime::page::{self, ClusterView, EventText, Link, LinkState, Member, Vote, wall_ms};
 use std::time::Duration;
 use tonic::body::Body;
 
@@ -31,7 +31,7 @@ pub(super) fn waiting(why: &str) -> ClusterView {
         now,
         title: "etcd member".to_owned(),
         era: "term",
-        story: vec![EventText { at: now, text: why.to_owned() }],
+        story: vec![EventText { at: now, text: why.to_owned(), routine: false }],
         ..ClusterView::default()
     }
 }
@@ -76,12 +76,16 @@ pub(super) fn view(port: &ClientServiceContext) -> ClusterView {
     members.sort_by(|one, other| one.name.cmp(&other.name));
     let decisions = port.board.decisions();
     let votes = decisions.iter().filter_map(|told| {
-        let (candidate, yes) = vote_in(&told.text)?;
+        let (candidate, yes) = told.event.vote()?;
         Some(Vote { at: told.wall_ms, from: me.clone(), to: in_names(candidate), yes })
     });
     let votes = votes.filter(|vote| vote.is_fresh(now) && vote.to != me).collect();
     let story = decisions.iter();
-    let story = story.map(|told| EventText { at: told.wall_ms, text: in_names(&format!("{} {}", port.me, told.text)) });
+    let story = story.map(|told| EventText {
+        at: told.wall_ms,
+        text: in_names(&format!("{} {}", port.me, told.text)),
+        routine: told.event.is_routine(),
+    });
     let mut reigns = port.board.reigns();
     reigns.iter_mut().for_each(|reign| reign.leader = in_names(&reign.leader));
     ClusterView {

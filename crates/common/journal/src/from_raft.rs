@@ -1,0 +1,123 @@
+//! Converts Raft's decisions to events.
+
+use crate::{Event, Reason, millis};
+use consensus::NodeId;
+use raft::{CampaignReason, Decision, Ineligibility, Refusal, StepDownReason, VoteKind};
+
+impl From<&Decision> for Event {
+    fn from(decision: &Decision) -> Event {
+        match *decision {
+            Decision::Stood { ballot, term, why } => {
+                Event::Campaigned { term, pre_vote: ballot == VoteKind::Pre, reason: why.into() }
+            }
+            Decision::DidNotStand(because) => Event::CampaignSkipped { reason: because.into() },
+            Decision::StoodBack { before, asked_first: true, .. } => {
+                Event::CampaignWithdrawn { candidate: before.to_string(), reason: Reason::PeerCampaignedFirst }
+            }
+            Decision::StoodBack { before, theirs, mine, .. } => Event::CampaignWithdrawn {
+                candidate: before.to_string(),
+                reason: if theirs == mine { Reason::PeerHasHigherId } else { Reason::PeerHasNewerLog },
+            },
+            Decision::Won { term, votes, of } => Event::Leading { term, votes, voters: of },
+            Decision::Lost { ballot, term, against, of } => {
+                Event::CampaignLost { term, pre_vote: ballot == VoteKind::Pre, rejections: against, voters: of }
+            }
+            Decision::Voted { candidate, ballot, term } => {
+                Event::VoteGranted { candidate: candidate.to_string(), term, pre_vote: ballot == VoteKind::Pre }
+            }
+            Decision::RefusedVote { candidate, ballot, term, because } => Event::VoteRejected {
+                candidate: candidate.to_string(),
+                term,
+                pre_vote: ballot == VoteKind::Pre,
+                reason: because.into(),
+            },
+            Decision::KeptWaiting { candidate, .. } => Event::VoteDeferred { candidate: candidate.to_string() },
+            Decision::AdoptedTerm { term, from } => Event::TermAdopted { peer: from.to_string(), term },
+            Decision::SteppedDown { term, because } => Event::SteppedDown { term: Some(term), reason: because.into() },
+            Decision::HandsOver { because } => Event::TransferNeeded { reason: because.into() },
+            Decision::WasAway { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
+            Decision::ToldOfTerm { leader, mine, .. } => Event::TermReported { leader: leader.to_string(), term: mine },
+            Decision::RefusedAppend { leader, previous, .. } => {
+                Event::AppendRejected { peer: leader.to_string(), index: previous.index }
+            }
+            Decision::ContradictsCommitted { from, entry, .. } => {
+                Event::AppendRejected { peer: from.to_string(), index: entry.index }
+            }
+            Decision::Nonsense { from, .. } => {
+                Event::MessageIgnored { peer: from.to_string(), reason: Reason::ProtocolViolation }
+            }
+            Decision::NotLeader { from, .. } => Event::MessageIgnored { peer: from.to_string(), reason: Reason::NotLeader },
+            Decision::FollowerLostEntries { follower, matched } => {
+                Event::FollowerLostEntries { peer: follower.to_string(), matched }
+            }
+            Decision::SendsSnapshot { to, needs, .. } => Event::SendingSnapshot { peer: to.to_string(), index: needs },
+            Decision::RefusedSnapshot { from, index, .. } => Event::SnapshotRejected { peer: from.to_string(), index },
+            Decision::Transfers { to, .. } => Event::TransferStarted { to: to.to_string() },
+            Decision::TransferEnded { to, .. } => Event::TransferFailed { to: to.to_string() },
+            Decision::VotesAgain { committed } => Event::VotingResumed { committed },
+            Decision::MembersChanged { ref configuration, ref old } => Event::MembershipChanged {
+                voters: configuration.voters.iter().map(NodeId::to_string).collect(),
+                outgoing: old.iter().map(NodeId::to_string).collect(),
+                learners: configuration.learners.difference(old).map(NodeId::to_string).collect(),
+            },
+            Decision::HeardOfCommit { from, entry } => Event::CommitLearned { peer: from.to_string(), index: entry.index },
+            Decision::ChangeWaits { entry, .. } => Event::MembershipChangeDeferred { index: entry },
+        }
+    }
+}
+
+impl From<CampaignReason> for Reason {
+    fn from(reason: CampaignReason) -> Reason {
+        match reason {
+            CampaignReason::Silence { leader, lasted } => {
+                Reason::LeaderSilent { leader: leader.to_string(), elapsed_ms: millis(lasted) }
+            }
+            CampaignReason::NoLeader { lasted } => Reason::NoLeader { elapsed_ms: millis(lasted) },
+            CampaignReason::Undecided => Reason::ElectionUndecided,
+            CampaignReason::LinkRefused { leader } => Reason::LeaderDown { leader: leader.to_string() },
+            CampaignReason::PreVoteWon { votes, of } => Reason::PreVoteWon { votes, voters: of },
+            CampaignReason::Transfer { leader } => Reason::TransferReceived { leader: leader.to_string() },
+            CampaignReason::Alone => Reason::OnlyVoter,
+        }
+    }
+}
+
+impl From<Ineligibility> for Reason {
+    fn from(reason: Ineligibility) -> Reason {
+        match reason {
+            Ineligibility::NotAVoter => Reason::NotVoter,
+            Ineligibility::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
+            Ineligibility::Installing => Reason::InstallingSnapshot,
+            Ineligibility::ChangeNotApplied { .. } => Reason::MembershipChangePending,
+        }
+    }
+}
+
+impl From<Refusal> for Reason {
+    fn from(reason: Refusal) -> Reason {
+        match reason {
+            Refusal::Lease { .. } => Reason::LeaseActive,
+            Refusal::Leads => Reason::IsLeader,
+            Refusal::PromisedBefore { .. } => Reason::RecentlyRestarted,
+            Refusal::LogBehind { .. } => Reason::PeerBehind,
+            Refusal::AlreadyVoted { .. } => Reason::AlreadyVoted,
+            Refusal::LeaderKnown { .. } => Reason::LeaderKnown,
+            Refusal::LowerTerm { .. } => Reason::StaleTerm,
+            Refusal::StandsItself => Reason::IsCandidate,
+            Refusal::Abstains => Reason::DataLost,
+        }
+    }
+}
+
+impl From<StepDownReason> for Reason {
+    fn from(reason: StepDownReason) -> Reason {
+        match reason {
+            StepDownReason::QuorumLost { heard, of, lasted } => {
+                Reason::QuorumLost { reachable: heard, voters: of, elapsed_ms: millis(lasted) }
+            }
+            StepDownReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
+            StepDownReason::NotAVoter => Reason::NotVoter,
+            StepDownReason::HigherTerm { term, from } => Reason::HigherTerm { peer: from.to_string(), term },
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Converts Zab's decisions to events.
+
+use crate::{Event, Reason, millis};
+use consensus::{NodeId, Position};
+use zab::{Decision, DropLearnerReason, FinalizeWaitEndReason, LeaveReason, StepDownReason};
+
+impl From<&Decision> for Event {
+    fn from(decision: &Decision) -> Event {
+        match *decision {
+            Decision::Looks { round, vote } => {
+                Event::Looking { round, candidate: (vote.leader >= 0).then(|| vote.leader.to_string()) }
+            }
+            Decision::LooksUntrusted { round } => Event::Looking { round, candidate: None },
+            Decision::WasAway { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
+            Decision::JoinedRound { round, from, .. } => Event::RoundJoined { peer: decimal(from), round },
+            Decision::Prefers { vote, .. } => Event::VoteChanged { candidate: vote.leader.to_string() },
+            Decision::NotEnough { agree, of } => Event::NoQuorum { votes: agree, voters: of },
+            Decision::Elected { leader, round, agree, of, because } => {
+                Event::ElectionEnded { leader: decimal(leader), round, votes: agree, voters: of, down: voters_down(because) }
+            }
+            Decision::Joins { leader, round } => Event::LeaderFound { leader: decimal(leader), round },
+            Decision::Leads { epoch, have, of, .. } => Event::Leading { term: epoch, votes: have, voters: of },
+            Decision::Serves { leader, epoch } => Event::Following { leader: decimal(leader), term: epoch },
+            Decision::BringsUpToDate { learner, from, .. } => {
+                Event::SyncingLearner { peer: decimal(learner), zxid: from.map(zxid) }
+            }
+            Decision::KeepsAway { leader, times, pause } => {
+                Event::JoinDelayed { leader: decimal(leader), attempts: times, delay_ms: millis(pause) }
+            }
+            Decision::IsBroughtUpToDate { leader, from, .. } => {
+                Event::SyncingWithLeader { leader: decimal(leader), zxid: zxid(from) }
+            }
+            Decision::WantsSnapshot { leader, .. } => Event::SnapshotRequested { leader: decimal(leader) },
+            Decision::Reconfigured { version, voters } => Event::Reconfigured { zxid: zxid(version), voters },
+            Decision::Left { leader, because } => Event::LeaderLeft { leader: decimal(leader), reason: because.into() },
+            Decision::StoppedLeading { epoch, because } => Event::SteppedDown { term: epoch, reason: because.into() },
+            Decision::Dismissed { learner, because } => Event::LearnerDropped { peer: decimal(learner), reason: because.into() },
+            Decision::Nonsense { from, .. } => Event::MessageIgnored { peer: decimal(from), reason: Reason::ProtocolViolation },
+        }
+    }
+}
+
+impl From<LeaveReason> for Reason {
+    fn from(reason: LeaveReason) -> Reason {
+        match reason {
+            LeaveReason::LinkLost => Reason::ConnectionLost,
+            LeaveReason::LinkRefused => Reason::ConnectionRefused,
+            LeaveReason::Unreachable { .. } => Reason::Unreachable,
+            LeaveReason::Silence { lasted } => Reason::PeerSilent { elapsed_ms: millis(lasted) },
+            LeaveReason::OldEpoch { .. } => Reason::StaleTerm,
+            LeaveReason::HandsOver { .. } | LeaveReason::OtherPart => Reason::Reconfigured,
+            LeaveReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
+            LeaveReason::Nonsense { .. } => Reason::ProtocolViolation,
+        }
+    }
+}
+
+impl From<StepDownReason> for Reason {
+    fn from(reason: StepDownReason) -> Reason {
+        match reason {
+            StepDownReason::QuorumLost { heard, of, lasted } => {
+                Reason::QuorumLost { reachable: heard, voters: of, elapsed_ms: millis(lasted) }
+            }
+            StepDownReason::NotEnoughCame { .. } | StepDownReason::VoterLooksElsewhere { .. } => Reason::QuorumNotFormed,
+            StepDownReason::FollowerAhead { .. } => Reason::PeerAhead,
+            StepDownReason::PromisedElsewhere { .. } => Reason::StaleTerm,
+            StepDownReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
+            StepDownReason::EpochFull { .. } => Reason::ZxidsExhausted,
+            StepDownReason::Replaced { .. } => Reason::Reconfigured,
+            StepDownReason::OldList { .. } => Reason::StaleConfiguration,
+            StepDownReason::HandsOver { .. } => Reason::Transfer,
+        }
+    }
+}
+
+impl From<DropLearnerReason> for Reason {
+    fn from(reason: DropLearnerReason) -> Reason {
+        match reason {
+            DropLearnerReason::DoesNotLead | DropLearnerReason::CameTooEarly { .. } => Reason::NotLeader,
+            DropLearnerReason::Ahead { .. } => Reason::PeerAhead,
+            DropLearnerReason::LaterList { .. } => Reason::StaleConfiguration,
+            DropLearnerReason::Silence { lasted } => Reason::PeerSilent { elapsed_ms: millis(lasted) },
+            DropLearnerReason::NoAck { lasted, .. } => Reason::AckTimeout { elapsed_ms: millis(lasted) },
+            DropLearnerReason::Lags { .. } => Reason::PeerBehind,
+            DropLearnerReason::LogTooShort { .. } => Reason::LogCompacted,
+            DropLearnerReason::SnapshotLost => Reason::SnapshotFailed,
+            DropLearnerReason::Nonsense { .. } => Reason::ProtocolViolation,
+        }
+    }
+}
+
+fn voters_down(reason: FinalizeWaitEndReason) -> Option<usize> {
+    match reason {
+        FinalizeWaitEndReason::NobodyLeft { absent, .. } => Some(absent),
+        FinalizeWaitEndReason::Silence { .. } => None,
+    }
+}
+
+fn decimal(id: NodeId) -> String {
+    id.0.to_string()
+}
+
+/// Unlike `Position::zxid`, accepts any position: a peer may have sent it.
+fn zxid(position: Position) -> String {
+    format!("{:#x}", (position.epoch << 32) | (position.index & 0xffff_ffff))
+}

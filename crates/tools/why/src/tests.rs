@@ -1,0 +1,90 @@
+//! Tests on recorded journals. The leader of `quorate dev` was killed, stopped, partitioned and paused, in that order.
+//!
+//! Release 4d11ca59 wrote `testdata/legacy`; `testdata/typed` pins the event format. Do not edit either.
+
+use super::*;
+use clap::{Args, FromArgMatches};
+use etcd_client::args::TlsArgs;
+use std::fs;
+use std::path::Path;
+
+const PRODUCTS: [&str; 2] = ["etcd", "zookeeper"];
+const FORMATS: [&str; 2] = ["legacy", "typed"];
+
+pub(super) fn tls() -> TlsArgs {
+    let command = TlsArgs::augment_args(clap::Command::new("why").disable_help_flag(true));
+    TlsArgs::from_arg_matches(&command.get_matches_from(["why"])).expect("defaults")
+}
+
+/// Leaves no word, name or number readable.
+pub(super) fn scramble(text: &str) -> String {
+    text.bytes().map(|byte| char::from(b'A' + byte % 26)).collect()
+}
+
+fn recorded(format: &str, product: &str, file: &str) -> String {
+    fs::read_to_string(Path::new("testdata").join(format).join(product).join(file)).unwrap()
+}
+
+/// The output of `quorate why --all` after `edit` has rewritten each line, given with its index.
+fn analyze(format: &str, product: &str, edit: impl Fn(usize, &str) -> String) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    for file in ["m1.journal", "m2.journal", "m3.journal"] {
+        let edited: String =
+            recorded(format, product, file).lines().enumerate().map(|(index, line)| edit(index, line) + "\n").collect();
+        fs::write(directory.path().join(file), edited).unwrap();
+    }
+    tell(&args::WhyArgs { places: vec![directory.path().to_owned()], tls: tls(), all: true }).unwrap()
+}
+
+fn unchanged(_: usize, line: &str) -> String {
+    line.to_owned()
+}
+
+/// Rewrites a line in the typed format, with a scrambled sentence.
+fn scrambled(_: usize, line: &str) -> String {
+    let Some(record) = journal::parse(line).pop() else { return String::new() };
+    format!("{} {}", record.time, journal::encode(&record.source, &record.event, &scramble(&record.text)))
+}
+
+#[test]
+fn recorded_incidents_are_diagnosed() {
+    for (format, product) in FORMATS.into_iter().flat_map(|format| PRODUCTS.map(|product| (format, product))) {
+        let analysis = analyze(format, product, unchanged);
+        let positions = ["process died", "was told to stop", "was cut off", "stood still"].map(|cause| analysis.find(cause));
+        assert!(positions[0].is_some() && positions.is_sorted(), "{format} {product}: {analysis}");
+    }
+}
+
+#[test]
+fn scrambling_all_display_text_does_not_change_the_analysis() {
+    for format in FORMATS {
+        for product in PRODUCTS {
+            assert_eq!(analyze(format, product, scrambled), analyze(format, product, unchanged));
+        }
+    }
+}
+
+#[test]
+fn an_upgrade_in_the_middle_of_a_journal_does_not_change_the_analysis() {
+    for product in PRODUCTS {
+        for upgrade in [1, 5, 10, 20] {
+            let mixed = |index, line: &str| if index < upgrade { line.to_owned() } else { scrambled(index, line) };
+            assert_eq!(analyze("legacy", product, mixed), analyze("legacy", product, unchanged));
+        }
+    }
+}
+
+#[test]
+fn the_status_reports_the_same_leaders_as_the_journal() {
+    let terms = |entries: Vec<Entry>| -> Vec<u64> {
+        leader_period::all(&Journals::of(entries)).iter().map(|period| period.number).collect()
+    };
+    for format in FORMATS {
+        for product in PRODUCTS {
+            let report = serde_json::from_str(&recorded(format, product, "m1.status.json")).unwrap();
+            let from_status = terms(running::entries(&report, &[]));
+            let from_journal = terms(journals::parse(&recorded(format, product, "m1.journal")));
+            assert!(!from_status.is_empty() && from_journal.ends_with(&from_status), "{from_status:?} {from_journal:?}");
+        }
+    }
+}
