@@ -142,7 +142,7 @@ async fn a_stream_releases_each_message_after_handling_it() {
 #[tokio::test]
 async fn one_connection_cannot_exhaust_the_stream_memory() {
     // With its stream and its watcher, each call counts exactly 1 MiB.
-    let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros((1 << 20) - (8 << 10) - 512));
+    let watch = format!(r#"{{"create_request":{{"key":"{}"}}}}"#, zeros((1 << 20) - (12 << 10) - 512));
     for transport in TRANSPORTS.into_iter().filter(|transport| transport.is_http2()) {
         let cluster = Cluster::start(1, |_| {}).await;
         let socket = TcpStream::connect(cluster.address(0)).await.unwrap();
@@ -182,7 +182,7 @@ async fn a_watcher_counts_as_stream_memory_until_it_ends() {
     for id in 1..128 {
         assert_eq!(rejection(create(id, 1 << 20)).await, "");
     }
-    let left = (1 << 20) - (8 << 10);
+    let left = (1 << 20) - (12 << 10);
     assert!(rejection(create(1, left)).await.contains("duplicate"));
     for _ in 0..2 {
         assert_eq!(rejection(create(128, left + 1)).await, "etcdserver: too many requests");

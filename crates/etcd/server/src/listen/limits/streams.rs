@@ -4,12 +4,12 @@ use super::too_many;
 use crate::budget::{BudgetShare, ByteBudget};
 use tonic::{Extensions, Status};
 
-/// Maximum stream memory of a member. It admits a fleet of 100,000 clients, each with a watch and a keep-alive stream.
+/// Maximum stream memory of a member. It admits a fleet with 100,000 watch streams and a million watchers.
 const MEMBER_BYTES_MAX: usize = 2 << 30;
 /// Maximum stream memory of one connection.
 const CONNECTION_BYTES_MAX: usize = 128 << 20;
-/// Approximate memory of an idle stream.
-pub(crate) const STREAM_BYTES: usize = 8 << 10;
+/// Memory charged for a long-lived call. An idle gRPC stream takes about 6 KiB, a gateway stream 9 KiB, and a waiting `Lock` 12 KiB.
+pub(crate) const STREAM_BYTES: usize = 12 << 10;
 /// Approximate memory of a watcher, without its keys.
 pub(crate) const WATCHER_BYTES: usize = 512;
 
@@ -71,9 +71,9 @@ mod tests {
         let fill = |budget: &StreamBudget| Vec::from_iter(std::iter::from_fn(|| budget.reserve(STREAM_BYTES).ok()));
         let last = StreamBudget::new();
         let mut connections = Vec::from_iter((0..16).map(|_| fill(&last.for_new_connection())));
-        assert!(connections.iter().all(|streams| streams.len() == 16_384));
-        let mut rejected = last.reserve(0).unwrap();
-        assert!(!rejected.resize(1), "262,144 streams exhaust the member's budget");
+        assert!(connections.iter().all(|streams| streams.len() == 10_922));
+        let mut rest = last.reserve((2 << 30) - 16 * 10_922 * STREAM_BYTES).unwrap();
+        assert!(!rest.resize(rest.bytes() + 1) && rest.resize(0));
         connections.truncate(14);
         assert!(last.reserve((128 << 20) + 1).is_err() && last.reserve(128 << 20).is_ok());
     }
