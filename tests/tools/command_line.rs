@@ -97,7 +97,7 @@ fn a_client_without_a_cluster_says_what_to_do() {
     ] {
         let output = quorate(&[arguments, &["--endpoints", "127.0.0.1:1"]].concat());
         assert_eq!((output.status.code(), output.stdout.len()), (Some(1), 0), "{arguments:?}");
-        assert!(said(&output).contains("nobody listens there") && said(&output).contains("quorate dev"), "{}", said(&output));
+        assert!(said(&output).contains("connection refused") && said(&output).contains("quorate dev"), "{}", said(&output));
     }
     let output = quorate(&["get", "k", "--endpoints", "https://127.0.0.1:1", "--cacert", "/nowhere.pem"]);
     assert!(said(&output).contains("cannot read /nowhere.pem"), "{}", said(&output));
@@ -108,7 +108,7 @@ fn a_path_or_a_lease_that_is_none_is_told_what_would_be_right() {
     for (arguments, sentence) in [
         (&["zk", "get", "a"][..], "a path begins with /; is it meant to be /a?"),
         (&["zk", "ls", "/a/"], "a path does not end with /; is it meant to be /a?"),
-        (&["lease", "ttl", "lease-1"], "a lease's id is a hexadecimal number, as `quorate lease list` prints it"),
+        (&["lease", "ttl", "lease-1"], "expected a hexadecimal lease ID, as printed by `lease list`"),
     ] {
         let output = quorate(arguments);
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");

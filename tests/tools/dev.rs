@@ -132,7 +132,7 @@ fn a_killed_leader_is_replaced_and_restarted_and_its_data_is_there() {
     let got = client(&["get", "greeting", "--print-value-only"], folder.path());
     assert_eq!(got.stdout, b"hello\n", "{}", said(&got));
     let status = client(&["status"], folder.path());
-    assert!(!status.status.success() && said(&status).contains("1 of 3 members did not answer"), "{}", said(&status));
+    assert!(!status.status.success() && said(&status).contains("1 of 3 members did not respond"), "{}", said(&status));
 
     let back = dev.until("follower", |member| member == killed);
     assert_ne!(back["pid"], pid, "it is another process");

@@ -3,10 +3,6 @@
 use bench::args::BenchCommand;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use dev::args::DevArgs;
-use etcd_client::args::{
-    AuthCommand, ClientArgs, CompactArgs, DelArgs, GetArgs, LeaseCommand, MemberCommand, PutArgs, RecoverArgs,
-    RestoreFromCopiesArgs, RoleCommand, SnapshotCommand, ToEtcdArgs, TxnArgs, UserCommand, WatchArgs,
-};
 use lab::args::{LabArgs, SimArgs};
 use std::path::PathBuf;
 use why::args::WhyArgs;
@@ -41,24 +37,8 @@ pub(crate) enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Read a key, or many
-    Get(GetArgs),
-    /// Write a key
-    Put(PutArgs),
-    /// Delete a key, or many
-    Del(DelArgs),
-    /// Compare, and then do one thing or the other, all at once; read from standard input
-    Txn(TxnArgs),
-    /// Print what happens to a key, or many, until it is stopped
-    Watch(WatchArgs),
-    /// Leases: keys that go when nobody keeps them alive
-    Lease {
-        #[command(subcommand)]
-        action: LeaseCommand,
-    },
-    /// Forget history up to a revision
-    #[command(alias = "compaction")]
-    Compact(CompactArgs),
+    #[command(flatten)]
+    EtcdClient(etcd_client::Command),
     /// Read and write a ZooKeeper tree
     Zk {
         #[command(flatten)]
@@ -66,39 +46,6 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: zookeeper_client::ZkSubcommand,
     },
-    /// How each member is
-    Status(ClientArgs),
-    /// Who is in the cluster; add, remove, move and promote members
-    Member {
-        #[command(subcommand)]
-        action: MemberCommand,
-    },
-    /// Whether clients have to log in
-    Auth {
-        #[command(subcommand)]
-        action: AuthCommand,
-    },
-    /// Who may log in, and in which roles
-    User {
-        #[command(subcommand)]
-        action: UserCommand,
-    },
-    /// What users may read and write
-    Role {
-        #[command(subcommand)]
-        action: RoleCommand,
-    },
-    /// Save all keys into a file, look into it, and make new members of it
-    Snapshot {
-        #[command(subcommand)]
-        action: SnapshotCommand,
-    },
-    /// Make a new cluster of what stopped members of another one left, or of a snapshot
-    Restore(RestoreFromCopiesArgs),
-    /// Go on with one member of a cluster that lost its majority
-    Recover(RecoverArgs),
-    /// Give a stopped member's folder back to Go etcd, which goes on as that member
-    ToEtcd(ToEtcdArgs),
     /// Explain why the leader changed, from the members' journals
     Why(WhyArgs),
     /// Run, replay and explain simulated clusters by seed

@@ -32,8 +32,6 @@ use args::{Cli, Command};
 use bench::args::BenchCommand;
 use clap::Parser;
 use cli::processes;
-use etcd_client::args::SnapshotCommand;
-use etcd_client::{client, etcdctl, recover, restore, snapshot};
 use lab::simulate;
 use std::io::Write as _;
 use std::path::Path;
@@ -51,8 +49,8 @@ fn main() -> ExitCode {
     match (called, arguments.get(1).map(String::as_str)) {
         // A drop-in: linked under etcd's name, the binary takes etcd's flags and nothing else.
         (Some("etcd"), _) => serve(|| etcd_server::command::run(&arguments[1..])),
-        (Some("etcdctl"), _) => etcdctl::run(&arguments[1..]),
-        (Some("etcdutl"), _) => etcdctl::run_utl(&arguments[1..]),
+        (Some("etcdctl"), _) => etcd_client::etcdctl(&arguments[1..]),
+        (Some("etcdutl"), _) => etcd_client::etcdutl(&arguments[1..]),
         (_, Some("etcd")) => serve(|| etcd_server::command::run(&arguments[2..])),
         (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
         (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
@@ -77,29 +75,13 @@ fn command(command: Command) -> ExitCode {
         Command::Dev(options) => dev::run(&options),
         Command::Lab(options) => lab::run(&options),
         Command::Check(options) => check::run(&options),
-        Command::Get(options) => client::run(client::EtcdClientCommand::Get(options)),
-        Command::Put(options) => client::run(client::EtcdClientCommand::Put(options)),
-        Command::Del(options) => client::run(client::EtcdClientCommand::Del(options)),
-        Command::Txn(options) => client::run(client::EtcdClientCommand::Txn(options)),
-        Command::Watch(options) => client::run(client::EtcdClientCommand::Watch(options)),
-        Command::Lease { action } => client::run(client::EtcdClientCommand::Lease(action)),
-        Command::Compact(options) => client::run(client::EtcdClientCommand::Compact(options)),
+        Command::EtcdClient(command) => command.run(),
         Command::Zk { reach, action } => zookeeper_client::run(&reach, &action),
-        Command::Status(options) => client::run(client::EtcdClientCommand::Status(options)),
-        Command::Member { action } => client::run(client::EtcdClientCommand::Member(action)),
-        Command::Auth { action } => client::run(client::EtcdClientCommand::Auth(action)),
-        Command::User { action } => client::run(client::EtcdClientCommand::User(action)),
-        Command::Role { action } => client::run(client::EtcdClientCommand::Role(action)),
-        Command::Snapshot { action: SnapshotCommand::Save(options) } => client::run(client::EtcdClientCommand::Save(options)),
-        Command::Snapshot { action: SnapshotCommand::Status(options) } => snapshot::status(&options),
-        Command::Snapshot { action: SnapshotCommand::Restore(options) } | Command::Restore(options) => restore::run(&options),
         Command::Completion { shell } => {
             // Without a reader nobody misses it.
             let _ = std::io::stdout().write_all(&Cli::completion(shell));
             ExitCode::SUCCESS
         }
-        Command::Recover(options) => recover::run(&options),
-        Command::ToEtcd(options) => recover::to_etcd(&options),
         Command::Why(options) => why::run(&options),
         Command::Sim(options) => simulate::run(&options),
         Command::Bench { action: BenchCommand::Failover(options) } => bench::failover(&options),

@@ -163,7 +163,7 @@ fn a_watch_that_begins_behind_a_compaction_is_told_where_it_could() {
         }
         assert_eq!(client.prints("compact 4"), "compacted revision 4\n", "{kind:?}");
         let refused = client.fails("watch k --rev 2");
-        assert!(refused.contains("cannot begin at 2; the first possible is --rev 4"), "{kind:?}: {refused}");
+        assert!(refused.contains("revision 2 has been compacted; the oldest available is --rev 4"), "{kind:?}: {refused}");
         let told = client.command("watch k --rev 2 -w json").output().expect("the binary runs");
         let told: Value = serde_json::from_slice(&told.stdout).expect("JSON");
         assert_eq!((&told["Canceled"], &told["CompactRevision"]), (&true.into(), &4.into()), "{kind:?}");

@@ -1,18 +1,90 @@
-//! Command-line arguments.
+//! Command-line definitions. Each front end adds its [`options`] to these commands.
 
-mod client;
-mod login;
-mod recover;
-mod restore;
-mod snapshot;
-mod tls;
+pub(crate) mod auth;
+pub(crate) mod cluster;
+pub(crate) mod kv;
+pub(crate) mod options;
+pub(crate) mod snapshot;
 
-pub use self::tls::TlsArgs;
-pub use client::{
-    ClientArgs, CompactArgs, DelArgs, GetArgs, KeyRangeArgs, LeaseCommand, LeaseIdArg, MemberCommand, Order, OutputForm, PutArgs,
-    SortBy, TxnArgs, WatchArgs, lease_id,
-};
-pub use login::{AuthCommand, LoginArgs, Permission, RoleCommand, Secret, UserCommand};
-pub use recover::{RecoverArgs, ToEtcdArgs};
-pub use restore::RestoreFromCopiesArgs;
-pub use snapshot::{SnapshotCommand, SnapshotSaveArgs, SnapshotStatusArgs};
+use clap::{Args, Subcommand};
+
+/// The commands of both front ends.
+#[derive(Subcommand)]
+pub(crate) enum SharedCommand {
+    /// Get a key or a range of keys
+    Get(kv::GetArgs),
+    /// Set the value of a key
+    Put(kv::PutArgs),
+    /// Delete a key or a range of keys
+    Del(kv::DelArgs),
+    /// Run a transaction read from standard input
+    #[command(after_help = "The input has three sections, separated by empty lines: comparisons, requests on success, \
+                            requests on failure.\n\n\
+                            Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n' | quorate txn")]
+    Txn,
+    /// Watch a key or a range of keys for changes
+    Watch(kv::WatchArgs),
+    /// Manage leases
+    #[command(subcommand)]
+    Lease(kv::LeaseCommand),
+    /// Discard the key history before a revision
+    #[command(visible_alias = "compaction")]
+    Compact(kv::CompactArgs),
+    /// Manage cluster membership
+    #[command(subcommand)]
+    Member(cluster::MemberCommand),
+    /// Enable or disable authentication
+    #[command(subcommand)]
+    Auth(auth::AuthCommand),
+    /// Manage users
+    #[command(subcommand)]
+    User(auth::UserCommand),
+    /// Manage roles and their permissions
+    #[command(subcommand)]
+    Role(auth::RoleCommand),
+    /// Save, inspect and restore snapshots
+    #[command(subcommand)]
+    Snapshot(snapshot::SnapshotCommand),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum QuorateCommand {
+    #[command(flatten)]
+    Shared(SharedCommand),
+    /// Show the status of each endpoint
+    Status,
+    /// Restore a cluster from a snapshot or from copies of data directories
+    Restore(snapshot::RestoreArgs),
+    /// Recover from quorum loss by making one stopped member the only member
+    Recover(snapshot::RecoverArgs),
+    /// Convert a stopped member's data directory for Go etcd
+    #[command(after_help = "Start Go etcd 3.5 with the same flags afterwards. Quorate's files are kept in a subdirectory.")]
+    ToEtcd(snapshot::DataDirArgs),
+}
+
+#[derive(Subcommand)]
+pub(crate) enum EtcdctlCommand {
+    #[command(flatten)]
+    Shared(SharedCommand),
+    /// List and disarm alarms
+    #[command(subcommand)]
+    Alarm(cluster::AlarmCommand),
+    /// Defragment members (Quorate members reclaim space automatically)
+    Defrag(cluster::ScopeArgs),
+    /// Query individual endpoints
+    #[command(subcommand)]
+    Endpoint(cluster::EndpointCommand),
+    /// Transfer leadership; the endpoints must include the current leader
+    MoveLeader {
+        /// Hexadecimal ID of the new leader
+        #[arg(value_parser = cluster::member_id)]
+        id: u64,
+    },
+    /// Print the version
+    Version,
+}
+
+/// Returns the arguments of `T`, to be listed after a command's own arguments.
+pub(crate) fn arguments_of<T: Args>() -> Vec<clap::Arg> {
+    T::augment_args(clap::Command::default()).get_arguments().map(|arg| arg.clone().display_order(None)).collect()
+}

@@ -1,50 +1,61 @@
-//! Command errors and their etcdctl exit codes.
+//! Command errors and their exit codes.
 
+use crate::dialect::Dialect;
 use std::fmt;
 use std::process::ExitCode;
 
-/// An error message and an exit code.
+pub(crate) type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ErrorKind {
+    Failed,
+    /// No endpoint could serve the request; a later attempt may succeed.
+    Unavailable,
+    /// etcdctl's `ExitBadConnection`, which covers failed authentication and failed lease queries.
+    BadConnection,
+    Unsupported,
+    Usage,
+}
+
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Fault {
-    sentence: String,
-    code: u8,
+pub(crate) struct Error {
+    pub(crate) kind: ErrorKind,
+    pub(crate) message: String,
 }
 
-impl Fault {
-    /// It failed.
-    pub(super) fn new(sentence: impl Into<String>) -> Fault {
-        Fault { sentence: sentence.into(), code: 1 }
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Error {
+        Error { kind, message: message.to_string() }
     }
 
-    /// Arguments are missing, too many or wrong.
-    pub(super) fn bad_arguments(sentence: impl Into<String>) -> Fault {
-        Fault { sentence: sentence.into(), code: 128 }
+    pub(crate) fn failed(message: impl fmt::Display) -> Error {
+        Error::new(ErrorKind::Failed, message)
     }
 
-    /// A flag is known, and its value is not.
-    pub(super) fn bad_feature(sentence: impl Into<String>) -> Fault {
-        Fault { sentence: sentence.into(), code: 4 }
+    pub(crate) fn usage(message: impl fmt::Display) -> Error {
+        Error::new(ErrorKind::Usage, message)
     }
 
-    /// What etcdctl ends with when it asks about leases, whatever went wrong at the member.
-    pub(super) fn bad_connection(self) -> Fault {
-        Fault { code: if self.code == 1 { 2 } else { self.code }, ..self }
+    pub(crate) fn unsupported(message: impl fmt::Display) -> Error {
+        Error::new(ErrorKind::Unsupported, message)
     }
 
-    /// The same with more before it.
-    pub(super) fn within(self, wrap: impl FnOnce(&str) -> String) -> Fault {
-        Fault { sentence: wrap(&self.sentence), ..self }
+    pub(crate) fn into_bad_connection(self) -> Error {
+        Error { kind: ErrorKind::BadConnection, ..self }
     }
 
-    pub(super) fn exit_code(&self) -> ExitCode {
-        ExitCode::from(self.code)
+    pub(crate) fn exit_code(&self, dialect: Dialect) -> ExitCode {
+        ExitCode::from(match (dialect, self.kind) {
+            (Dialect::Quorate, _) | (_, ErrorKind::Failed | ErrorKind::Unavailable) => 1,
+            (_, ErrorKind::BadConnection) => 2,
+            (_, ErrorKind::Unsupported) => 4,
+            (_, ErrorKind::Usage) => 128,
+        })
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
+        f.write_str(&self.message)
     }
 }
-
-impl std::error::Error for Fault {}

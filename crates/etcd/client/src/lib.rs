@@ -1,13 +1,30 @@
-//! The etcd client commands: `quorate get` and the like, `etcdctl` and `etcdutl`.
+//! The etcd command-line client behind `quorate get` (and its sibling commands), `etcdctl` and `etcdutl`.
+//!
+//! ```text
+//!   frontend ──▶ commands ──▶ connection    endpoints, TLS, authentication, retries
+//!      │            └───────▶ output        the formats of --write-out
+//!      └──▶ args              clap definitions
+//! ```
+//!
+//! To add a command, define it in `args`, implement it in `commands` and format its response in `output`.
 
 #![forbid(unsafe_code)]
 
 #[macro_use]
 extern crate cli;
 
-pub mod args;
-pub mod client;
-pub mod etcdctl;
-pub mod recover;
-pub mod restore;
-pub mod snapshot;
+mod args;
+mod blocking;
+mod commands;
+mod connection;
+mod dialect;
+mod error;
+mod frontend;
+mod output;
+mod password;
+
+pub use args::options::TlsArgs;
+pub use blocking::{add_member, remove_member, write_key};
+pub use connection::endpoint::{Endpoint, http_connector};
+pub use frontend::etcdctl::{etcdctl, etcdutl};
+pub use frontend::quorate::Command;

@@ -1,77 +1,134 @@
-//! Prints responses in the formats of `--write-out`.
+//! Prints responses in the formats of `--write-out`. [`Printer`] has a method for each kind of response.
 
-pub(super) mod fields;
+mod auth;
+mod endpoint;
+mod fields;
+mod go;
 mod json;
+mod kv;
+mod lease;
+mod member;
 mod table;
+#[cfg(test)]
+mod tests;
 
-pub(super) use json::{inlined, object, text};
-pub(super) use table::table;
+pub(crate) use auth::key_range;
+pub(crate) use endpoint::Health;
+pub(crate) use json::Response;
+pub(crate) use kv::Selection;
 
-use super::arguments::ParsedCommand;
-use super::fault::Fault;
-use etcd_wire::pb::mvccpb::KeyValue;
-use prost::Message;
+use crate::dialect::Dialect;
+use crate::error::{Error, Result};
+use fields::Fields;
+use std::cell::RefCell;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum OutputFormat {
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+pub(crate) enum Format {
     Simple,
     Table,
     Json,
     Fields,
     Protobuf,
+    /// The borderless tables of `quorate … -w table`.
+    #[value(skip)]
+    Columns,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Printer {
-    pub(super) form: OutputFormat,
-    /// Keys and values as hexadecimal numbers.
-    pub(super) hex: bool,
+impl Format {
+    pub(crate) fn unsupported(self) -> Error {
+        Error::unsupported(format!("{self:?} not supported as output format").to_lowercase())
+    }
+}
+
+pub(crate) struct Printer {
+    pub(crate) format: Format,
+    dialect: Dialect,
+    hex: bool,
+    /// If present, collects the output instead of standard output.
+    buffer: Option<RefCell<Vec<u8>>>,
 }
 
 impl Printer {
-    pub(super) fn new(given: &ParsedCommand) -> Result<Printer, Fault> {
-        let form = match given.text("write-out") {
-            "simple" => OutputFormat::Simple,
-            "table" => OutputFormat::Table,
-            "json" => OutputFormat::Json,
-            "fields" => OutputFormat::Fields,
-            "protobuf" => OutputFormat::Protobuf,
-            other => {
-                let sentence = format!("unsupported output format {other:?}; expected simple, table, json, fields or protobuf");
-                return Err(Fault::bad_feature(sentence));
-            }
-        };
-        Ok(Printer { form, hex: given.is("hex") })
+    pub(crate) fn new(dialect: Dialect, format: Format, hex: bool) -> Printer {
+        Printer { format, dialect, hex, buffer: None }
     }
 
-    /// An answer in the forms that are made of the message alone. `name` is the message's.
-    pub(super) fn message<M: Message>(&self, name: &str, message: &M) -> Result<Vec<u8>, Fault> {
-        match self.form {
-            OutputFormat::Json => Ok(format!("{}\n", object(name, message)).into_bytes()),
-            OutputFormat::Protobuf => Ok(message.encode_to_vec()),
-            OutputFormat::Simple | OutputFormat::Table | OutputFormat::Fields => Err(self.unsupported()),
+    /// Prints `text` in the human-readable formats, and the encoded response in the others.
+    pub(crate) fn text(&self, response: &impl Response, text: &str) -> Result {
+        match self.format {
+            Format::Simple | Format::Columns => self.print(text),
+            _ => self.encoded(response),
         }
     }
 
-    pub(super) fn unsupported(&self) -> Fault {
-        Fault::bad_feature(format!("{} not supported as output format", format!("{:?}", self.form).to_lowercase()))
+    /// Prints the outcome of a request whose response has only a header.
+    pub(crate) fn confirmation(&self, response: &impl Response, line: &str) -> Result {
+        match self.format {
+            Format::Fields => self.print(Fields::header(response)),
+            _ => self.text(response, &format!("{line}\n")),
+        }
     }
 
-    /// A key and its value, a line each, byte for byte.
-    pub(super) fn pair(&self, kv: &KeyValue, value_only: bool, text: &mut Vec<u8>) {
-        let parts = [&kv.key[..], &kv.value];
-        for part in &parts[usize::from(value_only)..] {
-            if self.hex {
-                part.iter().for_each(|byte| text.extend(format!("\\x{byte:02x}").into_bytes()));
-            } else {
-                text.extend_from_slice(part);
-            }
-            text.push(b'\n');
+    /// Like [`Printer::confirmation`], for the commands where etcdctl ignores `--write-out`.
+    pub(crate) fn notice(&self, response: &impl Response, line: &str) -> Result {
+        match self.dialect {
+            Dialect::Quorate => self.confirmation(response, line),
+            Dialect::Etcdctl => self.print(format!("{line}\n")),
         }
+    }
+
+    /// Prints a response as JSON or protobuf, and rejects every other format.
+    fn encoded(&self, response: &impl Response) -> Result {
+        match self.format {
+            Format::Json => self.json(json::response(response)),
+            Format::Protobuf => self.print(response.encode_to_vec()),
+            format => Err(format.unsupported()),
+        }
+    }
+
+    fn json(&self, json: String) -> Result {
+        self.print(match self.dialect {
+            Dialect::Quorate => json::sort_keys(&json) + "\n",
+            Dialect::Etcdctl => json + "\n",
+        })
+    }
+
+    /// Prints rows as comma-separated lines or as a table, and rejects every other format.
+    fn rows<const N: usize>(&self, headings: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> Result {
+        match self.format {
+            Format::Simple => self.print(lines(rows.into_iter().map(|row| row.join(", ")))),
+            Format::Table => self.print(table::bordered(headings, &Vec::from_iter(rows))),
+            Format::Columns => self.print(table::columns(headings, rows)),
+            format => Err(format.unsupported()),
+        }
+    }
+
+    /// Prints several parts with a single write, so that a reader such as `head -1` cannot cause a broken pipe between them.
+    fn batch(&self, parts: impl FnOnce(&mut Printer) -> Result) -> Result {
+        self.print(self.capture(parts)?)
+    }
+
+    fn capture(&self, parts: impl FnOnce(&mut Printer) -> Result) -> Result<Vec<u8>> {
+        let mut printer = Printer { buffer: Some(RefCell::default()), ..*self };
+        parts(&mut printer)?;
+        Ok(printer.buffer.unwrap_or_default().into_inner())
+    }
+
+    fn print(&self, bytes: impl AsRef<[u8]>) -> Result {
+        match (&self.buffer, self.dialect) {
+            (Some(buffer), _) => buffer.borrow_mut().extend_from_slice(bytes.as_ref()),
+            (None, Dialect::Quorate) => write(String::from_utf8_lossy(bytes.as_ref()).as_bytes())?,
+            (None, Dialect::Etcdctl) => write(bytes)?,
+        }
+        Ok(())
     }
 }
 
-/// Prints at once.
-pub(super) fn out(text: &[u8]) -> Result<(), Fault> {
-    cli::text::write_stdout(text).map_err(|error| Fault::new(format!("cannot print: {error}")))
+/// Writes to standard output and flushes it.
+pub(crate) fn write(bytes: impl AsRef<[u8]>) -> Result {
+    cli::text::write_stdout(bytes.as_ref()).map_err(|error| Error::failed(format!("cannot print: {error}")))
+}
+
+fn lines(items: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    items.into_iter().fold(String::new(), |text, line| text + line.as_ref() + "\n")
 }

@@ -1,50 +1,47 @@
-//! Asks for passwords. A terminal does not show what is typed.
+//! Reads passwords from the terminal, without echo, or from standard input.
 
-use super::fault::Fault;
+use crate::error::{Error, Result};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 
-/// Prompts for the user's login password.
-pub(super) fn ask() -> Result<String, Fault> {
-    typed("Password: ").map_err(cannot)
+/// Reads an existing password.
+pub(crate) fn read() -> Result<String> {
+    prompt("Password: ", io::stdin().is_terminal())
 }
 
-/// A new password. At a terminal it is typed twice, so that a slip is noticed.
-pub(super) fn ask_new(name: &str, interactive: bool) -> Result<String, Fault> {
-    let is_typed = interactive && io::stdin().is_terminal();
-    let password = if is_typed { typed(&format!("Password of {name}: ")) } else { line() }.map_err(cannot)?;
+/// Reads a new password. On a terminal, the user has to confirm it.
+pub(crate) fn read_new(user: &str, interactive: bool) -> Result<String> {
+    let interactive = interactive && io::stdin().is_terminal();
+    let password = prompt(&format!("Password of {user}: "), interactive)?;
     if password.is_empty() {
-        return Err(Fault::bad_arguments("empty password"));
+        return Err(Error::usage("empty password"));
     }
-    if is_typed && typed(&format!("Type password of {name} again for confirmation: ")).map_err(cannot)? != password {
-        return Err(Fault::bad_arguments("given passwords are different"));
+    if interactive && prompt(&format!("Type password of {user} again for confirmation: "), true)? != password {
+        return Err(Error::usage("given passwords are different"));
     }
     Ok(password)
 }
 
-fn cannot(error: io::Error) -> Fault {
-    Fault::new(format!("cannot ask for the password: {error}"))
+fn prompt(text: &str, interactive: bool) -> Result<String> {
+    let line = if interactive { read_without_echo(text) } else { read_line() };
+    line.map_err(|error| Error::failed(format!("cannot read the password: {error}")))
 }
 
-fn typed(question: &str) -> io::Result<String> {
-    let input = io::stdin();
-    if !input.is_terminal() {
-        return line();
-    }
-    eprint!("{question}");
-    io::stderr().flush()?;
-    let before = tcgetattr(&input)?;
-    let mut silent = before.clone();
+fn read_without_echo(prompt: &str) -> io::Result<String> {
+    let stdin = io::stdin();
+    let original = tcgetattr(&stdin)?;
+    let mut silent = original.clone();
     silent.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(&input, OptionalActions::Flush, &silent)?;
-    let line = line();
-    tcsetattr(&input, OptionalActions::Flush, &before)?;
+    tcsetattr(&stdin, OptionalActions::Flush, &silent)?;
+    eprint!("{prompt}");
+    let line = read_line();
+    tcsetattr(&stdin, OptionalActions::Flush, &original)?;
     eprintln!();
     line
 }
 
-fn line() -> io::Result<String> {
+fn read_line() -> io::Result<String> {
     let mut line = String::new();
-    io::stdin().lock().read_line(&mut line)?;
+    io::stdin().read_line(&mut line)?;
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }

@@ -3,9 +3,7 @@
 use super::member::{Member, peer};
 use cli::processes::{free_ports, this_program};
 use dev::certificates::CertificateFolder;
-use etcd_client::args::TlsArgs;
-use etcd_client::client;
-use etcd_client::client::{reach, status_of};
+use etcd_client::{Endpoint, TlsArgs};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
 use rustix::process::Signal;
 use std::fs;
@@ -21,7 +19,7 @@ const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 pub(super) struct LocalEtcdCluster {
     members: Vec<Member>,
     /// How clients reach them.
-    reached: Vec<client::MemberUrlAndTls>,
+    reached: Vec<Endpoint>,
     folder: PathBuf,
 }
 
@@ -62,9 +60,8 @@ impl LocalEtcdCluster {
             Member::new(name, client, program.path.clone(), arguments, &folder)
         });
         let members: Vec<Member> = members.collect();
-        let urls = members.iter().map(|member| member.client.clone()).collect();
-        let reached =
-            client::MemberUrlAndTls::all(urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
+        let urls: Vec<String> = members.iter().map(|member| member.client.clone()).collect();
+        let reached = Endpoint::parse_all(&urls, &certificates.map_or_else(TlsArgs::default, |made| made.files().into()))?;
         let mut cluster = LocalEtcdCluster { members, reached, folder: folder.clone() };
         for index in 0..count {
             cluster.spawn(index)?;
@@ -74,7 +71,7 @@ impl LocalEtcdCluster {
     }
 
     /// The members, as clients reach them.
-    pub(super) fn reached(&self) -> Vec<client::MemberUrlAndTls> {
+    pub(super) fn reached(&self) -> Vec<Endpoint> {
         self.reached.clone()
     }
 
@@ -131,9 +128,9 @@ impl LocalEtcdCluster {
     }
 }
 
-async fn status(member: &client::MemberUrlAndTls) -> Option<StatusResponse> {
+async fn status(member: &Endpoint) -> Option<StatusResponse> {
     let patience = Duration::from_millis(500);
-    status_of(&reach(member, patience).await.ok()?, patience).await.ok()
+    member.status(patience).await.ok()
 }
 
 /// The index of the member that all name as their leader.

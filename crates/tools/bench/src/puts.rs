@@ -1,7 +1,7 @@
 //! Puts to one etcd member, one every few milliseconds, none waiting for another.
 
 use super::failover::{GIVE_UP, WRITE_EVERY, WriteOutcome};
-use etcd_client::client::channel;
+use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 pub(super) async fn connect(url: &str) -> Result<Channel, String> {
-    channel(url, Duration::from_secs(2)).await.map_err(|why| format!("{url}: {why}"))
+    Endpoint::plain(url).connect(Duration::from_secs(2)).await.map_err(|why| format!("{url}: {why}"))
 }
 
 /// Sends puts until it is aborted; each goes on by itself.

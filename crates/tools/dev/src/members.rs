@@ -5,8 +5,7 @@ use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{Supervisor, SupervisorInput};
 use super::writer::TargetCluster;
-use etcd_client::args::TlsArgs;
-use etcd_client::client::{add_member, remove_member};
+use etcd_client::{TlsArgs, add_member, remove_member};
 
 /// A requested membership change and its result.
 pub(super) enum MemberChangeResult {

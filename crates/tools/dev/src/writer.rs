@@ -3,7 +3,6 @@
 use super::board::wall_ms;
 use super::flavor::ClusterKind;
 use super::supervisor::SupervisorInput;
-use etcd_client::client;
 use serde::Serialize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +21,7 @@ const NODE: &str = "/greeting";
 pub(super) struct TargetCluster {
     pub(super) flavor: ClusterKind,
     pub(super) endpoints: Vec<String>,
-    pub(super) tls: etcd_client::args::TlsArgs,
+    pub(super) tls: etcd_client::TlsArgs,
 }
 
 /// A write that has ended.
@@ -74,7 +73,7 @@ fn write(target: &TargetCluster, text: &str, told: &UnboundedSender<SupervisorIn
     let (at, begun) = (wall_ms(), Instant::now());
     let _ = told.send(SupervisorInput::Writes(at));
     let written = match target.flavor {
-        ClusterKind::Etcd => client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
+        ClusterKind::Etcd => etcd_client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
         ClusterKind::Zookeeper => zookeeper_client::write_node(target.endpoints.clone(), NODE, text),
     };
     FinishedWrite { at, took: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX), failed: written.err() }

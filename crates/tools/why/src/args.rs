@@ -1,7 +1,7 @@
 //! Command-line arguments.
 
 use clap::Args;
-use etcd_client::args::TlsArgs;
+use etcd_client::TlsArgs;
 use std::path::PathBuf;
 
 #[derive(Args, Clone, Debug)]

@@ -30,7 +30,7 @@ enum ClusterIdentity {
 
 /// Reads files, members' folders, and folders of these, and asks the members whose URLs are given. Returns what belongs together, with a name for it
 /// if there is more than one cluster.
-pub(super) fn read(places: &[PathBuf], tls: &etcd_client::args::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
+pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
     let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
     let mut sources = Vec::new();
     if !urls.is_empty() {

@@ -2,7 +2,7 @@
 
 use super::entry::Entry;
 use super::journals::parse;
-use etcd_client::client::http_connector;
+use etcd_client::http_connector;
 use jiff::Timestamp;
 use journal::{Event, Source};
 use runtime::status_client::{MemberReport, StatusClient};
@@ -12,7 +12,7 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Asks the members at these URLs, and returns what each says.
-pub(super) fn ask(urls: &[&str], tls: &etcd_client::args::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
+pub(super) fn ask(urls: &[&str], tls: &etcd_client::TlsArgs) -> Result<Vec<(String, Vec<Entry>)>, String> {
     let asker = StatusClient::new(http_connector(tls)?);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start: {error}"))?;

@@ -4,7 +4,7 @@
 
 use super::*;
 use clap::{Args, FromArgMatches};
-use etcd_client::args::TlsArgs;
+use etcd_client::TlsArgs;
 use std::fs;
 use std::path::Path;
 

@@ -1,300 +1,226 @@
-//! The arguments of the small client's commands.
+//! Arguments of the key and lease commands.
 
-use super::LoginArgs;
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use std::time::Duration;
+use bytes::Bytes;
+use clap::{Args, Subcommand, ValueEnum, value_parser};
 
-/// How to reach a cluster and how to print.
-#[derive(Args, Clone, Debug)]
-pub struct ClientArgs {
-    /// Members to ask, apart by commas [default: those of a running `quorate dev`, else 127.0.0.1:2379]
-    #[arg(long, value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
-    pub(crate) endpoints: Vec<String>,
-    /// How to print
-    #[arg(short = 'w', long = "write-out")]
-    pub(crate) output: Option<OutputForm>,
-    /// How long to try, in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "8", value_parser = cli::units::seconds)]
-    pub(crate) timeout: Duration,
-    #[command(flatten)]
-    pub(crate) tls: super::TlsArgs,
-    #[command(flatten)]
-    pub(crate) login: LoginArgs,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum OutputForm {
-    /// As etcdctl's: bare keys and values
-    Simple,
-    /// For people
-    Table,
-    /// As etcdctl's: keys and values in base64
-    Json,
-}
-
-/// A key, or a range of keys.
-#[derive(Args, Clone, Debug, Default)]
-pub struct KeyRangeArgs {
-    /// The key, or where the range begins
+#[derive(Args)]
+pub(crate) struct KeyRangeArgs {
+    /// Key, or start of the range
     pub(crate) key: String,
-    /// Where the range ends (not part of it)
+    /// End of the range (exclusive)
     pub(crate) range_end: Option<String>,
-    /// All keys that begin with KEY
+    /// Select all keys with the prefix KEY
     #[arg(long, conflicts_with_all = ["range_end", "from_key"])]
     pub(crate) prefix: bool,
-    /// All keys from KEY on
+    /// Select all keys greater than or equal to KEY
     #[arg(long, conflicts_with = "range_end")]
     pub(crate) from_key: bool,
 }
 
-#[derive(Args, Clone, Debug)]
-#[command(after_help = "Example: quorate get --prefix users/ -w table")]
-pub struct GetArgs {
-    #[command(flatten)]
-    pub(crate) keys: KeyRangeArgs,
-    /// At most so many keys; 0: all
-    #[arg(long, default_value_t = 0)]
-    pub(crate) limit: i64,
-    /// As of this revision; 0: now
-    #[arg(long, default_value_t = 0)]
-    pub(crate) rev: i64,
-    /// Keys without their values
-    #[arg(long, conflicts_with = "print_value_only")]
-    pub(crate) keys_only: bool,
-    /// How many keys there are, and nothing else
-    #[arg(long)]
-    pub(crate) count_only: bool,
-    /// Values without their keys
-    #[arg(long)]
-    pub(crate) print_value_only: bool,
-    /// In which order
-    #[arg(long)]
-    pub(crate) order: Option<Order>,
-    /// By what
-    #[arg(long)]
-    pub(crate) sort_by: Option<SortBy>,
-    /// l: as of now, confirmed by a quorum; s: whatever the member that answers has
-    #[arg(long, default_value = "l", value_parser = ["l", "s"])]
-    pub(crate) consistency: String,
-    #[command(flatten)]
-    pub(crate) client: ClientArgs,
+impl KeyRangeArgs {
+    /// Returns a request's `key` and `range_end`. A single zero byte leaves that side of the range unbounded.
+    pub(crate) fn bounds(&self) -> (Bytes, Bytes) {
+        let end = match &self.range_end {
+            Some(end) => end.clone().into(),
+            None if self.from_key => vec![0],
+            None if self.prefix => prefix_end(self.key.as_bytes()),
+            None => Vec::new(),
+        };
+        let start = if (self.prefix || self.from_key) && self.key.is_empty() { vec![0] } else { self.key.clone().into() };
+        (start.into(), end.into())
+    }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Order {
-    #[value(alias = "ASCEND")]
+/// Returns the exclusive end of the range of keys with this prefix.
+pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
+    let Some(last) = prefix.iter().rposition(|byte| *byte < 0xff) else { return vec![0] };
+    let mut end = prefix[..=last].to_vec();
+    end[last] += 1;
+    end
+}
+
+#[derive(Args)]
+#[command(after_help = "Example: quorate get --prefix users/ -w table")]
+pub(crate) struct GetArgs {
+    #[command(flatten)]
+    pub(crate) keys: KeyRangeArgs,
+    /// Maximum number of keys; 0 means no limit
+    #[arg(long, default_value_t = 0)]
+    pub(crate) limit: i64,
+    /// Revision to read at; 0 means the latest
+    #[arg(long, default_value_t = 0)]
+    pub(crate) rev: i64,
+    /// Print only the keys
+    #[arg(long, conflicts_with = "print_value_only")]
+    pub(crate) keys_only: bool,
+    /// Print only the number of keys
+    #[arg(long)]
+    pub(crate) count_only: bool,
+    /// Print only the values
+    #[arg(long)]
+    pub(crate) print_value_only: bool,
+    /// Sort order
+    #[arg(long, ignore_case = true)]
+    pub(crate) order: Option<Order>,
+    /// Field to sort by
+    #[arg(long, ignore_case = true)]
+    pub(crate) sort_by: Option<SortBy>,
+    /// Linearizable (l), or serializable and possibly stale (s)
+    #[arg(long, default_value = "l", value_parser = ["l", "s"])]
+    pub(crate) consistency: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Order {
     Ascend,
-    #[value(alias = "DESCEND")]
     Descend,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum SortBy {
-    #[value(alias = "KEY")]
+#[derive(Clone, Copy, ValueEnum)]
+pub(crate) enum SortBy {
     Key,
-    #[value(alias = "VERSION")]
     Version,
-    #[value(alias = "CREATE")]
     Create,
-    #[value(alias = "MODIFY")]
     Modify,
-    #[value(alias = "VALUE")]
     Value,
 }
 
-#[derive(Args, Clone, Debug)]
+#[derive(Args)]
 #[command(after_help = "Example: quorate put lock/a holder-1 --lease 694d9f2a81c0b313")]
-pub struct PutArgs {
-    /// The key
+pub(crate) struct PutArgs {
+    /// Key to set
     pub(crate) key: String,
-    /// Its value; read from standard input if absent
+    /// New value; read from standard input if omitted
     #[arg(conflicts_with = "ignore_value")]
     pub(crate) value: Option<String>,
-    /// The lease, in hexadecimal, with which the key goes; 0: none
+    /// Hexadecimal ID of the lease to attach the key to
     #[arg(long, value_name = "ID", default_value = "0", hide_default_value = true, value_parser = lease_id)]
     pub(crate) lease: i64,
-    /// Print what the key held before
+    /// Print the previous key-value pair
     #[arg(long)]
     pub(crate) prev_kv: bool,
-    /// Leave the value as it is
+    /// Keep the current value
     #[arg(long)]
     pub(crate) ignore_value: bool,
-    /// Leave the lease as it is
+    /// Keep the current lease
     #[arg(long, conflicts_with = "lease")]
     pub(crate) ignore_lease: bool,
-    #[command(flatten)]
-    pub(crate) client: ClientArgs,
 }
 
-#[derive(Args, Clone, Debug)]
+#[derive(Args)]
 #[command(after_help = "Example: quorate del --prefix users/")]
-pub struct DelArgs {
+pub(crate) struct DelArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
-    /// Print what was deleted
+    /// Print the deleted key-value pairs
     #[arg(long)]
     pub(crate) prev_kv: bool,
-    #[command(flatten)]
-    pub(crate) client: ClientArgs,
 }
 
-#[derive(Args, Clone, Debug)]
-#[command(
-    after_help = "Three parts, with an empty line between them: what has to hold; what is then done; what is done otherwise.\n\n\
-                        Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n' | quorate txn"
-)]
-pub struct TxnArgs {
-    #[command(flatten)]
-    pub(crate) client: ClientArgs,
-}
-
-/// What to watch, and from when.
-#[derive(Args, Clone, Debug)]
-#[command(
-    group = ArgGroup::new("kinds"),
-    after_help = "When the member goes away, the watch goes on at another one, without losing or repeating an event.\n\n\
-                  Example: quorate watch --prefix users/ --rev 1 -w table"
-)]
-pub struct WatchArgs {
+#[derive(Args)]
+#[command(after_help = "If the member fails, the watch resumes on another endpoint without losing or repeating events.\n\n\
+                        Example: quorate watch --prefix users/ --rev 1 -w table")]
+pub(crate) struct WatchArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
-    /// From this revision on; 0: from now on
-    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
+    /// Revision to start at; 0 means the next one
+    #[arg(long, default_value_t = 0, value_parser = value_parser!(i64).range(0..))]
     pub(crate) rev: i64,
-    /// Print what the key held before, too
+    /// Also print the previous key-value pair
     #[arg(long)]
     pub(crate) prev_kv: bool,
-    /// Be told now and then how far the member is, when nothing happens
+    /// Request periodic progress notifications while there are no events
     #[arg(long)]
     pub(crate) progress_notify: bool,
-    /// Only what is put
-    #[arg(long, group = "kinds")]
+    /// Print only put events
+    #[arg(long, conflicts_with = "deletes_only")]
     pub(crate) puts_only: bool,
-    /// Only what is deleted
-    #[arg(long, group = "kinds")]
+    /// Print only delete events
+    #[arg(long)]
     pub(crate) deletes_only: bool,
-    /// End when so many events have been printed
+    /// Exit after this number of events
     #[arg(long, value_name = "EVENTS")]
-    pub(crate) limit: Option<u64>,
-    #[command(flatten)]
-    pub(crate) client: ClientArgs,
+    pub(crate) limit: Option<usize>,
 }
 
-#[derive(Subcommand)]
-pub enum LeaseCommand {
-    /// Makes a lease, which ends if nobody keeps it alive, and prints its id
-    #[command(after_help = "Example: quorate lease grant 30")]
-    Grant {
-        /// How long it lives, in seconds
-        #[arg(value_parser = clap::value_parser!(i64).range(1..))]
-        ttl: i64,
-        #[command(flatten)]
-        client: ClientArgs,
-    },
-    /// Ends a lease and deletes its keys
-    #[command(after_help = "Example: quorate lease revoke 694d9f2a81c0b313")]
-    Revoke {
-        #[command(flatten)]
-        lease: LeaseIdArg,
-        #[command(flatten)]
-        client: ClientArgs,
-    },
-    /// Renews a lease every third of its time, until it is stopped or the lease has ended
-    #[command(after_help = "Example: quorate lease keep-alive 694d9f2a81c0b313")]
-    KeepAlive {
-        #[command(flatten)]
-        lease: LeaseIdArg,
-        /// Once only
-        #[arg(long)]
-        once: bool,
-        #[command(flatten)]
-        client: ClientArgs,
-    },
-    /// How long a lease still lives
-    #[command(alias = "timetolive", after_help = "Example: quorate lease ttl 694d9f2a81c0b313 --keys")]
-    Ttl {
-        #[command(flatten)]
-        lease: LeaseIdArg,
-        /// And which keys go with it
-        #[arg(long)]
-        keys: bool,
-        #[command(flatten)]
-        client: ClientArgs,
-    },
-    /// The ids of all leases
-    #[command(after_help = "Example: quorate lease list")]
-    List(ClientArgs),
-}
-
-#[derive(Args, Clone, Debug)]
-pub struct LeaseIdArg {
-    /// The lease, in hexadecimal
-    #[arg(value_name = "ID", value_parser = lease_id)]
-    pub(crate) id: i64,
-}
-
-#[derive(Args, Clone, Debug)]
+#[derive(Args)]
 #[command(after_help = "Example: quorate compact 1000")]
-pub struct CompactArgs {
-    /// What was current at this revision stays readable; what was replaced before it does not
-    #[arg(value_parser = clap::value_parser!(i64).range(1..))]
+pub(crate) struct CompactArgs {
+    /// Oldest revision that remains readable
+    #[arg(value_parser = value_parser!(i64).range(1..))]
     pub(crate) revision: i64,
-    /// Wait until the room is free, too
+    /// Wait until the old revisions are physically removed
     #[arg(long)]
     pub(crate) physical: bool,
-    #[command(flatten)]
-    pub(crate) client: ClientArgs,
 }
 
 #[derive(Subcommand)]
-pub enum MemberCommand {
-    /// Lists the members
-    List(ClientArgs),
-    /// Adds a member, and prints how to start it
-    #[command(after_help = "Example: quorate member add m4 --peer-urls http://10.0.0.4:2380")]
-    Add {
-        /// The name that it is to have
-        name: String,
-        /// Where other members find it, apart by commas
-        #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
-        peer_urls: Vec<String>,
-        /// It only receives data, and does not vote until it is promoted
+pub(crate) enum LeaseCommand {
+    /// Create a lease and print its ID
+    #[command(after_help = "Example: quorate lease grant 30")]
+    Grant {
+        /// Time to live, in seconds
+        #[arg(value_parser = value_parser!(i64).range(1..))]
+        ttl: i64,
+    },
+    /// Revoke a lease and delete its keys
+    #[command(after_help = "Example: quorate lease revoke 694d9f2a81c0b313")]
+    Revoke {
+        /// Hexadecimal lease ID
+        #[arg(value_parser = lease_id)]
+        id: i64,
+    },
+    /// Renew a lease every third of its TTL, until interrupted or the lease is gone
+    #[command(after_help = "Example: quorate lease keep-alive 694d9f2a81c0b313")]
+    KeepAlive {
+        /// Hexadecimal lease ID
+        #[arg(value_parser = lease_id)]
+        id: i64,
+        /// Renew once and exit
         #[arg(long)]
-        learner: bool,
-        #[command(flatten)]
-        client: ClientArgs,
+        once: bool,
     },
-    /// Removes a member for good
-    #[command(after_help = "Example: quorate member remove m3")]
-    Remove {
-        /// Its id or its name
-        member: String,
-        #[command(flatten)]
-        client: ClientArgs,
+    /// Show the remaining TTL of a lease
+    #[command(visible_alias = "timetolive", after_help = "Example: quorate lease ttl 694d9f2a81c0b313 --keys")]
+    Ttl {
+        /// Hexadecimal lease ID
+        #[arg(value_parser = lease_id)]
+        id: i64,
+        /// Also list the attached keys
+        #[arg(long)]
+        keys: bool,
     },
-    /// Tells the cluster that a member is at other peer URLs
-    #[command(after_help = "Example: quorate member update m3 --peer-urls http://10.0.0.5:2380")]
-    Update {
-        /// Its id or its name
-        member: String,
-        /// Where other members find it from now on, apart by commas
-        #[arg(long, value_name = "URLS", value_delimiter = ',', required = true)]
-        peer_urls: Vec<String>,
-        #[command(flatten)]
-        client: ClientArgs,
-    },
-    /// Lets a learner vote
-    #[command(after_help = "Example: quorate member promote m4")]
-    Promote {
-        /// Its id or its name
-        member: String,
-        #[command(flatten)]
-        client: ClientArgs,
-    },
+    /// List all leases
+    #[command(after_help = "Example: quorate lease list")]
+    List,
 }
 
-/// As etcdctl takes and prints them.
-pub fn lease_id(text: &str) -> Result<i64, String> {
+pub(crate) fn lease_id(text: &str) -> Result<i64, &'static str> {
     i64::from_str_radix(text.trim_start_matches("0x"), 16)
-        .map_err(|_| "a lease's id is a hexadecimal number, as `quorate lease list` prints it".to_owned())
+        .map_err(|_| "expected a hexadecimal lease ID, as printed by `lease list`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefix_end_increments_the_last_byte_below_0xff() {
+        assert_eq!(prefix_end(b"a/"), b"a0");
+        assert_eq!(prefix_end(b"a\xff\xff"), b"b");
+        assert_eq!(prefix_end(b"\xff"), b"\0");
+    }
+
+    #[test]
+    fn flags_select_the_range() {
+        for (key, end, prefix, from_key, expected) in [
+            ("", None, true, false, ("\0", "\0")),
+            ("k", None, false, false, ("k", "")),
+            ("k", None, false, true, ("k", "\0")),
+            ("k", Some("m"), false, false, ("k", "m")),
+        ] {
+            let args = KeyRangeArgs { key: key.to_owned(), range_end: end.map(str::to_owned), prefix, from_key };
+            assert_eq!(args.bounds(), (expected.0.into(), expected.1.into()));
+        }
+    }
 }

@@ -1,191 +1,144 @@
-//! `quorate user`, `quorate role` and `quorate auth`, which print what etcdctl prints.
+//! `auth`, `user` and `role`.
 
-use super::actions::{OutputAndExitCode, form, urls};
-use super::keys::{range_end, start};
-use super::login::{Channel, ask_new_password};
-use super::reach::{ClientError, RetrySafety, ask};
-use super::show::{AuthJson, auth_json, role_simple};
-use crate::args;
-use crate::args::{AuthCommand, ClientArgs, OutputForm, RoleCommand, Secret, UserCommand};
+use super::Context;
+use crate::args::auth::{AuthCommand, RoleCommand, UserCommand};
+use crate::args::kv::KeyRangeArgs;
+use crate::connection::{Client, RpcResult, Session};
+use crate::error::{Error, Result};
+use crate::output::{Response, key_range};
+use crate::password;
+use bytes::Bytes;
 use etcd_wire::pb::authpb::{Permission, UserAddOptions};
 use etcd_wire::pb::etcdserverpb as pb;
-use etcd_wire::pb::etcdserverpb::auth_client::AuthClient;
-use tonic::{Response, Status};
 
-/// What is said when there is a user `root` who does not have the role.
+const ROOT: &str = "root";
 const NO_ROOT_ROLE: &str = "etcdserver: root user does not have root role";
 const ROLE_EXISTS: &str = "etcdserver: role name already exists";
-const ROOT: &str = "root";
 
-/// Asks, and prints a sentence, or the whole answer in JSON.
-async fn tell<T: Into<AuthJson>>(
-    client: &ClientArgs,
-    kind: RetrySafety,
-    question: impl AsyncFn(AuthClient<Channel>) -> Result<Response<T>, Status>,
-    sentence: impl FnOnce(&T) -> String,
-) -> Result<OutputAndExitCode, ClientError> {
-    let answer = ask(urls(client)?, kind, client.timeout, async |channel| question(AuthClient::new(channel)).await);
-    let answer = answer.await?.into_inner();
-    Ok(OutputAndExitCode::new(match form(client, OutputForm::Simple) {
-        OutputForm::Simple | OutputForm::Table => sentence(&answer),
-        OutputForm::Json => auth_json(answer.into()),
-    }))
+/// Sends a write and prints a confirmation.
+async fn change<T: Response>(ctx: &Context, request: impl AsyncFn(Session) -> RpcResult<T>, confirmation: &str) -> Result {
+    ctx.printer.confirmation(&ctx.client()?.write(request).await?, confirmation)
 }
 
-pub(super) async fn auth(action: AuthCommand) -> Result<OutputAndExitCode, ClientError> {
-    match action {
-        AuthCommand::Enable(client) => enable(&client).await,
-        AuthCommand::Disable(client) => {
-            let question = async |mut auth: AuthClient<Channel>| auth.auth_disable(pb::AuthDisableRequest {}).await;
-            tell(&client, RetrySafety::Write, question, |_| "Authentication Disabled\n".to_owned()).await
+pub(super) async fn auth(ctx: &Context, command: AuthCommand) -> Result {
+    let client = ctx.client()?;
+    match command {
+        AuthCommand::Enable => ctx.printer.notice(&client.write(enable).await?, "Authentication Enabled"),
+        AuthCommand::Disable => {
+            let response = client.write(async |rpc| rpc.auth().auth_disable(pb::AuthDisableRequest {}).await).await?;
+            ctx.printer.notice(&response, "Authentication Disabled")
         }
-        AuthCommand::Status(client) => {
-            let question = async |mut auth: AuthClient<Channel>| auth.auth_status(pb::AuthStatusRequest {}).await;
-            let sentence = |answer: &pb::AuthStatusResponse| {
-                format!("Authentication Status: {}\nAuthRevision: {}\n", answer.enabled, answer.auth_revision)
-            };
-            tell(&client, RetrySafety::Read, question, sentence).await
+        AuthCommand::Status => {
+            ctx.printer.auth_status(&client.read(async |rpc| rpc.auth().auth_status(pb::AuthStatusRequest {}).await).await?)
         }
     }
 }
 
-/// Gives the user `root` his role first, if that is all that is missing.
-async fn enable(client: &ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    let question = async |mut auth: AuthClient<Channel>| {
-        match auth.auth_enable(pb::AuthEnableRequest {}).await {
-            Err(status) if status.message() == NO_ROOT_ROLE => {}
-            answer => return answer,
-        }
-        match auth.role_add(pb::AuthRoleAddRequest { name: ROOT.to_owned() }).await {
-            Err(status) if status.message() != ROLE_EXISTS => return Err(status),
-            _ => {}
-        }
-        auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }).await?;
-        auth.auth_enable(pb::AuthEnableRequest {}).await
-    };
-    tell(client, RetrySafety::Write, question, |_| "Authentication Enabled\n".to_owned()).await
+/// Enables authentication, first granting the root role to the root user if necessary.
+async fn enable(rpc: Session) -> RpcResult<pb::AuthEnableResponse> {
+    let mut auth = rpc.auth();
+    match auth.auth_enable(pb::AuthEnableRequest {}).await {
+        Err(status) if status.message() == NO_ROOT_ROLE => {}
+        result => return result,
+    }
+    match auth.role_add(pb::AuthRoleAddRequest { name: ROOT.to_owned() }).await {
+        Err(status) if status.message() != ROLE_EXISTS => return Err(status),
+        _ => {}
+    }
+    auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }).await?;
+    auth.auth_enable(pb::AuthEnableRequest {}).await
 }
 
-pub(super) async fn user(action: UserCommand) -> Result<OutputAndExitCode, ClientError> {
-    match action {
-        UserCommand::Add { name: Secret(user), new_user_password, no_password, asking, client } => {
-            let (name, password) = match (new_user_password, user.split_once(':')) {
-                _ if no_password => (user, String::new()),
-                (Some(Secret(password)), _) => (user, password),
-                (None, Some((name, password))) => (name.to_owned(), password.to_owned()),
-                (None, None) => {
-                    let password = ask_new_password(&user, asking.interactive)?;
-                    (user, password)
-                }
+pub(super) async fn user(ctx: &Context, command: UserCommand) -> Result {
+    match command {
+        UserCommand::Add { name, new_user_password, no_password, interactive } => {
+            let (name, password) = match (new_user_password, name.split_once(':')) {
+                _ if no_password => (name.as_str(), String::new()),
+                (Some(password), _) => (name.as_str(), password),
+                (None, Some(("", _))) => return Err(Error::usage("empty user name is not allowed")),
+                (None, Some((name, password))) => (name, password.to_owned()),
+                (None, None) => (name.as_str(), password::read_new(&name, interactive)?),
             };
-            if name.is_empty() {
-                return Err(ClientError::Usage("a user needs a name; expected NAME or NAME:PASSWORD".to_owned()));
-            }
             let options = Some(UserAddOptions { no_password });
-            let request = pb::AuthUserAddRequest { name: name.clone(), password, options, ..Default::default() };
-            let question = async |mut auth: AuthClient<Channel>| auth.user_add(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("User {name} created\n")).await
+            let request = pb::AuthUserAddRequest { name: name.to_owned(), password, options, ..Default::default() };
+            change(ctx, async |rpc| rpc.auth().user_add(request.clone()).await, &format!("User {name} created")).await
         }
-        UserCommand::Delete { name, client } => {
+        UserCommand::Delete { name } => {
             let request = pb::AuthUserDeleteRequest { name: name.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.user_delete(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("User {name} deleted\n")).await
+            change(ctx, async |rpc| rpc.auth().user_delete(request.clone()).await, &format!("User {name} deleted")).await
         }
-        UserCommand::Get { name, detail: true, client } => details(&name, &client).await,
-        UserCommand::Get { name, detail: false, client } => {
-            let request = pb::AuthUserGetRequest { name: name.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.user_get(request.clone()).await;
-            let sentence = |answer: &pb::AuthUserGetResponse| {
-                let roles: String = answer.roles.iter().map(|role| format!(" {role}")).collect();
-                format!("User: {name}\nRoles:{roles}\n")
-            };
-            tell(&client, RetrySafety::Read, question, sentence).await
+        UserCommand::Get { name, detail } => {
+            let client = ctx.client()?;
+            let user = client.read(async |rpc| rpc.auth().user_get(pb::AuthUserGetRequest { name: name.clone() }).await).await?;
+            if !detail {
+                return ctx.printer.user(&name, &user);
+            }
+            let mut roles = Vec::new();
+            for role in &user.roles {
+                roles.push((role.as_str(), get_role(&client, role).await?));
+            }
+            ctx.printer.user_details(&name, &roles)
         }
-        UserCommand::List(client) => {
-            let question = async |mut auth: AuthClient<Channel>| auth.user_list(pb::AuthUserListRequest {}).await;
-            tell(&client, RetrySafety::Read, question, |answer| lines(&answer.users)).await
+        UserCommand::List => {
+            ctx.printer.users(&ctx.client()?.read(async |rpc| rpc.auth().user_list(pb::AuthUserListRequest {}).await).await?)
         }
-        UserCommand::Passwd { name, asking, client } => {
-            let password = ask_new_password(&name, asking.interactive)?;
+        UserCommand::Passwd { name, interactive } => {
+            let password = password::read_new(&name, interactive)?;
             let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-            let question = async |mut auth: AuthClient<Channel>| auth.user_change_password(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| "Password updated\n".to_owned()).await
+            change(ctx, async |rpc| rpc.auth().user_change_password(request.clone()).await, "Password updated").await
         }
-        UserCommand::GrantRole { name, role, client } => {
-            let request = pb::AuthUserGrantRoleRequest { user: name.clone(), role: role.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.user_grant_role(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("Role {role} is granted to user {name}\n")).await
+        UserCommand::GrantRole { name, role } => {
+            let confirmation = format!("Role {role} is granted to user {name}");
+            let request = pb::AuthUserGrantRoleRequest { user: name, role };
+            change(ctx, async |rpc| rpc.auth().user_grant_role(request.clone()).await, &confirmation).await
         }
-        UserCommand::RevokeRole { name, role, client } => {
-            let request = pb::AuthUserRevokeRoleRequest { name: name.clone(), role: role.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.user_revoke_role(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("Role {role} is revoked from user {name}\n")).await
+        UserCommand::RevokeRole { name, role } => {
+            let confirmation = format!("Role {role} is revoked from user {name}");
+            let request = pb::AuthUserRevokeRoleRequest { name, role };
+            change(ctx, async |rpc| rpc.auth().user_revoke_role(request.clone()).await, &confirmation).await
         }
     }
 }
 
-/// A user with all that he may do.
-async fn details(name: &str, client: &ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    let answer = ask(urls(client)?, RetrySafety::Read, client.timeout, async |channel| {
-        let mut auth = AuthClient::new(channel);
-        let user = auth.user_get(pb::AuthUserGetRequest { name: name.to_owned() }).await?.into_inner();
-        let mut text = format!("User: {name}\n");
-        for role in user.roles {
-            let found = auth.role_get(pb::AuthRoleGetRequest { role: role.clone() }).await?.into_inner();
-            text += &format!("\n{}", role_simple(&role, &found));
+pub(super) async fn role(ctx: &Context, command: RoleCommand) -> Result {
+    match command {
+        RoleCommand::Add { role } => {
+            let request = pb::AuthRoleAddRequest { name: role.clone() };
+            change(ctx, async |rpc| rpc.auth().role_add(request.clone()).await, &format!("Role {role} created")).await
         }
-        Ok(text)
-    });
-    Ok(OutputAndExitCode::new(answer.await?))
-}
-
-pub(super) async fn role(action: RoleCommand) -> Result<OutputAndExitCode, ClientError> {
-    match action {
-        RoleCommand::Add { name, client } => {
-            let request = pb::AuthRoleAddRequest { name: name.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.role_add(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("Role {name} created\n")).await
+        RoleCommand::Delete { role } => {
+            let request = pb::AuthRoleDeleteRequest { role: role.clone() };
+            change(ctx, async |rpc| rpc.auth().role_delete(request.clone()).await, &format!("Role {role} deleted")).await
         }
-        RoleCommand::Delete { name, client } => {
-            let request = pb::AuthRoleDeleteRequest { role: name.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.role_delete(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("Role {name} deleted\n")).await
+        RoleCommand::Get { role } => ctx.printer.role(&role, &get_role(&ctx.client()?, &role).await?),
+        RoleCommand::List => {
+            ctx.printer.roles(&ctx.client()?.read(async |rpc| rpc.auth().role_list(pb::AuthRoleListRequest {}).await).await?)
         }
-        RoleCommand::Get { name, client } => {
-            let request = pb::AuthRoleGetRequest { role: name.clone() };
-            let question = async |mut auth: AuthClient<Channel>| auth.role_get(request.clone()).await;
-            tell(&client, RetrySafety::Read, question, |answer| role_simple(&name, answer)).await
-        }
-        RoleCommand::List(client) => {
-            let question = async |mut auth: AuthClient<Channel>| auth.role_list(pb::AuthRoleListRequest {}).await;
-            tell(&client, RetrySafety::Read, question, |answer| lines(&answer.roles)).await
-        }
-        RoleCommand::GrantPermission { role, permission, keys, client } => {
-            let perm_type = match permission {
-                args::Permission::Read => 0,
-                args::Permission::Write => 1,
-                args::Permission::Readwrite => 2,
-            };
-            let perm = Some(Permission { perm_type, key: start(&keys).into(), range_end: range_end(&keys).into() });
+        RoleCommand::GrantPermission { role, permission, keys } => {
+            let (key, range_end) = permission_bounds(ctx, &keys);
+            let perm = Some(Permission { perm_type: permission as i32, key, range_end });
             let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm };
-            let question = async |mut auth: AuthClient<Channel>| auth.role_grant_permission(request.clone()).await;
-            tell(&client, RetrySafety::Write, question, |_| format!("Role {role} updated\n")).await
+            change(ctx, async |rpc| rpc.auth().role_grant_permission(request.clone()).await, &format!("Role {role} updated"))
+                .await
         }
-        RoleCommand::RevokePermission { role, keys, client } => {
-            let (key, end) = (start(&keys), range_end(&keys));
-            let request =
-                pb::AuthRoleRevokePermissionRequest { role: role.clone(), key: key.into(), range_end: end.clone().into() };
-            let question = async |mut auth: AuthClient<Channel>| auth.role_revoke_permission(request.clone()).await;
-            let what = match &end[..] {
-                b"" => format!("key {}", keys.key),
-                b"\0" => format!("range [{}, <open ended>", keys.key),
-                end => format!("range [{}, {})", keys.key, String::from_utf8_lossy(end)),
-            };
-            tell(&client, RetrySafety::Write, question, |_| format!("Permission of {what} is revoked from role {role}\n")).await
+        RoleCommand::RevokePermission { role, keys } => {
+            let (key, range_end) = permission_bounds(ctx, &keys);
+            let noun = if range_end.is_empty() { "key" } else { "range" };
+            let confirmation = format!("Permission of {noun} {} is revoked from role {role}", key_range(&keys.key, &range_end));
+            let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
+            change(ctx, async |rpc| rpc.auth().role_revoke_permission(request.clone()).await, &confirmation).await
         }
     }
 }
 
-fn lines(names: &[String]) -> String {
-    names.iter().map(|name| format!("{name}\n")).collect()
+async fn get_role(client: &Client, role: &str) -> Result<pb::AuthRoleGetResponse> {
+    client.read(async |rpc| rpc.auth().role_get(pb::AuthRoleGetRequest { role: role.to_owned() }).await).await
+}
+
+fn permission_bounds(ctx: &Context, keys: &KeyRangeArgs) -> (Bytes, Bytes) {
+    match keys.bounds() {
+        // etcdctl treats an empty key as the smallest key, and ignores the end of the range.
+        (key, _) if key.is_empty() && ctx.is_etcdctl() => (Bytes::from_static(b"\0"), Bytes::new()),
+        bounds => bounds,
+    }
 }

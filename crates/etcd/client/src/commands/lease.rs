@@ -1,136 +1,73 @@
-//! `quorate lease`.
+//! `lease`.
 
-use super::actions::{OutputAndExitCode, form, urls};
-use super::login::Channel;
-use super::reach::{ANSWER_BYTES_MAX, BREATH, ClientError, RetrySafety, ask};
-use super::show;
-use crate::args;
-use crate::args::{LeaseCommand, LeaseIdArg, OutputForm};
-use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
-use etcd_wire::pb::etcdserverpb::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
-};
+use super::Context;
+use crate::args::kv::LeaseCommand;
+use crate::connection::Client;
+use crate::error::{Error, ErrorKind, Result};
+use etcd_wire::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tonic::codegen::tokio_stream;
-use tonic::{Code, Status};
+use tonic::{Response, Status};
 
-/// etcd's answer to a lease that is not there, where it answers a number and no error.
-const NOT_FOUND: &str = "etcdserver: requested lease not found";
-
-pub(super) async fn perform(action: LeaseCommand) -> Result<OutputAndExitCode, ClientError> {
-    match action {
-        LeaseCommand::Grant { ttl, client } => grant(ttl, &client).await,
-        LeaseCommand::Revoke { lease: LeaseIdArg { id }, client } => revoke(id, &client).await,
-        LeaseCommand::KeepAlive { lease: LeaseIdArg { id }, once: true, client } => {
-            let answer = renew(id, &client, client.timeout).await?;
-            if answer.ttl <= 0 {
-                return Err(ClientError::Refused { status: Status::not_found(NOT_FOUND) });
-            }
-            Ok(OutputAndExitCode::new(renewed(&answer, &client, true)))
+pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
+    let client = ctx.client()?;
+    let failed_to = |action: &str, error: Error| {
+        if ctx.is_etcdctl() { Error::new(error.kind, format!("failed to {action} lease ({error})")) } else { error }
+    };
+    match command {
+        LeaseCommand::Grant { ttl } => {
+            let result = client.write(async |rpc| rpc.lease().lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await).await;
+            ctx.printer.lease_granted(&result.map_err(|error| failed_to("grant", error))?)
         }
-        LeaseCommand::KeepAlive { lease: LeaseIdArg { id }, once: false, client } => keep_alive(id, &client).await,
-        LeaseCommand::Ttl { lease: LeaseIdArg { id }, keys, client } => time_to_live(id, keys, &client).await,
-        LeaseCommand::List(client) => list(&client).await,
+        LeaseCommand::Revoke { id } => {
+            let result = client.write(async |rpc| rpc.lease().lease_revoke(pb::LeaseRevokeRequest { id }).await).await;
+            ctx.printer.confirmation(&result.map_err(|error| failed_to("revoke", error))?, &format!("lease {id:016x} revoked"))
+        }
+        LeaseCommand::Ttl { id, keys } => {
+            let request = pb::LeaseTimeToLiveRequest { id, keys };
+            let result = client.read(async |rpc| rpc.lease().lease_time_to_live(request).await).await;
+            ctx.printer.lease_ttl(&result.map_err(Error::into_bad_connection)?, keys)
+        }
+        LeaseCommand::List => {
+            let result = client.read(async |rpc| rpc.lease().lease_leases(pb::LeaseLeasesRequest {}).await).await;
+            ctx.printer.leases(&result.map_err(Error::into_bad_connection)?)
+        }
+        LeaseCommand::KeepAlive { id, once: true } => match renew(&client, id).await.map_err(Error::into_bad_connection)? {
+            response if response.ttl > 0 => ctx.printer.lease_renewed(&response, true),
+            _ => Err(Error::new(ErrorKind::BadConnection, "etcdserver: requested lease not found")),
+        },
+        LeaseCommand::KeepAlive { id, once: false } => keep_alive(ctx, client, id).await,
     }
 }
 
-async fn grant(ttl: i64, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
-        LeaseClient::new(channel).lease_grant(LeaseGrantRequest { ttl, id: 0 }).await
-    });
-    let answer = answer.await?.into_inner();
-    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
-        OutputForm::Simple => format!("lease {:016x} granted with TTL({}s)\n", answer.id, answer.ttl),
-        OutputForm::Table => show::lease_table(&[("lease", format!("{:016x}", answer.id)), ("ttl", answer.ttl.to_string())]),
-        OutputForm::Json => show::grant_json(&answer),
-    }))
-}
-
-async fn revoke(id: i64, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    let answer = ask(urls(options)?, RetrySafety::Write, options.timeout, async |channel| {
-        LeaseClient::new(channel).lease_revoke(LeaseRevokeRequest { id }).await
-    });
-    let answer = answer.await?.into_inner();
-    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
-        OutputForm::Simple | OutputForm::Table => format!("lease {id:016x} revoked\n"),
-        OutputForm::Json => show::revoke_json(&answer),
-    }))
-}
-
-async fn time_to_live(id: i64, keys: bool, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
-        let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-        client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys }).await
-    });
-    let answer = answer.await?.into_inner();
-    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
-        OutputForm::Simple => show::ttl_simple(&answer, keys),
-        OutputForm::Table => show::ttl_table(&answer),
-        OutputForm::Json => show::ttl_json(&answer),
-    }))
-}
-
-async fn list(options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    let answer = ask(urls(options)?, RetrySafety::Read, options.timeout, async |channel| {
-        let mut client = LeaseClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-        client.lease_leases(LeaseLeasesRequest {}).await
-    });
-    let answer = answer.await?.into_inner();
-    Ok(OutputAndExitCode::new(match form(options, OutputForm::Simple) {
-        OutputForm::Simple => show::leases_simple(&answer),
-        OutputForm::Table => show::leases_table(&answer),
-        OutputForm::Json => show::leases_json(&answer),
-    }))
-}
-
-/// Renews every third of the lease's time, as etcd's own client does, at whichever member answers.
-async fn keep_alive(id: i64, options: &args::ClientArgs) -> Result<OutputAndExitCode, ClientError> {
-    // The lease is over for certain when it was not renewed for its whole time.
-    let mut lives_until = Instant::now() + options.timeout;
-    let mut first = true;
+/// Renews the lease every third of its TTL, as etcd's client does. Retries a renewal until the lease must have expired.
+async fn keep_alive(ctx: &Context, mut client: Client, id: i64) -> Result {
+    let mut expiry: Option<Instant> = None;
     loop {
-        let left = lives_until.saturating_duration_since(Instant::now());
-        let answer = match renew(id, options, left).await {
-            Ok(answer) => answer,
-            Err(ClientError::Nobody(_)) if !first && Instant::now() + BREATH < lives_until => {
-                tokio::time::sleep(BREATH).await;
-                continue;
-            }
-            Err(trouble) => return Err(trouble),
-        };
-        let heard = Instant::now();
-        let Some(ttl) = u64::try_from(answer.ttl).ok().filter(|ttl| *ttl > 0).map(Duration::from_secs) else {
-            let text = match form(options, OutputForm::Simple) {
-                OutputForm::Simple | OutputForm::Table => format!("lease {id:016x} expired or revoked.\n"),
-                OutputForm::Json => String::new(),
-            };
-            return Ok(OutputAndExitCode::new(text));
-        };
-        show::print(&renewed(&answer, options, first))?;
-        lives_until = heard + ttl;
-        first = false;
-        tokio::time::sleep(ttl / 3).await;
-    }
-}
-
-async fn renew(id: i64, options: &args::ClientArgs, limit: Duration) -> Result<LeaseKeepAliveResponse, ClientError> {
-    ask(urls(options)?, RetrySafety::Read, limit, async |channel| renew_at(channel, id).await).await
-}
-
-async fn renew_at(channel: Channel, id: i64) -> Result<LeaseKeepAliveResponse, Status> {
-    let requests = tokio_stream::once(LeaseKeepAliveRequest { id });
-    let mut answers = LeaseClient::new(channel).lease_keep_alive(requests).await?.into_inner();
-    answers.message().await?.ok_or_else(|| Status::new(Code::Unavailable, "the member ended the stream without an answer"))
-}
-
-fn renewed(answer: &LeaseKeepAliveResponse, options: &args::ClientArgs, first: bool) -> String {
-    match form(options, OutputForm::Simple) {
-        OutputForm::Simple => format!("lease {:016x} keepalived with TTL({})\n", answer.id, answer.ttl),
-        OutputForm::Table => {
-            let table = show::lease_table(&[("lease", format!("{:016x}", answer.id)), ("ttl", answer.ttl.to_string())]);
-            if first { table } else { table.lines().skip(1).map(|line| format!("{line}\n")).collect() }
+        if let Some(expiry) = expiry {
+            client.policy.timeout = expiry.saturating_duration_since(Instant::now());
         }
-        OutputForm::Json => show::keep_alive_json(answer),
+        let has_time = || expiry.is_some_and(|expiry| Instant::now() + client.policy.retry_delay < expiry);
+        let delay = match renew(&client, id).await {
+            Err(error) if error.kind == ErrorKind::Unavailable && has_time() => client.policy.retry_delay,
+            Err(error) => return Err(error),
+            Ok(response) if response.ttl <= 0 => return ctx.printer.lease_expired(id),
+            Ok(response) => {
+                let ttl = Duration::from_secs(response.ttl.unsigned_abs());
+                let is_first = expiry.replace(Instant::now() + ttl).is_none();
+                ctx.printer.lease_renewed(&response, is_first)?;
+                ttl / 3
+            }
+        };
+        tokio::time::sleep(delay).await;
     }
+}
+
+async fn renew(client: &Client, id: i64) -> Result<pb::LeaseKeepAliveResponse> {
+    let renewal = client.read(async |rpc| {
+        let mut responses =
+            rpc.lease().lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id })).await?.into_inner();
+        responses.message().await?.map(Response::new).ok_or_else(|| Status::unavailable("the stream ended without a response"))
+    });
+    renewal.await
 }

@@ -1,93 +1,76 @@
-//! `quorate snapshot save`: saves all of a member's data to a file.
+//! `snapshot save` and `snapshot status`.
 
-use super::actions::OutputAndExitCode;
-use super::endpoints::choose_for_backup;
-use super::login::{Channel, EndpointsWithCredentials};
-use super::reach::{ClientError, lasting_channel, said, status_at};
-use crate::args;
+use super::Context;
+use crate::connection::endpoint::DEFAULT_ENDPOINT;
+use crate::connection::{Client, Policy, Session, describe};
+use crate::error::{Error, Result};
+use crate::output;
 use bytes::Bytes;
+use cli::dev_endpoints::{Product, note_path, read_dev};
+use etcd_server::snapshot_status;
 use etcd_wire::pb::etcdserverpb::SnapshotRequest;
-use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use ring::digest::{Context, SHA256};
+use ring::digest;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::net::TcpStream;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::time::Duration;
 
-/// How long the checksum is that comes last.
-const CHECKSUM_BYTES: usize = 32;
+pub(super) fn status(ctx: &Context, path: &Path) -> Result {
+    ctx.printer.snapshot_status(&snapshot_status(path).map_err(Error::failed)?)
+}
 
-/// Asks the first member that answers. Saving may take as long as it needs.
-pub(super) async fn save(options: &args::SnapshotSaveArgs) -> Result<OutputAndExitCode, ClientError> {
-    let patience = options.client.timeout;
-    let mut attempts = Vec::new();
-    let endpoints = choose_for_backup(&options.client.endpoints, &options.client.tls).map_err(ClientError::Usage)?;
-    let members = EndpointsWithCredentials::new(endpoints, &options.client.login)?;
-    for member in members.iter() {
-        let reached = async {
-            let channel = members.logged_in(lasting_channel(member, patience).await, patience).await?;
-            status_at(&channel, patience).await.map(|_| channel)
-        };
-        match reached.await {
-            Ok(channel) => {
-                save_from(channel, &options.file).await?;
-                return Ok(OutputAndExitCode::new(format!("Snapshot saved at {}\n", options.file.display())));
+/// Saves a snapshot from the first member that responds, even if it has no leader. The transfer has no timeout.
+pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
+    let mut args = ctx.connection.clone();
+    // Backups run unattended, so a development cluster must not take the place of a real member.
+    if args.endpoints.iter().all(String::is_empty) && dev_cluster_shadows_default_endpoint() {
+        args.endpoints = vec![DEFAULT_ENDPOINT.to_owned()];
+    }
+    let client = Client::new(&args, Policy { keep_alive: true, ..ctx.policy })?;
+    let mut failures = Vec::new();
+    for endpoint in &client.endpoints {
+        match client.probe(endpoint, ctx.policy.timeout).await {
+            Ok((session, _)) => {
+                save_atomically(&session, path)
+                    .await
+                    .map_err(|error| Error::failed(format!("cannot write {}: {error}", path.display())))?;
+                return output::write(format!("Snapshot saved at {}\n", path.display()));
             }
-            Err(why) => attempts.push((member.url.clone(), member.why(why))),
+            Err(failure) => failures.push(failure),
         }
     }
-    Err(ClientError::Nobody(attempts))
+    Err(ctx.policy.unavailable(&failures))
 }
 
-async fn save_from(channel: Channel, path: &Path) -> Result<(), ClientError> {
-    let mut file = PartialFile::create(path).map_err(|error| cannot_write(path, &error))?;
-    let ended = |status| ClientError::Ended(format!("the snapshot ended before it was whole: {}", said(&status)));
-    let mut pieces = MaintenanceClient::new(channel).snapshot(SnapshotRequest {}).await.map_err(ended)?.into_inner();
-    let mut checksum = Context::new(&SHA256);
+fn dev_cluster_shadows_default_endpoint() -> bool {
+    read_dev(&note_path(Product::Etcd)).is_some_and(|dev| !dev.listens_at(DEFAULT_ENDPOINT))
+        && DEFAULT_ENDPOINT.parse().is_ok_and(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
+}
+
+async fn save_atomically(session: &Session, path: &Path) -> io::Result<()> {
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(".part");
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
+    download(session, file).await.and_then(|()| fs::rename(&partial, path)).inspect_err(|_| drop(fs::remove_file(&partial)))?;
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(directory)?.sync_all()
+}
+
+/// Writes, verifies and syncs the snapshot. Its last chunk is the SHA-256 of all previous chunks.
+async fn download(session: &Session, mut file: File) -> io::Result<()> {
+    let interrupted = |status| io::Error::other(format!("the snapshot transfer failed: {}", describe(&status)));
+    let mut chunks = session.maintenance().snapshot(SnapshotRequest {}).await.map_err(interrupted)?.into_inner();
+    let mut checksum = digest::Context::new(&digest::SHA256);
     let mut last = Bytes::new();
-    while let Some(piece) = pieces.message().await.map_err(ended)? {
+    while let Some(chunk) = chunks.message().await.map_err(interrupted)? {
         checksum.update(&last);
-        last = piece.blob;
-        file.file.write_all(&last).map_err(|error| cannot_write(path, &error))?;
+        last = chunk.blob;
+        file.write_all(&last)?;
     }
-    if last.len() != CHECKSUM_BYTES || checksum.finish().as_ref() != &last[..] {
-        return Err(ClientError::Ended("the snapshot does not match its checksum, and was not saved; try again".to_owned()));
+    if checksum.finish().as_ref() != &last[..] {
+        return Err(io::Error::other("the snapshot does not match its checksum; try again"));
     }
-    file.finish(path).map_err(|error| cannot_write(path, &error))
-}
-
-fn cannot_write(path: &Path, error: &io::Error) -> ClientError {
-    ClientError::Ended(format!("cannot write {}: {error}", path.display()))
-}
-
-/// A file that is still being written. It is deleted unless it gets its final name.
-struct PartialFile {
-    file: File,
-    /// Where it is; `None` once it has its name.
-    path: Option<PathBuf>,
-}
-
-impl PartialFile {
-    fn create(path: &Path) -> io::Result<PartialFile> {
-        let mut name = path.as_os_str().to_owned();
-        name.push(".part");
-        let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&name)?;
-        Ok(PartialFile { file, path: Some(name.into()) })
-    }
-
-    fn finish(mut self, path: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
-        let from = self.path.take().expect("it is named once");
-        fs::rename(&from, path).inspect_err(|_| drop(fs::remove_file(&from)))?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(folder)?.sync_all()
-    }
-}
-
-impl Drop for PartialFile {
-    fn drop(&mut self) {
-        if let Some(path) = &self.path {
-            let _ = fs::remove_file(path);
-        }
-    }
+    file.sync_all()
 }

@@ -1,138 +1,127 @@
-//! `quorate txn`: a transaction as etcdctl's users type it.
+//! `txn`, which reads a transaction in etcdctl's syntax.
 //!
 //! ```text
-//!   mod("k") = "5"           what has to hold; all of it
-//!                            an empty line
-//!   put k v --lease 1234     what is then done, in one revision
+//!   mod("k") = "5"           comparisons, which must all be true
+//!
+//!   put k v --lease 1234     requests on success
 //!   del --prefix old/
-//!                            an empty line
-//!   get k                    what is done otherwise
+//!
+//!   get k                    requests on failure
 //! ```
 
-use super::actions::{OutputAndExitCode, delete_request, form, put_request, range_request, urls};
-use super::reach::{ANSWER_BYTES_MAX, ClientError, RetrySafety, ask};
-use super::show;
-use crate::args;
-use crate::args::OutputForm;
+use super::Context;
+use super::kv::{delete_request, put_request, range_request};
+use crate::args::arguments_of;
+use crate::args::kv::{DelArgs, GetArgs, PutArgs, lease_id};
+use crate::args::options::QuorateOptions;
+use crate::error::{Error, Result};
 use clap::Parser;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
-use std::io::Read;
 
-pub(super) async fn txn(options: &args::TxnArgs) -> Result<OutputAndExitCode, ClientError> {
-    let mut typed = String::new();
-    let read = std::io::stdin().read_to_string(&mut typed);
-    read.map_err(|error| ClientError::Usage(format!("cannot read the transaction from standard input: {error}")))?;
-    let request = parse(&typed).map_err(ClientError::Usage)?;
-    let answer = ask(urls(&options.client)?, RetrySafety::Write, options.client.timeout, async |channel| {
-        KvClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX).txn(request.clone()).await
-    });
-    let answer = answer.await?.into_inner();
-    Ok(OutputAndExitCode::new(match form(&options.client, OutputForm::Simple) {
-        OutputForm::Simple => show::txn_simple(&answer),
-        OutputForm::Table => show::txn_table(&answer),
-        OutputForm::Json => show::txn_json(&answer),
-    }))
+pub(super) async fn run(ctx: &Context) -> Result {
+    let input = std::io::read_to_string(std::io::stdin());
+    let input = input.map_err(|error| Error::usage(format!("cannot read the transaction from standard input: {error}")))?;
+    let request = parse(&input).map_err(Error::usage)?;
+    ctx.printer.txn(&ctx.client()?.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
 }
 
-/// Three parts with an empty line between them; those that are missing at the end are empty.
-fn parse(typed: &str) -> Result<TxnRequest, String> {
-    let mut parts = typed.lines().map(str::trim).collect::<Vec<_>>();
-    while parts.last().is_some_and(|line| line.is_empty()) {
-        parts.pop();
+/// Parses three sections separated by empty lines. Trailing sections may be omitted.
+fn parse(input: &str) -> Result<TxnRequest, String> {
+    let mut sections = input.lines().map(str::trim).collect::<Vec<_>>();
+    while sections.last().is_some_and(|line| line.is_empty()) {
+        sections.pop();
     }
-    let mut parts = parts.split(|line| line.is_empty());
-    let mut part = || parts.next().unwrap_or_default().iter();
-    let compare = part().map(|line| comparison(line)).collect::<Result<_, _>>()?;
-    let success = part().map(|line| operation(line)).collect::<Result<_, _>>()?;
-    let failure = part().map(|line| operation(line)).collect::<Result<_, _>>()?;
-    match part().next() {
-        Some(line) => Err(format!("{line:?} is behind the third part; a transaction has three: comparisons, then, else")),
+    let mut sections = sections.split(|line| line.is_empty());
+    let mut section = || sections.next().unwrap_or_default().iter();
+    let compare = section().map(|line| comparison(line)).collect::<Result<_, _>>()?;
+    let success = section().map(|line| operation(line)).collect::<Result<_, _>>()?;
+    let failure = section().map(|line| operation(line)).collect::<Result<_, _>>()?;
+    match section().next() {
+        Some(line) => Err(format!("{line:?} follows the third section; a transaction has three: comparisons, success, failure")),
         None => Ok(TxnRequest { compare, success, failure }),
     }
 }
 
-/// A line such as `mod("k") > "5"`.
+/// Parses a line such as `mod("k") > "5"`.
 fn comparison(line: &str) -> Result<Compare, String> {
-    let wrong =
-        || format!("{line:?} is no comparison; expected, for instance, mod(\"key\") > \"5\" or value(\"key\") = \"text\"");
-    let (target, rest) = line.split_once('(').ok_or_else(wrong)?;
-    let (key, rest) = quoted(rest).ok_or_else(wrong)?;
-    let rest = rest.strip_prefix(')').ok_or_else(wrong)?.trim_start();
-    let (operator, rest) = rest.split_once(char::is_whitespace).ok_or_else(wrong)?;
-    let (value, rest) = quoted(rest.trim_start()).ok_or_else(wrong)?;
+    let invalid =
+        || format!("invalid comparison {line:?}: expected a form such as mod(\"key\") > \"5\" or value(\"key\") = \"text\"");
+    let (target, rest) = line.split_once('(').ok_or_else(invalid)?;
+    let (key, rest) = quoted(rest).ok_or_else(invalid)?;
+    let rest = rest.strip_prefix(')').ok_or_else(invalid)?.trim_start();
+    let (operator, rest) = rest.split_once(char::is_whitespace).ok_or_else(invalid)?;
+    let (value, rest) = quoted(rest.trim_start()).ok_or_else(invalid)?;
     let result = match operator {
         "=" => CompareResult::Equal,
         "!=" => CompareResult::NotEqual,
         ">" => CompareResult::Greater,
         "<" => CompareResult::Less,
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
-    let number = || value.parse::<i64>().map_err(|_| format!("{line:?}: {value:?} should be a whole number"));
+    let number = || value.parse::<i64>().map_err(|_| format!("{line:?}: {value:?} is not an integer"));
     let (target, union) = match target {
         "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
         "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
         "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
         "val" | "value" => (CompareTarget::Value, TargetUnion::Value(value.clone().into())),
-        "lease" => (CompareTarget::Lease, TargetUnion::Lease(args::lease_id(&value)?)),
-        _ => return Err(wrong()),
+        "lease" => (CompareTarget::Lease, TargetUnion::Lease(lease_id(&value)?)),
+        _ => return Err(invalid()),
     };
     if !rest.trim().is_empty() {
-        return Err(wrong());
+        return Err(invalid());
     }
     Ok(Compare { result: result.into(), target: target.into(), key: key.into(), target_union: Some(union), ..Default::default() })
 }
 
+/// A request within a transaction. Connection and output options are accepted and ignored.
 #[derive(Parser)]
-pub(super) enum Operation {
-    Put(args::PutArgs),
-    Get(args::GetArgs),
-    Del(args::DelArgs),
+#[command(args = arguments_of::<QuorateOptions>().into_iter().map(|arg| arg.global(true)))]
+enum Operation {
+    Put(PutArgs),
+    Get(GetArgs),
+    Del(DelArgs),
 }
 
-/// A line such as `put k v`: the same words as on the command line.
+/// Parses a line such as `put k v`, which has the syntax of the command of that name.
 fn operation(line: &str) -> Result<RequestOp, String> {
-    let words = words(line).ok_or_else(|| format!("{line:?} has a quotation mark without its other"))?;
+    let words = words(line).ok_or_else(|| format!("{line:?} has an unterminated quote"))?;
     let parsed = Operation::try_parse_from(std::iter::once("quorate".to_owned()).chain(words));
     let request = match parsed {
-        Ok(Operation::Put(args::PutArgs { value: None, ignore_value: false, .. })) => {
-            return Err(format!("{line:?} lacks the value"));
+        Ok(Operation::Put(PutArgs { value: None, ignore_value: false, .. })) => {
+            return Err(format!("{line:?} has no value"));
         }
-        Ok(Operation::Put(options)) => {
-            let value = options.value.clone().unwrap_or_default().into_bytes();
-            Request::RequestPut(put_request(options, value))
-        }
+        Ok(Operation::Put(options)) => Request::RequestPut(put_request(&options)),
         Ok(Operation::Get(options)) => Request::RequestRange(range_request(&options)),
         Ok(Operation::Del(options)) => Request::RequestDeleteRange(delete_request(&options)),
         Err(error) => {
-            let told = error.to_string();
-            let first = told.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
-            return Err(format!("{line:?} is no operation ({first}); expected put, get or del with their arguments"));
+            let message = error.to_string();
+            let first = message.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
+            return Err(format!("{line:?} is not a valid request ({first}); expected put, get or del with their arguments"));
         }
     };
     Ok(RequestOp { request: Some(request) })
 }
 
-/// Splits at blanks; "…" and '…' hold blanks together, and within "…" a backslash takes what follows as it is.
+/// Splits at whitespace outside quotes. Backslash escapes apply only within double quotes.
 fn words(line: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut rest = line;
     while let Some(first) = rest.chars().next() {
         if first == '"' {
-            let (text, behind) = quoted(rest)?;
+            let (text, remainder) = quoted(rest)?;
             word.get_or_insert_default().push_str(&text);
-            rest = behind;
+            rest = remainder;
             continue;
         }
         rest = &rest[first.len_utf8()..];
         match first {
             '\'' => {
-                let (text, behind) = rest.split_once('\'')?;
+                let (text, remainder) = rest.split_once('\'')?;
                 word.get_or_insert_default().push_str(text);
-                rest = behind;
+                rest = remainder;
             }
             _ if first.is_whitespace() => words.extend(word.take()),
             _ => word.get_or_insert_default().push(first),
@@ -142,7 +131,7 @@ fn words(line: &str) -> Option<Vec<String>> {
     Some(words)
 }
 
-/// Text between quotation marks at the beginning, and what is behind it.
+/// Parses a leading double-quoted string, and returns it with the remaining text.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let mut inner = String::new();
     let mut chars = text.strip_prefix('"')?.char_indices();
@@ -165,9 +154,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_transaction_is_read_as_it_is_typed() {
-        let typed = "mod(\"k 1\") > \"5\"\nvalue(\"k\") = \"a\\\"b\"\n\nput 'k 1' \"a b\" --lease 1f\ndel --prefix old/\n\nget k -w json\n\n";
-        let request = parse(typed).expect("it is well formed");
+    fn parses_all_three_sections() {
+        let input = "mod(\"k 1\") > \"5\"\nvalue(\"k\") = \"a\\\"b\"\n\nput 'k 1' \"a b\" --lease 1f\ndel --prefix old/\n\nget k -w json\n\n";
+        let request = parse(input).expect("it is well formed");
         assert_eq!(
             (request.compare[0].key.as_ref(), &request.compare[0].target_union),
             (&b"k 1"[..], &Some(TargetUnion::ModRevision(5)))
@@ -182,18 +171,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line() {
-        for (typed, told) in [
-            ("mod(k) = \"5\"", "is no comparison"),
-            ("mod(\"k\") = \"x\"", "\"x\" should be a whole number"),
-            ("\nput k", "lacks the value"),
-            ("\nput \"k v", "has a quotation mark without its other"),
-            ("\nstatus", "has no place in a transaction"),
-            ("\npot k v", "is no operation (unrecognized subcommand 'pot')"),
-            ("\n\n\nput k v", "is behind the third part"),
+    fn errors_describe_the_invalid_line() {
+        for (input, message) in [
+            ("mod(k) = \"5\"", "invalid comparison"),
+            ("mod(\"k\") = \"x\"", "\"x\" is not an integer"),
+            ("\nput k", "has no value"),
+            ("\nput \"k v", "has an unterminated quote"),
+            ("\nstatus", "expected put, get or del"),
+            ("\npot k v", "is not a valid request (unrecognized subcommand 'pot')"),
+            ("\n\n\nput k v", "follows the third section"),
         ] {
-            let why = parse(typed).expect_err(typed);
-            assert!(why.contains(told), "{typed}: {why}");
+            let error = parse(input).expect_err(input);
+            assert!(error.contains(message), "{input}: {error}");
         }
     }
 }

@@ -1,105 +1,82 @@
-//! `etcdctl`: this binary under the name of etcd's own client, as people, probes and backup scripts call it in containers.
-//!
-//! ```text
-//!   words ──▶ arguments: which command, its flags, ETCDCTL_* variables ──▶ a command ──▶ cluster: ask a member ──▶ print
-//! ```
-//!
-//! Flags, output and exit codes are those of etcdctl 3.5. Streams (`watch`, `lease keep-alive`, `snapshot save`) and `txn` are done by
-//! [`crate::client`], whose watches outlive the member that they run at.
+//! `etcdctl` and `etcdutl`, with the flags, output and exit codes of etcd 3.5.
 
-mod access;
-mod arguments;
-mod cluster;
-mod commands;
-mod endpoint;
-mod fault;
-mod go;
-mod keys;
-mod lease;
-mod maintenance;
-mod member;
-mod password;
-mod print;
-mod streams;
+mod syntax;
+#[cfg(test)]
+mod tests;
 
-use arguments::{ParsedCommand, ParsedCommandLine};
-use commands::CommandKind;
-use fault::Fault;
-use print::Printer;
+use crate::args::kv::{LeaseCommand, Order, SortBy};
+use crate::args::options::EtcdctlOptions;
+use crate::args::snapshot::SnapshotCommand;
+use crate::args::{EtcdctlCommand, SharedCommand};
+use crate::commands::{self, Context, block_on, endpoint, maintenance};
+use crate::connection::Policy;
+use crate::dialect::Dialect;
+use crate::error::Result;
+use crate::output::{self, Format};
 use std::process::ExitCode;
+use syntax::Parsed;
 
-/// Does what the words after the program's name ask for.
-pub fn run(arguments: &[String]) -> ExitCode {
-    run_as(arguments, |_| true)
+/// Runs `etcdctl` with the arguments that follow the program name.
+pub fn etcdctl(arguments: &[String]) -> ExitCode {
+    run("etcdctl", arguments)
 }
 
-/// The same for `etcdutl`, which looks at files and asks no member.
-pub fn run_utl(arguments: &[String]) -> ExitCode {
-    run_as(arguments, |verb| matches!(verb, CommandKind::SnapshotStatus | CommandKind::SnapshotRestore | CommandKind::Version))
+/// Runs `etcdutl`, which has only the commands that need no running cluster.
+pub fn etcdutl(arguments: &[String]) -> ExitCode {
+    run("etcdutl", arguments)
 }
 
-fn run_as(arguments: &[String], is_known: fn(CommandKind) -> bool) -> ExitCode {
-    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let done = match arguments::read(arguments, variable) {
-        Ok(ParsedCommandLine::Help(text)) => print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS),
-        Ok(ParsedCommandLine::Command(given)) if is_known(given.verb) => perform(&given),
-        Ok(ParsedCommandLine::Command(_)) => {
-            Err(Fault::new("etcdutl does snapshot status, snapshot restore and version here; etcdctl does the rest"))
-        }
-        Err(fault) => Err(fault),
-    };
-    done.unwrap_or_else(|fault| {
-        // Nobody is left to hear of it if this fails.
-        eprintln!("Error: {fault}");
-        fault.exit_code()
+fn run(program: &'static str, arguments: &[String]) -> ExitCode {
+    let env = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let result = syntax::parse(program, arguments, env).and_then(|parsed| match parsed {
+        Parsed::Help(text) => output::write(text).map(|()| ExitCode::SUCCESS),
+        Parsed::Command(command, options) => context(&command, *options).map(|ctx| ctx.finish("Error", execute(&ctx, command))),
+    });
+    result.unwrap_or_else(|error| {
+        eprintln!("Error: {error}");
+        error.exit_code(Dialect::Etcdctl)
     })
 }
 
-fn perform(given: &ParsedCommand) -> Result<ExitCode, Fault> {
-    match given.verb {
-        CommandKind::Version => {
-            let text = format!(
-                "etcdctl version: {}\nAPI version: 3.5\nquorate {}\n",
-                etcd_wire::version::SERVER,
-                cli::version::version()
-            );
-            return print::out(text.as_bytes()).map(|()| ExitCode::SUCCESS);
-        }
-        CommandKind::NotHere(instead) => return Err(Fault::bad_feature(instead)),
-        CommandKind::Watch | CommandKind::Txn | CommandKind::KeepAlive | CommandKind::Save => return streams::perform(given),
-        CommandKind::SnapshotStatus | CommandKind::SnapshotRestore => return streams::snapshot(given),
-        _ => {}
+fn context(command: &EtcdctlCommand, options: EtcdctlOptions) -> Result<Context> {
+    let EtcdctlOptions { write_out: format, hex, command_timeout: timeout, dial_timeout, mut connection } = options;
+    for endpoint in &mut connection.endpoints {
+        *endpoint = endpoint.trim().to_owned();
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Fault::new(format!("cannot start: {error}")))?.block_on(ask(given))
+    match command {
+        // These commands follow the `quorate` dialect under both names.
+        EtcdctlCommand::Shared(
+            SharedCommand::Txn
+            | SharedCommand::Watch(_)
+            | SharedCommand::Lease(LeaseCommand::KeepAlive { once: false, .. })
+            | SharedCommand::Snapshot(SnapshotCommand::Save { .. }),
+        ) => match format {
+            Format::Simple | Format::Json => Ok(Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false)),
+            _ => Err(format.unsupported()),
+        },
+        _ => Ok(Context::new(connection, Policy { timeout, connect_timeout: dial_timeout, ..Policy::ETCDCTL }, format, hex)),
+    }
 }
 
-async fn ask(given: &ParsedCommand) -> Result<ExitCode, Fault> {
-    let printer = Printer::new(given)?;
-    match given.verb {
-        CommandKind::Health => return endpoint::health(given, &printer).await,
-        CommandKind::Status => return endpoint::status(given, &printer).await,
-        CommandKind::HashKv => return endpoint::hash(given, &printer).await,
-        CommandKind::Defrag => return maintenance::defragment(given).await,
-        _ => {}
+fn execute(ctx: &Context, command: EtcdctlCommand) -> Result {
+    match command {
+        EtcdctlCommand::Shared(SharedCommand::Get(mut args)) => {
+            // As in clientv3: keys are already in ascending order, and every other sort target defaults to ascending.
+            args.order = match args.sort_by {
+                None | Some(SortBy::Key) => args.order.filter(|order| *order == Order::Descend),
+                Some(_) => args.order.or(Some(Order::Ascend)),
+            };
+            args.rev = args.rev.max(0);
+            commands::run(ctx, SharedCommand::Get(args))
+        }
+        EtcdctlCommand::Shared(command) => commands::run(ctx, command),
+        EtcdctlCommand::Alarm(command) => block_on(maintenance::alarm(ctx, command)),
+        EtcdctlCommand::Defrag(scope) => block_on(endpoint::defragment(ctx, scope)),
+        EtcdctlCommand::Endpoint(command) => block_on(endpoint::run(ctx, command)),
+        EtcdctlCommand::MoveLeader { id } => block_on(maintenance::move_leader(ctx, id)),
+        EtcdctlCommand::Version => {
+            let (etcd, quorate) = (etcd_wire::version::SERVER, cli::version::version());
+            output::write(format!("etcdctl version: {etcd}\nAPI version: 3.5\nquorate {quorate}\n"))
+        }
     }
-    let told = match given.verb {
-        CommandKind::Get => keys::get(given, &printer).await?,
-        CommandKind::Put => keys::put(given, &printer).await?,
-        CommandKind::Del => keys::del(given, &printer).await?,
-        CommandKind::Compaction => maintenance::compact(given).await?,
-        CommandKind::AlarmList | CommandKind::AlarmDisarm => maintenance::alarm(given, &printer).await?,
-        CommandKind::MoveLeader => maintenance::move_leader(given, &printer).await?,
-        CommandKind::MemberList => member::list(given, &printer).await?,
-        CommandKind::MemberAdd => member::add(given, &printer).await?,
-        CommandKind::MemberRemove | CommandKind::MemberUpdate | CommandKind::MemberPromote => {
-            member::change(given, &printer).await?
-        }
-        CommandKind::Grant | CommandKind::Revoke | CommandKind::TimeToLive | CommandKind::Leases | CommandKind::KeepAliveOnce => {
-            lease::perform(given, &printer).await?
-        }
-        _ => access::perform(given, &printer).await?,
-    };
-    print::out(&told)?;
-    Ok(ExitCode::SUCCESS)
 }

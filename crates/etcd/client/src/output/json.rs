@@ -1,40 +1,70 @@
-//! Go's JSON of protobuf messages: fields by their names in the .proto files, numbers as numbers, bytes in base64, and nothing of what
-//! has its default value.
+//! JSON as Go encodes protobuf structs: `.proto` field names, numbers unquoted, bytes in base64, default values omitted.
 
+use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::transcode::{JsonForm, MessageType, to_json};
 use prost::Message;
 
-/// A message as an object. `name` is the message's, in its package.
-pub(in super::super) fn object<M: Message>(name: &str, message: &M) -> String {
-    let kind = MessageType::named(name).unwrap_or_else(|| panic!("etcd has no message {name}"));
-    to_json(kind, &message.encode_to_vec(), JsonForm::Etcdctl).expect("it is what was encoded")
+/// A response message of the etcd API.
+pub(crate) trait Response: Message + Sized {
+    /// The name in the `etcdserverpb` package.
+    const NAME: &str;
+
+    fn header(&self) -> pb::ResponseHeader;
 }
 
-/// The same without its braces: Go's structs often hold a header's fields as their own.
-pub(in super::super) fn inlined<M: Message>(name: &str, message: &M) -> String {
-    let object = object(name, message);
-    object[1..object.len() - 1].to_owned()
+macro_rules! responses {
+    ($type:ident = $name:expr) => {
+        impl Response for pb::$type {
+            const NAME: &str = $name;
+
+            fn header(&self) -> pb::ResponseHeader {
+                self.header.unwrap_or_default()
+            }
+        }
+    };
+    ($($type:ident)*) => { $(responses!($type = stringify!($type));)* };
 }
 
-/// Text as Go writes it.
-pub(in super::super) fn text(text: &str) -> String {
-    etcd_wire::json::to_string(&text)
+responses!(HashKvResponse = "HashKVResponse");
+responses! {
+    RangeResponse PutResponse DeleteRangeResponse TxnResponse CompactionResponse WatchResponse
+    LeaseGrantResponse LeaseRevokeResponse LeaseKeepAliveResponse LeaseTimeToLiveResponse LeaseLeasesResponse
+    MemberListResponse MemberAddResponse MemberRemoveResponse MemberUpdateResponse MemberPromoteResponse
+    AlarmResponse StatusResponse MoveLeaderResponse AuthEnableResponse AuthDisableResponse AuthStatusResponse
+    AuthUserAddResponse AuthUserDeleteResponse AuthUserGetResponse AuthUserListResponse AuthUserChangePasswordResponse
+    AuthUserGrantRoleResponse AuthUserRevokeRoleResponse AuthRoleAddResponse AuthRoleDeleteResponse AuthRoleGetResponse
+    AuthRoleListResponse AuthRoleGrantPermissionResponse AuthRoleRevokePermissionResponse
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use etcd_wire::pb::etcdserverpb::response_op::Response;
-    use etcd_wire::pb::etcdserverpb::{PutResponse, ResponseHeader, ResponseOp, TxnResponse};
+pub(super) fn message(full_name: &str, message: &impl Message) -> String {
+    let descriptor = MessageType::named(full_name).unwrap_or_else(|| panic!("unknown message type {full_name}"));
+    to_json(descriptor, &message.encode_to_vec(), JsonForm::Etcdctl).expect("prost produces valid protobuf")
+}
 
-    #[test]
-    fn a_message_is_written_as_go_writes_it() {
-        let header = ResponseHeader { cluster_id: u64::MAX, revision: 2, ..Default::default() };
-        let put = ResponseOp { response: Some(Response::ResponsePut(PutResponse::default())) };
-        let answer = TxnResponse { header: Some(header), succeeded: true, responses: vec![put] };
-        assert_eq!(
-            object("etcdserverpb.TxnResponse", &answer),
-            r#"{"header":{"cluster_id":18446744073709551615,"revision":2},"succeeded":true,"responses":[{"Response":{"response_put":{}}}]}"#
-        );
+pub(super) fn response<R: Response>(response: &R) -> String {
+    message(&format!("etcdserverpb.{}", R::NAME), response)
+}
+
+pub(super) fn header(response: &impl Response) -> String {
+    message("etcdserverpb.ResponseHeader", &response.header())
+}
+
+/// Encodes a clientv3 struct that embeds the response header: the header's fields, followed by `fields`.
+pub(super) fn with_embedded_header(response: &impl Response, fields: &str) -> String {
+    match header(response).trim_matches(['{', '}']) {
+        "" => format!("{{{fields}}}"),
+        header => format!("{{{header},{fields}}}"),
     }
+}
+
+pub(super) fn string(text: impl AsRef<str>) -> String {
+    etcd_wire::json::to_string(&text.as_ref())
+}
+
+pub(super) fn array<T>(items: impl IntoIterator<Item = T>, encode: impl Fn(T) -> String) -> String {
+    format!("[{}]", items.into_iter().map(encode).collect::<Vec<_>>().join(","))
+}
+
+pub(super) fn sort_keys(json: &str) -> String {
+    serde_json::from_str::<serde_json::Value>(json).expect("the printer produces valid JSON").to_string()
 }

@@ -1,21 +1,26 @@
-//! Tables with borders: headings in the middle, cells on the right.
+//! The two table styles.
 
-/// Rows under headings.
-pub(in super::super) fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count());
-        cells.chain([headings[column].len()]).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..headings.len()).map(width).collect();
-    let border = widths.iter().map(|width| format!("+{}", "-".repeat(width + 2))).collect::<String>() + "+\n";
+use cli::table::Table;
+
+/// Quorate's style: left-aligned columns without borders.
+pub(super) fn columns<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let mut table = Table::new(&headings);
+    rows.into_iter().for_each(|row| table.row(row));
+    table.text()
+}
+
+/// etcdctl's style: borders, centered headings and right-aligned cells.
+pub(super) fn bordered<const N: usize>(headings: [&str; N], rows: &[[String; N]]) -> String {
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).fold(headings[column].len(), usize::max);
+    let widths: [usize; N] = std::array::from_fn(width);
+    let border = format!("+{}+\n", widths.map(|width| "-".repeat(width + 2)).join("+"));
     let mut text = border.clone();
-    for (heading, &width) in headings.iter().zip(&widths) {
-        let before = (width - heading.len()) / 2;
-        text += &format!("| {:before$}{:rest$} ", "", heading.to_uppercase(), rest = width - before);
+    for (heading, width) in headings.iter().zip(widths) {
+        text += &format!("| {:^width$} ", heading.to_uppercase());
     }
     text += &format!("|\n{border}");
     for row in rows {
-        for (cell, width) in row.iter().zip(&widths) {
+        for (cell, width) in row.iter().zip(widths) {
             text += &format!("| {cell:>width$} ");
         }
         text += "|\n";
@@ -23,20 +28,10 @@ pub(in super::super) fn table(headings: &[&str], rows: &[Vec<String>]) -> String
     if rows.is_empty() { text } else { text + &border }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn headings_are_in_the_middle_and_cells_on_the_right() {
-        let rows = [["127.0.0.1:12600", "true"].map(str::to_owned).to_vec()];
-        let wanted = "\
-+-----------------+--------+
-|    ENDPOINT     | HEALTH |
-+-----------------+--------+
-| 127.0.0.1:12600 |   true |
-+-----------------+--------+
-";
-        assert_eq!(table(&["endpoint", "health"], &rows), wanted);
+/// Formats a key or value for a table cell, escaping it if it contains control characters or invalid UTF-8.
+pub(super) fn cell(bytes: &[u8]) -> String {
+    match std::str::from_utf8(bytes) {
+        Ok(text) if !text.chars().any(storage::needs_escape) => text.to_owned(),
+        _ => bytes.escape_ascii().to_string(),
     }
 }

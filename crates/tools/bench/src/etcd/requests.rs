@@ -9,7 +9,7 @@ use crate::load::etcd::keys::{self, clean};
 use crate::measured::{LoadResult, UsageMeter};
 use crate::{moving, progress};
 use bytes::Bytes;
-use etcd_client::client::MemberUrlAndTls;
+use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
 
@@ -56,11 +56,7 @@ async fn with(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Resul
 }
 
 /// One connection a client, or as many as were asked for; each has answered before it is measured.
-pub(super) async fn connect(
-    members: &[MemberUrlAndTls],
-    clients: u32,
-    connections: Option<u32>,
-) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(members: &[Endpoint], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>, String> {
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
     for connection in &connections {

@@ -4,12 +4,12 @@ use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
 use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::load::etcd::Connection;
 use crate::usage::processes;
-use etcd_client::client::MemberUrlAndTls;
+use etcd_client::Endpoint;
 
 /// The members under test.
 pub(super) struct Servers {
     /// Where clients reach them.
-    pub(super) members: Vec<MemberUrlAndTls>,
+    pub(super) members: Vec<Endpoint>,
     /// The processes of those that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
     /// Those that were started here.
@@ -19,7 +19,7 @@ pub(super) struct Servers {
 impl Servers {
     /// Those that the options name; else `count` are started with these flags, if the options do not say how many.
     pub(super) async fn find(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
-        let (members, cluster): (Vec<MemberUrlAndTls>, _) = if options.endpoints.is_empty() {
+        let (members, cluster): (Vec<Endpoint>, _) = if options.endpoints.is_empty() {
             let program = match options.peer {
                 EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
                 EtcdServerKind::Go => EtcdServerProgram::go(options.binary.as_deref())?,
@@ -30,7 +30,7 @@ impl Servers {
             (cluster.reached(), Some(cluster))
         } else {
             let url = |endpoint: &String| format!("http://{}", endpoint.trim_start_matches("http://").trim_end_matches('/'));
-            (options.endpoints.iter().map(|endpoint| MemberUrlAndTls::plain(&url(endpoint))).collect(), None)
+            (options.endpoints.iter().map(|endpoint| Endpoint::plain(&url(endpoint))).collect(), None)
         };
         let urls: Vec<String> = members.iter().map(|member| member.url.clone()).collect();
         Ok(Servers { processes: processes(&urls), members, cluster })
@@ -54,7 +54,7 @@ pub(super) fn whose(options: &Options) -> &'static str {
 }
 
 /// So many connections, spread over the members.
-pub(super) async fn connect_all(members: &[MemberUrlAndTls], count: usize) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect_all(members: &[Endpoint], count: usize) -> Result<Vec<Connection>, String> {
     let mut connections = Vec::new();
     for member in members.iter().cycle().take(count) {
         connections.push(Connection::open(&member.url, member.tls.as_ref()).await?);

@@ -7,7 +7,7 @@ use crate::load::etcd::Connection;
 use crate::load::etcd::keys::{self, key};
 use crate::measured::line;
 use crate::usage::{Usage, processes};
-use etcd_client::client::MemberUrlAndTls;
+use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -58,7 +58,7 @@ async fn with(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupRe
 }
 
 /// How long after `begin` the key can be read.
-async fn until(member: &MemberUrlAndTls, last: &bytes::Bytes, serializable: bool, begin: Instant) -> Result<Duration, String> {
+async fn until(member: &Endpoint, last: &bytes::Bytes, serializable: bool, begin: Instant) -> Result<Duration, String> {
     while begin.elapsed() < SERVES_WITHIN {
         let read = RangeRequest { key: last.clone(), serializable, ..Default::default() };
         if let Ok(connection) = Connection::open(&member.url, member.tls.as_ref()).await

@@ -1,0 +1,85 @@
+//! The etcd client subcommands of `quorate`.
+
+use crate::args::cluster::MemberCommand;
+use crate::args::options::QuorateOptions;
+use crate::args::{QuorateCommand, SharedCommand, arguments_of};
+use crate::commands::{self, Context, block_on, endpoint, recover, restore};
+use crate::connection::Policy;
+use crate::output::Format;
+use clap::{ArgMatches, FromArgMatches, Subcommand};
+use std::process::ExitCode;
+
+/// An etcd client subcommand with its options. Add it to a parent enum with `#[command(flatten)]`.
+pub struct Command {
+    command: Box<QuorateCommand>,
+    options: QuorateOptions,
+}
+
+impl Command {
+    /// Runs the command, and reports any error on standard error.
+    pub fn run(self) -> ExitCode {
+        let QuorateOptions { write_out, timeout, connection } = self.options;
+        let format = write_out.unwrap_or(match *self.command {
+            QuorateCommand::Status | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List)) => Format::Columns,
+            _ => Format::Simple,
+        });
+        let ctx = Context::new(connection, Policy { timeout, ..Policy::QUORATE }, format, false);
+        ctx.finish(
+            "quorate",
+            match *self.command {
+                QuorateCommand::Shared(command) => commands::run(&ctx, command),
+                QuorateCommand::Status => block_on(endpoint::overview(&ctx)),
+                QuorateCommand::Restore(args) => restore::run(&args),
+                QuorateCommand::Recover(args) => recover::run(&args),
+                QuorateCommand::ToEtcd(args) => recover::to_etcd(&args),
+            },
+        )
+    }
+}
+
+/// Adds [`QuorateOptions`] to every command that contacts a cluster.
+fn add_options(parent: &str, command: clap::Command, options: &[clap::Arg]) -> clap::Command {
+    let name = command.get_name().to_owned();
+    match (parent, name.as_str()) {
+        _ if command.has_subcommands() => command.mut_subcommands(|child| add_options(&name, child, options)),
+        (_, "restore" | "recover" | "to-etcd") => command,
+        ("snapshot", "status") => command.args(options.iter().filter(|arg| arg.get_id() == "write_out")),
+        _ => command.args(options),
+    }
+}
+
+impl Subcommand for Command {
+    fn augment_subcommands(parent: clap::Command) -> clap::Command {
+        let root = QuorateCommand::augment_subcommands(clap::Command::default());
+        let root = add_options("", root, &arguments_of::<QuorateOptions>());
+        parent.subcommands(root.get_subcommands().map(|command| command.clone().display_order(None)))
+    }
+
+    fn augment_subcommands_for_update(parent: clap::Command) -> clap::Command {
+        Self::augment_subcommands(parent)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        QuorateCommand::has_subcommand(name)
+    }
+}
+
+impl FromArgMatches for Command {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Command, clap::Error> {
+        let mut leaf = matches;
+        while let Some((_, child)) = leaf.subcommand() {
+            leaf = child;
+        }
+        let contacts_cluster = leaf.ids().any(|id| id == "timeout");
+        let options = if contacts_cluster {
+            QuorateOptions::from_arg_matches(leaf)?
+        } else {
+            QuorateOptions { write_out: leaf.try_get_one("write_out").ok().flatten().copied(), ..Default::default() }
+        };
+        Ok(Command { command: Box::new(QuorateCommand::from_arg_matches(matches)?), options })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|command| *self = command)
+    }
+}
