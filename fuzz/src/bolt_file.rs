@@ -1,7 +1,7 @@
 //! A file of bbolt's: whatever it holds, its rows come in order and end, or the damage is named.
 
-use bolt::{BoltFile, Bucket, Value};
 use bytes::Bytes;
+use etcd_migrate::bolt::{BoltFile, Bucket, Value};
 
 /// Buckets in buckets are read as far as that.
 const DEPTH: usize = 3;

@@ -67,7 +67,7 @@ pub(crate) fn appends() -> Vec<Vec<u8>> {
 
 /// A small bucket within a row, and one of a few pages.
 pub(crate) fn bolt_file() -> Vec<Vec<u8>> {
-    let mut writer = bolt::Writer::new(Cursor::new(Vec::new())).expect("memory has room");
+    let mut writer = etcd_migrate::bolt::Writer::new(Cursor::new(Vec::new())).expect("memory has room");
     for (name, rows) in [("few", 3u8), ("many", 12)] {
         writer.bucket(name.as_bytes()).expect("memory has room");
         for row in 0..rows {

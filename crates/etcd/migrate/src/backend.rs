@@ -5,7 +5,7 @@
 //!     └── rows ──▶ frames of our own snapshots ──▶ whatever takes those, and looks at each
 //! ```
 
-use bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
+use crate::bolt::{BoltFile, BoltReadError, Bucket, ReadAt, Value};
 use bytes::Bytes;
 use etcd_wire::backend::{BackendStateWithoutKeys, KEYS, UnknownRow, key_row};
 use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead, row};
@@ -64,11 +64,12 @@ pub enum GoFileError {
 
 /// An etcd database file and its metadata.
 #[derive(Debug)]
-pub(crate) struct GoFile<S = File> {
+pub struct GoFile<S = File> {
     path: PathBuf,
     file: BoltFile<S>,
     keys: Bucket,
-    pub(crate) contents: BackendStateWithoutKeys,
+    /// All buckets except the keys.
+    pub contents: BackendStateWithoutKeys,
     /// Whether the rows without a key count, by which restores raised the revision: all members of the cluster have them, and compare
     /// checksums.
     pub(crate) keeps_raises: bool,
@@ -76,7 +77,7 @@ pub(crate) struct GoFile<S = File> {
 
 impl GoFile {
     /// Reads all but the keys.
-    pub(crate) fn open(path: &Path) -> Result<GoFile, GoFileError> {
+    pub fn open(path: &Path) -> Result<GoFile, GoFileError> {
         let file = File::open(path).map_err(|source| GoFileError::Disk { path: path.to_owned(), source })?;
         GoFile::read(path, file)
     }
@@ -84,7 +85,7 @@ impl GoFile {
 
 impl<S: ReadAt> GoFile<S> {
     /// Reads all but the keys of something that errors call `path`.
-    pub(crate) fn read(path: &Path, file: S) -> Result<GoFile<S>, GoFileError> {
+    pub fn read(path: &Path, file: S) -> Result<GoFile<S>, GoFileError> {
         let bolt = |source| GoFileError::Bolt { path: path.to_owned(), source };
         let file = BoltFile::open(file).map_err(bolt)?;
         let mut contents = BackendStateWithoutKeys::default();
@@ -109,13 +110,10 @@ impl<S: ReadAt> GoFile<S> {
     }
 
     /// All of it as a snapshot of ours. After a piece that could not be made there is none, and `failed` says why.
-    pub(crate) fn pieces<'a>(
-        &'a self,
-        failed: &'a mut Option<GoFileError>,
-    ) -> Result<impl Iterator<Item = Bytes> + 'a, GoFileError> {
+    pub fn pieces<'a>(&'a self, failed: &'a mut Option<GoFileError>) -> Result<impl Iterator<Item = Bytes> + 'a, GoFileError> {
         let last = self.file.last(&self.keys).map_err(|source| self.damaged(source))?;
         let newest = match last {
-            Some(bolt::Row { key, value: Value::Bytes(value) }) => {
+            Some(crate::bolt::Row { key, value: Value::Bytes(value) }) => {
                 key_row(&key, value).map_err(|source| self.unknown(source))?.0.main
             }
             _ => 0,
@@ -156,7 +154,7 @@ impl<S: ReadAt> GoFile<S> {
         self.contents.head(newest)
     }
 
-    fn frame(&self, row: bolt::Row, raised: &mut Option<KeyValue>, out: &mut Vec<u8>) -> Result<(), GoFileError> {
+    fn frame(&self, row: crate::bolt::Row, raised: &mut Option<KeyValue>, out: &mut Vec<u8>) -> Result<(), GoFileError> {
         let Value::Bytes(value) = row.value else { return Err(GoFileError::Foreign(self.path.clone())) };
         let (at, change): (Revision, _) = key_row(&row.key, value).map_err(|source| self.unknown(source))?;
         if let Some(change) = change.or_else(|| self.keeps_raises.then(|| raise(at, raised))) {
@@ -215,7 +213,7 @@ pub(super) fn checksum(path: &Path, unchecked: bool) -> Result<[u8; 32], GoFileE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bolt::Writer;
+    use crate::bolt::Writer;
     use consensus::StateMachine;
     use keyspace::{Answer, Keyspace, MemoryValues, Query};
 

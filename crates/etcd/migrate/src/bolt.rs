@@ -19,8 +19,6 @@
 //!
 //! Source: `internal/common` and `node.go` of <https://github.com/etcd-io/bbolt>, whose format has been the same since etcd 3.0.
 
-#![forbid(unsafe_code)]
-
 mod error;
 mod meta;
 mod page;

@@ -1,11 +1,14 @@
 //! Detects which program's data a folder holds, before anything in it is touched.
 
-use super::fault::ConfigFault;
+use crate::backend::GoFile;
+use crate::import;
+use crate::staging::Staging;
 use cli::paths::resolved;
-use etcd_storage::layout::{Contents, MEMBER};
-use std::fs;
-use std::io;
+use etcd_storage::is_data_file;
+use etcd_storage::layout::{Contents, LayoutError, MEMBER};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
+use storage::Fault;
 
 /// What a data folder holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,7 +52,7 @@ pub fn contents(folder: &Path) -> FolderContents {
     if let Some((name, whose)) = OTHERS.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
         return FolderContents::Foreign(format!("{whose} data ({name})"));
     }
-    match crate::inspect_data_dir(folder) {
+    match inspect_data_dir(folder) {
         Ok(Contents::Empty) => {}
         Ok(Contents::GoEtcd) => return FolderContents::Foreign("a Go etcd's data (member)".to_owned()),
         Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return FolderContents::Ours,
@@ -80,24 +83,42 @@ pub fn log_folder(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, St
     Ok(Some(wal_dir))
 }
 
-/// Refuses to start a member on another system's data: it would begin as a stranger under an old name. What a Go member left is taken over.
-pub(super) fn check(folder: &Path) -> Result<(), ConfigFault> {
-    // A WAL directory would count as an incomplete data directory.
-    if !etcd_storage::is_log_folder(folder)
-        && crate::inspect_data_dir(folder).map_err(|error| ConfigFault::Rule(error.to_string()))? == Contents::GoEtcd
-    {
-        return Ok(());
+/// The reason why no member can start on a data directory.
+#[derive(Debug, thiserror::Error)]
+pub enum DataDirError {
+    /// The data directory is incomplete or ambiguous.
+    #[error(transparent)]
+    Layout(#[from] LayoutError),
+    /// The data directory is half converted for Go etcd.
+    #[error("`quorate to-etcd` was interrupted in {}; run it again to complete the conversion for Go etcd", .0.display())]
+    InterruptedExport(PathBuf),
+    /// A snapshot was copied over the data file.
+    #[error(
+        "{} was replaced with a snapshot or a Go etcd database, which does not match this member's WAL. Make a new data directory from that \
+         file with `etcdutl snapshot restore`",
+        .0.display()
+    )]
+    ReplacedDataFile(PathBuf),
+}
+
+/// What a member would start on in `data_dir`. Changes nothing.
+pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
+    if Staging::export(data_dir).is_interrupted() {
+        return Err(DataDirError::InterruptedExport(data_dir.to_owned()));
     }
-    match contents(folder) {
-        FolderContents::Nothing | FolderContents::Others(_) | FolderContents::Ours => Ok(()),
-        FolderContents::Foreign(what) => Err(ConfigFault::Rule(format!(
-            "the data folder {} holds {what}; give an empty one, or a Quorate member's own, as --data-dir",
-            folder.display()
-        ))),
-        FolderContents::Unreadable(why) => {
-            Err(ConfigFault::Rule(format!("the data folder {} cannot be read: {why}", folder.display())))
-        }
+    if import::is_interrupted(data_dir) {
+        return Ok(Contents::Migrating);
     }
+    let (contents, db) = (Contents::of(data_dir)?, data_dir.join("member/snap/db"));
+    if contents == Contents::Current && !is_data_file(&db) && GoFile::open(&db).is_ok() {
+        return Err(DataDirError::ReplacedDataFile(db));
+    }
+    Ok(contents)
+}
+
+/// Deletes the output of unfinished conversions. The caller must hold the lock of the data directory.
+pub fn clear_staging(data_dir: &Path) -> Result<(), Fault> {
+    [Staging::import(data_dir), Staging::export(data_dir)].iter().try_for_each(Staging::clear)
 }
 
 #[cfg(test)]

@@ -13,27 +13,29 @@
 //! Go etcd 3.5 keeps its members in two places, of which the older one counts, and 3.6 goes by the newer one. Where they differ, nobody
 //! knows who is in the cluster, and the start is refused.
 
-mod go_log;
+mod error;
 mod membership;
 #[cfg(test)]
 mod tests;
+mod wal;
 
-use super::config::Config;
-use super::restore::go_file::{GoFile, GoFileError};
-use super::staging::{self, Staging};
+pub use error::ImportError;
+
+use crate::backend::{GoFile, GoFileError};
+use crate::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, Persist, Position, Promise, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
-use etcd_storage::{BIRTHS, BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, OpenError, ReceiveError, open_keyspace};
+use etcd_storage::{BIRTHS, BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, open_keyspace};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, check_supported};
-use go_log::GoLogSummary;
 use keyspace::Command;
 use std::fs::{File, TryLockError};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use storage::{Disk, Fault, FileLock, Identity, LogOptions};
 use tracing::info;
+use wal::GoLogSummary;
 
 /// Where an import by an earlier release has its marker until the last step, and the files that it puts into the data directory before.
 const LEGACY_MARKER: &str = ".importing/new/quorate";
@@ -44,64 +46,6 @@ const ENTRIES_KEPT: u64 = 5000;
 /// How many bytes of entries are written at a time.
 const BATCH_BYTES: usize = 8 << 20;
 
-/// An error from importing a Go member's folder.
-#[derive(Debug, thiserror::Error)]
-pub enum ImportError {
-    /// It runs.
-    #[error("a Go etcd member is running on {}; stop it first", .0.display())]
-    Running(PathBuf),
-    /// Its log is elsewhere.
-    #[error(
-        "{} holds the data of Go etcd, which Quorate takes over only if the log is in it, too: move the files of --wal-dir to {}/member/wal and \
-         start once without that flag", .0.display(), .0.display()
-    )]
-    LogApart(PathBuf),
-    /// Its keys cannot be used.
-    #[error(transparent)]
-    Keys(#[from] GoFileError),
-    /// Its log cannot be used.
-    #[error("the log in {}: {what}", .path.display())]
-    Log {
-        /// The folder, or one of its files.
-        path: PathBuf,
-        /// What is wrong.
-        what: String,
-    },
-    /// Something in it is not built here, or its parts do not fit together.
-    #[error("{} cannot be taken over from Go etcd: {what}", .folder.display())]
-    Unfit {
-        /// The data folder.
-        folder: PathBuf,
-        /// What.
-        what: String,
-    },
-    /// A newer etcd wrote it.
-    #[error(transparent)]
-    Version(#[from] UnsupportedVersion),
-    /// The new member cannot be made.
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    /// The new member cannot be written.
-    #[error(transparent)]
-    Receive(#[from] ReceiveError),
-    /// The disk failed.
-    #[error("could not {what} {}: {source}", .path.display())]
-    Disk {
-        /// What was tried.
-        what: &'static str,
-        /// With what.
-        path: PathBuf,
-        /// What the system said.
-        source: io::Error,
-    },
-}
-
-impl From<Fault> for ImportError {
-    fn from(fault: Fault) -> ImportError {
-        ImportError::Receive(fault.into())
-    }
-}
-
 /// Whether a crash interrupted an import after Go etcd's files were set aside.
 pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
     let by_earlier_release = data_dir.join(LEGACY_MARKER).is_file() && data_dir.join("data").is_dir();
@@ -109,7 +53,7 @@ pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
 }
 
 /// Completes such an import.
-pub(crate) fn resume(data_dir: &Path) -> Result<(), Fault> {
+pub fn resume(data_dir: &Path) -> Result<(), Fault> {
     let staging = Staging::import(data_dir);
     if staging.is_interrupted() {
         staging.finish()?;
@@ -121,10 +65,9 @@ pub(crate) fn resume(data_dir: &Path) -> Result<(), Fault> {
 }
 
 /// Imports the data of the Go member in the data directory.
-pub(crate) fn take_over(config: &Config) -> Result<(), ImportError> {
-    let data_dir = &config.data_dir;
-    if config.wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
-        return Err(ImportError::LogApart(data_dir.clone()));
+pub fn take_over(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(), ImportError> {
+    if wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
+        return Err(ImportError::LogApart(data_dir.to_owned()));
     }
     let _locked = lock(data_dir)?;
     if data_dir.join(LEGACY_MARKER).is_file() {
@@ -148,8 +91,18 @@ pub(crate) fn take_over(config: &Config) -> Result<(), ImportError> {
     Ok(())
 }
 
+/// Checks that the version of Go etcd's data is supported. Changes nothing, and works while Go etcd is running.
+pub fn preflight(data_dir: &Path) -> Result<(), ImportError> {
+    match GoFile::open(&data_dir.join("member/snap/db")) {
+        Ok(file) => Ok(check_version(data_dir, &file.contents)?),
+        Err(unknown @ GoFileError::Row { .. }) => Err(unknown.into()),
+        // Go etcd may be writing the file. The import reads it again, under its lock.
+        Err(_) => Ok(()),
+    }
+}
+
 /// Rejects the database of an etcd that is newer than supported.
-pub(crate) fn check_version(data_dir: &Path, contents: &BackendStateWithoutKeys) -> Result<(), UnsupportedVersion> {
+fn check_version(data_dir: &Path, contents: &BackendStateWithoutKeys) -> Result<(), UnsupportedVersion> {
     let mut versions = contents.storage_version.iter().chain(&contents.cluster_version);
     versions.try_for_each(|version| check_data_version(data_dir, version))
 }

@@ -1,7 +1,28 @@
-//! Compares two lists of URLs by the addresses that they resolve to.
+//! Validates a member against `--initial-cluster`, for a bootstrap or a restore.
 
+use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+
+/// `--initial-cluster` does not list the member, or lists it with other URLs than it advertises.
+#[derive(Debug, thiserror::Error)]
+#[error("--initial-cluster must name this member: {0}")]
+pub struct NotInCluster(pub String);
+
+/// Checks that `cluster` lists the member `name` with the peer URLs that it advertises.
+pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> Result<(), NotInCluster> {
+    let Some(member) = cluster.iter().find(|member| member.name == name) else {
+        let mut names: Vec<&str> = cluster.iter().map(|member| member.name.as_str()).collect();
+        names.sort_unstable();
+        return Err(NotInCluster(format!("it names {}, but --name is {name}", names.join(", "))));
+    };
+    if !are_same(&member.peer_urls, advertised) {
+        let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
+        let (listed, advertised) = (join(&member.peer_urls), join(advertised));
+        return Err(NotInCluster(format!("it says {name}={listed}, but --initial-advertise-peer-urls is {advertised}")));
+    }
+    Ok(())
+}
 
 /// Whether both lists are equally long, and each URL has a match with the same scheme, the same port and a common address. etcd
 /// compares them this way: `localhost` matches `127.0.0.1`, and `[::1]` matches `[0:0:0:0:0:0:0:1]`. Host names that differ only in

@@ -1,7 +1,6 @@
 //! Opens the folder of a stopped member for `quorate recover` and `quorate to-etcd`.
 
-use super::error::StartError;
-use etcd_storage::layout::{Contents, Layout, migrate};
+use etcd_storage::layout::{Contents, Layout, LayoutError, migrate};
 use etcd_storage::{
     BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, LOG_MARKER, MARKER, OpenError, OpenedMemberFolder,
     open_keyspace,
@@ -55,7 +54,10 @@ pub enum OpenStoppedMemberError {
     },
     /// What is there cannot be used.
     #[error(transparent)]
-    Folder(#[from] StartError),
+    Open(#[from] OpenError),
+    /// The data directory is incomplete or ambiguous.
+    #[error(transparent)]
+    Layout(#[from] LayoutError),
 }
 
 /// Opens it, and keeps the member from starting meanwhile. Leaves the log where it is.
@@ -71,8 +73,8 @@ pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMem
     if let Some(log) = wal_dir.filter(|log| !log.join(LOG_MARKER).is_file()) {
         return Err(OpenStoppedMemberError::NoLog(log.to_owned()));
     }
-    if Contents::of(&folder).map_err(StartError::from)? == Contents::Migrating {
-        migrate(&folder).map_err(StartError::from)?;
+    if Contents::of(&folder)? == Contents::Migrating {
+        migrate(&folder)?;
     }
     let data = Layout::of(&folder).disk(Disk::private);
     let log = wal_dir.map(|folder| ConfiguredLogFolder { disk: Disk::private(folder), draw: unforeseen });
@@ -80,7 +82,7 @@ pub(crate) fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(OpenedMem
         Ok(BlankOrKeyspaceFolder::Member(store)) => Ok((*store, data)),
         Ok(_) => Err(nobody()),
         Err(OpenError::LogApart { log, .. }) => Err(OpenStoppedMemberError::LogApart { folder, log }),
-        Err(error) => Err(StartError::from(error).into()),
+        Err(error) => Err(error.into()),
     }
 }
 

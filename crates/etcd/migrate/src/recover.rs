@@ -9,41 +9,25 @@
 //! birth ([`consensus::Births`]), so if the others come back they belong to another history, and neither takes anything from the other.
 
 mod quorum;
+mod summary;
 
-pub(crate) use quorum::running_quorum;
+pub use quorum::running_quorum;
+pub use summary::{StoppedMemberSummary, describe};
 
-use super::assemble::READ_BYTES;
-use super::error::{FatalError, StartError};
-use super::stopped::{self, OpenStoppedMemberError};
+use crate::offline::{self, OpenStoppedMemberError};
 use consensus::{Append, Birth, Entry, EntryKind, Persist, Position, Promise, SmallMap, StateMachine, Ticket};
 use etcd_storage::layout::Layout;
-use etcd_storage::{BirthsFile, OpenedMemberFolder};
+use etcd_storage::{BirthsFile, OpenError, OpenedMemberFolder};
 use etcd_wire::conf_change::ConfChange;
 use keyspace::{Member, MemberChange};
 use runtime::clock::unforeseen;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
-use storage::{Disk, Identity};
+use storage::{Disk, Fault, Identity};
 
-/// A stopped member and its cluster, as read from its folder.
-#[derive(Debug)]
-pub struct StoppedMemberSummary {
-    /// Whose folder it is.
-    pub identity: Identity,
-    /// The member itself, as its cluster knows it.
-    pub member: Member,
-    /// The other members.
-    pub others: Vec<Member>,
-    /// The last entry of its log.
-    pub last: Position,
-    /// Up to which entry it knew that they are committed.
-    pub committed: u64,
-    /// Whether every change of the members in the log is known to be committed. Otherwise older members may still decide.
-    pub is_settled: bool,
-    /// When the log was last written to.
-    pub written: Option<SystemTime>,
-}
+/// Maximum size of one WAL read.
+const READ_BYTES: usize = 1 << 20;
 
 /// An error from recovering a cluster from one member.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +46,16 @@ pub enum RecoverError {
     HasQuorum(String),
     /// What it holds cannot be used.
     #[error(transparent)]
-    Folder(#[from] StartError),
+    Open(#[from] OpenError),
+    /// Reading or writing the WAL failed.
+    #[error(transparent)]
+    Disk(#[from] Fault),
+    /// A WAL entry cannot be decoded.
+    #[error("{0}")]
+    InvalidEntry(String),
+    /// The HTTP client for the quorum check could not be created.
+    #[error("cannot check for a running quorum: {0}")]
+    Probe(std::io::Error),
 }
 
 /// Looks into the folder of a stopped member.
@@ -74,17 +67,17 @@ pub fn look_at_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<St
 /// Makes a stopped member the only one of its cluster, durably.
 pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
     let (found, mut store, disk) = open(data_dir, wal_dir)?;
-    if let Some(running) = quorum::running_quorum_offline(&found)? {
+    if let Some(running) = quorum::running_quorum_offline(&found).map_err(RecoverError::Probe)? {
         return Err(RecoverError::HasQuorum(running));
     }
     write(&found, &mut store, &disk)?;
-    store.log.close().map_err(StartError::from)?;
+    store.log.close()?;
     Ok(found)
 }
 
 fn open(data_dir: &Path, wal_dir: Option<&Path>) -> Result<(StoppedMemberSummary, OpenedMemberFolder, Disk), RecoverError> {
     let written = written(wal_dir.unwrap_or(data_dir));
-    let (store, disk) = stopped::open(data_dir, wal_dir)?;
+    let (store, disk) = offline::open(data_dir, wal_dir)?;
     let found = look(&store)?;
     Ok((StoppedMemberSummary { written, ..found }, store, disk))
 }
@@ -94,21 +87,8 @@ fn written(folder: &Path) -> Option<SystemTime> {
     segments.flatten().filter_map(|segment| segment.metadata().ok()?.modified().ok()).max()
 }
 
-impl StoppedMemberSummary {
-    /// Whether it is the only member already.
-    pub fn is_alone(&self) -> bool {
-        self.others.is_empty() && !self.member.is_learner && self.is_settled
-    }
-}
-
-/// The names, ids and URLs of members.
-pub(crate) fn describe(members: &[Member]) -> String {
-    let describe = |member: &Member| format!("{} ({:x}, {})", member.name, member.id, member.peer_urls.join(", "));
-    members.iter().map(describe).collect::<Vec<_>>().join(", ")
-}
-
 /// Who is in the cluster at the end of the log, committed or not.
-pub(crate) fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverError> {
+pub fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, RecoverError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     let committed = store.recovered.promise.committed.max(store.machine.applied().index);
     let mut last_change = 0;
@@ -132,8 +112,7 @@ pub(crate) fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, R
                 }
             }
         }
-    })
-    .map_err(StartError::from)?;
+    })?;
     let identity = store.identity;
     let member = members.remove(&identity.member().0).ok_or(RecoverError::Stranger(identity))?;
     Ok(StoppedMemberSummary {
@@ -148,7 +127,7 @@ pub(crate) fn look(store: &OpenedMemberFolder) -> Result<StoppedMemberSummary, R
 }
 
 /// The changes that the machine has not applied yet.
-fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChange)) -> Result<(), FatalError> {
+fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChange)) -> Result<(), RecoverError> {
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = store.machine.applied().index + 1;
     while next <= last {
@@ -156,7 +135,8 @@ fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChang
         assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
         next += entries.len() as u64;
         for entry in entries.into_iter().filter(|entry| entry.kind == EntryKind::Configuration) {
-            let unclear = |why| FatalError::Log(format!("the log's entry {} cannot be understood: {why}", entry.position));
+            let unclear =
+                |why| RecoverError::InvalidEntry(format!("the log's entry {} cannot be understood: {why}", entry.position));
             if let (_, Some(change)) = ConfChange::decode(&entry.data).map_err(unclear)? {
                 take(entry.position.index, change);
             }
@@ -166,7 +146,7 @@ fn each_change(store: &OpenedMemberFolder, mut take: impl FnMut(u64, MemberChang
 }
 
 /// Removes all others. After a crash on the way it can be done again.
-pub(crate) fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), StartError> {
+pub fn write(found: &StoppedMemberSummary, store: &mut OpenedMemberFolder, disk: &Disk) -> Result<(), OpenError> {
     let me = found.identity.member();
     let birth = || Birth::new(unforeseen()).expect("it is never 0");
     // First: from now on the others have nothing to say to this member, whatever becomes of it. It remembers theirs, so that two that each went on alone

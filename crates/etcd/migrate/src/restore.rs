@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   copies ── duplicate, open ──▶ the one whose log goes furthest ── apply what its data file lacks ──▶ machine
-//!   snapshot ── row by row ([`go_file`]) ─────────────────────────────────────────────────────────────────▶ machine
+//!   snapshot ── row by row ([`GoFile`]) ──────────────────────────────────────────────────────────────────▶ machine
 //!                                                                                                        │ new members, new ids
 //!   data-dir ◀── rename ── data-dir/.restoring/new ◀── as a snapshot, after which a new log begins ──────┘
 //! ```
@@ -15,33 +15,29 @@
 //!
 //! A member that is to have its log in a folder of its own is made as any other. Its first start moves the log there.
 
-pub(crate) mod go_file;
+mod error;
+mod report;
 mod scratch;
-mod status;
 
-pub use go_file::GoFileError;
-pub use status::{SnapshotStatus, snapshot_status};
+pub use error::RestoreError;
+pub use report::{InputFolderSummary, RestoreReport, RestoredFrom};
 
-use super::birth::who_am_i;
-use super::config::Config;
-use super::engine::Machine;
-use super::error::StartError;
+use crate::backend::{GoFile, GoFileError, checksum};
+use crate::initial_cluster::check_member;
 use bytes::Bytes;
-use consensus::{BirthMismatch, Births, NodeId, Position, Promise, SmallSet, StateMachine};
+use consensus::{NodeId, Position, Promise, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{
-    BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Folders, OpenError, OpenedMemberFolder, ReceiveError,
-    duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_log_folder, open_keyspace,
+    BirthsFile, BlankOrKeyspaceFolder, DataError, DataFileCacheSizes, Folders, Machine, OpenError, OpenedMemberFolder,
+    ReceiveError, duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_log_folder, open_keyspace,
 };
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::codec;
 use etcd_wire::url::Url;
-use go_file::{GoFile, checksum};
 use keyspace::{Member, ValueStore};
 use scratch::RestoreStagingFolder;
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use storage::{Disk, Fault, Identity, LogOptions};
+use storage::{Disk, Identity, LogOptions};
 
 /// How many bytes of the log are read at a time, and how many changes wait in memory for the disk.
 const BATCH_BYTES: usize = 8 << 20;
@@ -57,186 +53,47 @@ pub struct RestoreOptions {
     pub skip_hash_check: bool,
     /// Whether to take also copies whose log was in a folder of its own and is lost: the last that their member held is missing there.
     pub without_logs: bool,
-    /// Whom to make of them, where, and among whom. The rest of the settings does not matter.
-    pub member: Config,
+    /// The member to create.
+    pub member: RestoreTarget,
     /// How much newer the newest revision becomes; with any, all is compacted there.
     pub skip_revisions: Option<i64>,
 }
 
-/// A summary of one copied folder.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct InputFolderSummary {
-    /// Where it is.
-    pub copy: PathBuf,
-    /// Whose folder it was.
-    pub identity: Identity,
-    /// The last entry of its log.
-    pub last: Position,
-    /// On which disks the members were made that it had met.
-    pub births: Births,
-    /// Its log is lost: it holds what was written into the data file, and not what came after.
-    pub without_log: bool,
-}
-
-/// The source that a member was restored from.
+/// The member that a restore creates. The fields are named after etcd's flags.
 #[derive(Debug)]
-pub enum RestoredFrom {
-    /// Copies of members' folders.
-    Copies {
-        /// What was found, in the order in which the copies were given.
-        found: Vec<InputFolderSummary>,
-        /// Which of them was taken.
-        taken: usize,
-        /// The members that voted in the old cluster.
-        voters: BTreeSet<NodeId>,
-    },
-    /// A member's data file without its WAL.
-    DataFile,
-    /// A snapshot.
-    Snapshot {
-        /// The file.
-        path: PathBuf,
-    },
-}
-
-/// The result of a restore.
-#[derive(Debug)]
-pub struct RestoreReport {
-    /// Of what.
-    pub from: RestoredFrom,
-    /// Who the new member is.
-    pub identity: Identity,
-    /// How many keys there are.
-    pub keys: u64,
-    /// The newest revision.
-    pub revision: i64,
-    /// A checksum of the history: the same for all members of the new cluster.
-    pub hash: u32,
-}
-
-impl RestoredFrom {
-    /// Whether copies of a majority were given, so that nothing that was acknowledged can be missing; or all that a snapshot held.
-    pub fn is_complete(&self) -> bool {
-        let RestoredFrom::Copies { found, voters, .. } = self else { return true };
-        let members: SmallSet<NodeId> =
-            found.iter().filter(|found| !found.without_log).map(|found| found.identity.member()).collect();
-        // Learners, and members that were removed, have acknowledged nothing that others lack.
-        members.iter().filter(|member| voters.contains(member)).count() > voters.len() / 2
-    }
-}
-
-/// An error from a restore.
-#[derive(Debug, thiserror::Error)]
-pub enum RestoreFault {
-    /// The new member is not among those of the new cluster.
-    #[error(transparent)]
-    Member(#[from] StartError),
-    /// A copy cannot be used.
-    #[error("{}{}", .0, advice(.0))]
-    Copy(OpenError),
-    /// A snapshot file cannot be used.
-    #[error(transparent)]
-    Snapshot(#[from] GoFileError),
-    /// A snapshot file that holds a history which cannot have happened.
-    #[error("{} cannot be what a cluster held: expected {expected}", .path.display())]
-    Senseless {
-        /// The file.
-        path: PathBuf,
-        /// What was not there.
-        expected: String,
-    },
-    /// A copy of a data file cannot be used.
-    #[error("cannot restore from {}: {}. Copy it again while the member is stopped, or use `snapshot save`", .0.display(), .1)]
-    DataFile(PathBuf, Box<OpenError>),
-    /// A snapshot among others.
-    #[error("{} is a file: a snapshot is given alone, and of stopped members their folders are", .0.display())]
-    Mixed(PathBuf),
-    /// A copy that is none.
-    #[error("{} holds no member of Quorate; give the folder that was its --data-dir", .0.display())]
-    Nobody(PathBuf),
-    /// Copies of several clusters.
-    #[error("{} is of cluster {:x}, but {} is of cluster {:x}; give copies of one cluster", .0.copy.display(), .0.identity.cluster(), .1.copy.display(), .1.identity.cluster())]
-    Clusters(Box<InputFolderSummary>, Box<InputFolderSummary>),
-    /// Copies of two histories of one cluster.
-    #[error("{} and {} are of two histories of one cluster, which was founded anew after disks were lost: the disk of member {} is {} as the first knows it, and {} as the second does; give copies of one history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
-    Histories(PathBuf, PathBuf, BirthMismatch),
-    /// An entry of the log is not understood.
-    #[error("the log of {} cannot be applied: entry {position}: {why}", .copy.display())]
-    Entry {
-        /// The copy.
-        copy: PathBuf,
-        /// Which entry.
-        position: Position,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// Something is in the way of the new folder.
-    #[error("{} is there already, and not empty; give a folder that does not exist yet as --data-dir", .0.display())]
-    Exists(PathBuf),
-    /// Another restore fills the new folder.
-    #[error("another `quorate restore` is at work in {}; give each member a --data-dir of its own", .0.display())]
-    Busy(PathBuf),
-    /// The revisions cannot be raised by so much.
-    #[error("the revision cannot be raised by {0}: there are no revisions that far")]
-    Revisions(i64),
-    /// The new folder cannot be written, or the copy cannot be read.
-    #[error(transparent)]
-    Data(#[from] DataError),
-    /// What the copy holds makes no sense as a whole.
-    #[error(transparent)]
-    Receive(#[from] ReceiveError),
-    /// The disk failed.
-    #[error("could not {what} {}: {source}", .path.display())]
-    Disk {
-        /// What was tried.
-        what: &'static str,
-        /// With what.
-        path: PathBuf,
-        /// What the system said.
-        source: std::io::Error,
-    },
-}
-
-/// What to do about a copy that cannot be opened.
-fn advice(error: &OpenError) -> &'static str {
-    match error {
-        OpenError::InUse { .. } => "; stop the member that runs there, then copy its folder",
-        OpenError::Foreign { .. } => "; give folders of Quorate's members",
-        OpenError::LogLeftOut { .. } => {
-            ". Give the copy of its log folder that was made together with this one, too; or, if it is lost, --without-logs"
-        }
-        OpenError::Fault(_) | OpenError::Unknown { .. } | OpenError::Version { .. } => "",
-        _ => {
-            ". Was its member stopped while it was copied? A copy that is damaged can be left out, as long as those of a majority of the members \
-             remain"
-        }
-    }
-}
-
-impl From<Fault> for RestoreFault {
-    fn from(fault: Fault) -> RestoreFault {
-        RestoreFault::Data(fault.into())
-    }
+pub struct RestoreTarget {
+    /// The member's name in `initial_cluster`.
+    pub name: String,
+    /// Must be empty or absent.
+    pub data_dir: PathBuf,
+    /// The restore does not write here: the member moves its WAL at its first start.
+    pub wal_dir: Option<PathBuf>,
+    /// All members of the new cluster.
+    pub initial_cluster: Vec<MemberSpec>,
+    /// Hashed into the member and cluster ids.
+    pub initial_cluster_token: String,
+    /// Must match the member's URLs in `initial_cluster`.
+    pub initial_advertise_peer_urls: Vec<Url>,
 }
 
 /// Makes a member of a new cluster. The copies stay as they are.
-pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreFault> {
+pub fn restore(order: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
     // Before anything is copied: a wrong name is found at once.
-    who_am_i(&order.member, &bootstrap(&order.member.initial_cluster, &order.member.initial_cluster_token))?;
+    check_member(&order.member.initial_cluster, &order.member.name, &order.member.initial_advertise_peer_urls)?;
     let scratch = RestoreStagingFolder::within(&order.member.data_dir)?;
     let RecoveredState { mut machine, origin, from } = match &order.copies[..] {
         [file] if file.is_file() => RecoveredState::of_snapshot(file, order.skip_hash_check, &scratch)?,
         copies => RecoveredState::of_copies(copies, order.without_logs, &scratch)?,
     };
     if let Some(by) = order.skip_revisions {
-        machine.skip_revisions(by).map_err(|_| RestoreFault::Revisions(by))?;
+        machine.skip_revisions(by).map_err(|_| RestoreError::Revisions(by))?;
     }
     while machine.sweep(SWEEP) {
         flush_if_much(&mut machine)?;
     }
 
     let bootstrap = bootstrap(&order.member.initial_cluster, &token(&order.member, &origin, order.skip_revisions));
-    let me = who_am_i(&order.member, &bootstrap)?;
+    let me = bootstrap.ids[&order.member.name];
     let beginning = Position::new(FIRST_TERM, bootstrap.entries.len() as u64);
     machine.refound(beginning, members(&order.member.initial_cluster, &bootstrap));
     flush(&mut machine)?;
@@ -263,9 +120,9 @@ struct RecoveredState {
 }
 
 impl RecoveredState {
-    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
+    fn of_copies(copies: &[PathBuf], without_logs: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
         if let Some(file) = copies.iter().find(|copy| copy.is_file()) {
-            return Err(RestoreFault::Mixed(file.clone()));
+            return Err(RestoreError::Mixed(file.clone()));
         }
         let (found, taken, store) = furthest(copies, without_logs, scratch)?;
         let OpenedMemberFolder { recovered, log, mut machine, .. } = store;
@@ -276,7 +133,7 @@ impl RecoveredState {
         Ok(RecoveredState { machine, origin, from: RestoredFrom::Copies { found, taken, voters } })
     }
 
-    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
+    fn of_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
         if is_data_file(path) {
             return RecoveredState::of_data_file(path, skip_hash_check, scratch);
         }
@@ -292,7 +149,7 @@ impl RecoveredState {
         let machine = match (failed, made) {
             (Some(why), _) => return Err(why.into()),
             (None, Err(ReceiveError::Restore(why))) => {
-                return Err(RestoreFault::Senseless { path: path.to_owned(), expected: why.expected });
+                return Err(RestoreError::Senseless { path: path.to_owned(), expected: why.expected });
             }
             (None, made) => made?,
         };
@@ -302,11 +159,11 @@ impl RecoveredState {
     }
 
     /// From a copy of a Quorate member's `member/snap/db`. As with Go etcd, that needs `--skip-hash-check`.
-    fn of_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreFault> {
+    fn of_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingFolder) -> Result<RecoveredState, RestoreError> {
         let sha256 = checksum(path, skip_hash_check)?;
         let loaded = duplicate_data_file(path, &scratch.path("0"))
-            .map_err(|why| RestoreFault::DataFile(path.to_owned(), Box::new(why)))?;
-        let machine = loaded.ok_or_else(|| RestoreFault::Nobody(path.to_owned()))?;
+            .map_err(|why| RestoreError::DataFile(path.to_owned(), Box::new(why)))?;
+        let machine = loaded.ok_or_else(|| RestoreError::Nobody(path.to_owned()))?;
         Ok(RecoveredState {
             machine,
             origin: format!("a data file with the checksum {sha256:02x?}"),
@@ -324,7 +181,7 @@ fn furthest(
     copies: &[PathBuf],
     without_logs: bool,
     scratch: &RestoreStagingFolder,
-) -> Result<(Vec<InputFolderSummary>, usize, OpenedMemberFolder), RestoreFault> {
+) -> Result<(Vec<InputFolderSummary>, usize, OpenedMemberFolder), RestoreError> {
     let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_log_folder(copy));
     let mut found: Vec<InputFolderSummary> = Vec::new();
     let mut best: Option<(usize, OpenedMemberFolder)> = None;
@@ -337,18 +194,18 @@ fn furthest(
             }
             folders => (folders, false),
         };
-        let folders = folders.map_err(RestoreFault::Copy)?;
-        let births = BirthsFile::read(&folders.data).map_err(RestoreFault::Copy)?.unwrap_or_default();
-        let BlankOrKeyspaceFolder::Member(store) = open(folders).map_err(RestoreFault::Copy)? else {
-            return Err(RestoreFault::Nobody(copy.clone()));
+        let folders = folders.map_err(RestoreError::Copy)?;
+        let births = BirthsFile::read(&folders.data).map_err(RestoreError::Copy)?.unwrap_or_default();
+        let BlankOrKeyspaceFolder::Member(store) = open(folders).map_err(RestoreError::Copy)? else {
+            return Err(RestoreError::Nobody(copy.clone()));
         };
         let this =
             InputFolderSummary { copy: copy.clone(), identity: store.identity, last: store.log.last(), births, without_log };
         if let Some(other) = found.iter().find(|other| other.identity.cluster() != this.identity.cluster()) {
-            return Err(RestoreFault::Clusters(Box::new(this), Box::new(other.clone())));
+            return Err(RestoreError::Clusters(Box::new(this), Box::new(other.clone())));
         }
         for other in &found {
-            let differ = |difference| RestoreFault::Histories(other.copy.clone(), copy.clone(), difference);
+            let differ = |difference| RestoreError::Histories(other.copy.clone(), copy.clone(), difference);
             other.births.meet(&this.births).map_err(differ)?;
         }
         let former = best.as_ref().map(|&(former, _)| former);
@@ -362,19 +219,19 @@ fn furthest(
         found.push(this);
     }
     // The command line asks for a copy, which may have been a log's alone.
-    let (taken, store) = best.ok_or_else(|| RestoreFault::Nobody(logs.first().cloned().unwrap_or_default()))?;
+    let (taken, store) = best.ok_or_else(|| RestoreError::Nobody(logs.first().cloned().unwrap_or_default()))?;
     Ok((found, taken, store))
 }
 
 /// Applies what the log holds and the data file does not yet.
-fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &Path) -> Result<(), RestoreFault> {
+fn catch_up(machine: &mut Machine, log: &storage::LogReader, last: u64, copy: &Path) -> Result<(), RestoreError> {
     while machine.applied().index < last {
         let entries = log.read(machine.applied().index + 1, last, BATCH_BYTES)?;
         assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
         for entry in entries {
             let position = entry.position;
             let unclear =
-                |why: etcd_wire::Malformed| RestoreFault::Entry { copy: copy.to_owned(), position, why: why.to_string() };
+                |why: etcd_wire::Malformed| RestoreError::Entry { copy: copy.to_owned(), position, why: why.to_string() };
             match codec::decode(&entry).map_err(unclear)?.command {
                 Some(mut command) => {
                     command.unshare_minor_values(entry.data.len());
@@ -400,7 +257,7 @@ fn flush(machine: &mut Machine) -> Result<(), DataError> {
 }
 
 /// What the new cluster's ids are made of, beside its addresses: all that decides what its members begin with.
-fn token(member: &Config, origin: &str, skip: Option<i64>) -> String {
+fn token(member: &RestoreTarget, origin: &str, skip: Option<i64>) -> String {
     let skipped = skip.map(|by| format!(", {by} revisions later")).unwrap_or_default();
     format!("{} restored from {origin}{skipped}", member.initial_cluster_token)
 }
@@ -418,13 +275,13 @@ fn members(cluster: &[MemberSpec], bootstrap: &Bootstrap) -> Vec<Member> {
 }
 
 /// Makes a member's folder of the pieces of a snapshot. The first error is that of the pieces, the second that of what came of them.
-fn make<E: Into<RestoreFault>>(
+fn make<E: Into<RestoreError>>(
     folder: &Path,
     identity: Identity,
     promise: Promise,
     mut next: impl FnMut() -> Result<Option<Bytes>, E>,
-) -> Result<Result<Machine, ReceiveError>, RestoreFault> {
-    let BlankOrKeyspaceFolder::Blank(blank) = open(Layout::current(folder).disk(Disk::private)).map_err(RestoreFault::Copy)?
+) -> Result<Result<Machine, ReceiveError>, RestoreError> {
+    let BlankOrKeyspaceFolder::Blank(blank) = open(Layout::current(folder).disk(Disk::private)).map_err(RestoreError::Copy)?
     else {
         panic!("nobody is in a folder that was just made")
     };

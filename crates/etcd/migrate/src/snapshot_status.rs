@@ -1,7 +1,7 @@
 //! Statistics of a snapshot file, as `etcdutl snapshot status` reports them.
 
-use super::go_file::{GoFileError, checksum};
-use bolt::{BoltFile, Value};
+use crate::backend::{GoFileError, checksum};
+use crate::bolt::{BoltFile, Value};
 use etcd_wire::backend::{KEYS, key_row};
 use std::fs::File;
 use std::path::Path;

@@ -9,14 +9,13 @@
 //!
 //! The file with the births stays: should Quorate take the folder over once more, the other members know its disk again.
 
-use super::disk::{ExportError, cluster, write_moment};
-use super::error::StartError;
-use super::staging::{self, Staging, sync};
-use super::stopped::{self, OpenStoppedMemberError};
-use bolt::Writer;
+use crate::bolt::Writer;
+use crate::export::{ExportError, cluster, write_moment};
+use crate::offline::{self, OpenStoppedMemberError};
+use crate::staging::{self, Staging, sync};
 use consensus::{Position, Promise};
 use etcd_storage::layout::{Contents, MEMBER, migrate};
-use etcd_storage::{BIRTHS, OpenedMemberFolder};
+use etcd_storage::{BIRTHS, OpenError, OpenedMemberFolder};
 use etcd_wire::v2_store;
 use etcd_wire::wal::{FIRST_SEGMENT, Record, WalSegmentWriter};
 use std::fs::File;
@@ -33,12 +32,12 @@ pub enum FolderConversionError {
     /// The folder cannot be opened.
     #[error(transparent)]
     Stopped(#[from] OpenStoppedMemberError),
-    /// The converted data could not be put in place.
+    /// Reading the WAL or renaming the converted data failed.
     #[error(transparent)]
-    Staging(#[from] Fault),
+    Storage(#[from] Fault),
     /// Our own data cannot be used.
     #[error(transparent)]
-    Folder(#[from] StartError),
+    Open(#[from] OpenError),
     /// The keys cannot be written.
     #[error(transparent)]
     Keys(#[from] ExportError),
@@ -60,11 +59,11 @@ pub fn give_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, 
     if staging.is_interrupted() {
         return Ok(staging.finish()?);
     }
-    let (mut store, _) = stopped::open(data_dir, wal_dir)?;
+    let (mut store, _) = offline::open(data_dir, wal_dir)?;
     if matches!(Contents::of(data_dir), Ok(Contents::Legacy)) {
         drop(store);
-        migrate(data_dir).map_err(StartError::from)?;
-        (store, _) = stopped::open(data_dir, wal_dir)?;
+        migrate(data_dir)?;
+        (store, _) = offline::open(data_dir, wal_dir)?;
     }
     staging.clear()?;
     let converted = staging.path.join(MEMBER);
@@ -110,7 +109,7 @@ fn write_log<W: Write>(store: &OpenedMemberFolder, applied: Position, out: W, pa
     let (reader, last) = (store.log.reader(), store.recovered.last);
     let mut next = applied.index + 1;
     while next <= last {
-        let entries = reader.read(next, last, READ_BYTES).map_err(StartError::from)?;
+        let entries = reader.read(next, last, READ_BYTES)?;
         assert!(!entries.is_empty(), "a log that was opened holds all entries up to its last");
         next += entries.len() as u64;
         entries.into_iter().try_for_each(|entry| written(log.write(&Record::Entry(entry))))?;
@@ -137,6 +136,7 @@ fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FolderConv
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::data_dir::{DataDirError, inspect_data_dir};
     use consensus::NodeId;
     use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, MARKER, open_keyspace};
     use std::fs;
@@ -156,7 +156,7 @@ mod tests {
         let staging = Staging::export(folder).path;
         fs::create_dir(&staging).unwrap();
         fs::rename(folder.join(MEMBER), staging.join("complete")).unwrap();
-        assert!(matches!(crate::inspect_data_dir(folder), Err(StartError::InterruptedExport(_))));
+        assert!(matches!(inspect_data_dir(folder), Err(DataDirError::InterruptedExport(_))));
         assert_eq!(give_to_etcd(folder, None).unwrap(), aside);
         assert_eq!(Contents::of(folder).unwrap(), Contents::GoEtcd);
         assert!(!staging.exists() && aside.join(MARKER).is_file());

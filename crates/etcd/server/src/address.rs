@@ -1,7 +1,7 @@
 //! Resolves URLs to sockets.
 
 use super::error::StartError;
-use etcd_wire::url::{Address, Url};
+use etcd_wire::url::{Address, Url, authority};
 use runtime::cuts;
 use std::fs::{remove_file, symlink_metadata};
 use std::io::{Error, ErrorKind, Result};
@@ -61,6 +61,14 @@ impl Drop for UnixSocketListener {
 }
 
 impl Listener {
+    /// The bound address; `None` for a Unix socket.
+    pub(crate) fn local_address(&self) -> Option<SocketAddr> {
+        match self {
+            Listener::Tcp(listener) => listener.local_addr().ok(),
+            Listener::Unix(_) => None,
+        }
+    }
+
     /// The next connection, and where it comes from.
     pub(crate) async fn accept(&self) -> Result<(TcpStream, SocketAddr)> {
         match self {
@@ -75,15 +83,6 @@ impl Listener {
                 Ok((from_unix(socket)?, THIS_MACHINE.into()))
             }
         }
-    }
-}
-
-/// `host:port`, as an HTTP request names it.
-pub(crate) fn authority(url: &Url) -> String {
-    match url.address() {
-        Address::Tcp { host, port } if host.contains(':') => format!("[{host}]:{port}"),
-        Address::Tcp { host, port } => format!("{host}:{port}"),
-        Address::Unix(path) => path.clone(),
     }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use storage::RecoveredLogMetadata;
 
 /// How many bytes of the log's beginning are read at a time.
-pub(crate) const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 /// The state machine itself reads spans of up to so many keys for a command. A span beyond that is left entirely to a worker.
 const UNDEFERRED_KEYS_MAX: usize = 16;
 

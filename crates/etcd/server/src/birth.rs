@@ -4,16 +4,15 @@ use super::config::Config;
 use super::error::{FatalError, StartError};
 use super::handle::ReplicaHandle;
 use super::peer::http::HttpClient;
-use super::peer::known_members;
-use super::peer::{HAS_DATA, STARTING, StartGate};
+use super::peer::{StartGate, known_members};
 use super::rejected_peers::RejectedPeers;
-use super::same_urls::are_same;
 use super::versions::check_peers;
 use consensus::NodeId;
+use etcd_migrate::initial_cluster::check_member;
 use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};
-use etcd_wire::bootstrap::{Bootstrap, bootstrap};
+use etcd_wire::bootstrap::bootstrap;
 use etcd_wire::json::{self, Member};
-use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS};
+use etcd_wire::peer::http::{CLUSTER_ID, HAS_DATA, MEMBERS, STARTING};
 use etcd_wire::url::Url;
 use hyper::header::HeaderMap;
 use std::time::Duration;
@@ -35,7 +34,8 @@ pub(crate) async fn found(
     gate: &StartGate,
 ) -> Result<OpenedMemberFolder, StartError> {
     let bootstrap = bootstrap(&config.initial_cluster, &config.initial_cluster_token);
-    let me = who_am_i(config, &bootstrap)?;
+    check_member(&config.initial_cluster, &config.name, &config.initial_advertise_peer_urls)?;
+    let me = bootstrap.ids[&config.name];
     let identity = Identity::of(bootstrap.cluster_id, me);
     gate.say_unborn(identity);
     refuse_if_known(config, identity, client).await?;
@@ -64,25 +64,6 @@ pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, r
         tokio::time::sleep(PAUSE).await;
     }
     std::future::pending().await
-}
-
-/// Which of the initial cluster this member is: the one of its name, and with the peer URLs that it advertises.
-pub(crate) fn who_am_i(config: &Config, bootstrap: &Bootstrap) -> Result<NodeId, StartError> {
-    let Some(&me) = bootstrap.ids.get(&config.name) else {
-        let names: Vec<&str> = bootstrap.ids.keys().map(String::as_str).collect();
-        return Err(StartError::NotInCluster(format!("it names {}, but --name is {}", names.join(", "), config.name)));
-    };
-    let urls = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
-    let named = config.initial_cluster.iter().find(|member| member.name == config.name);
-    let named = named.map(|member| member.peer_urls.as_slice()).unwrap_or_default();
-    let advertised = &config.initial_advertise_peer_urls;
-    if !are_same(named, advertised) {
-        let (name, named, advertised) = (&config.name, urls(named), urls(advertised));
-        return Err(StartError::NotInCluster(format!(
-            "it says {name}={named}, but --initial-advertise-peer-urls is {advertised}"
-        )));
-    }
-    Ok(me)
 }
 
 /// A member that finds its folder empty may have lost it, and with it the memory of its votes. If another member has seen it run,

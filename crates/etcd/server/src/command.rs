@@ -2,17 +2,17 @@
 
 mod compatibility;
 mod config;
+mod data_dir;
 mod dry_run;
 mod fault;
 mod file;
 mod flags;
-mod folder;
 mod help;
 mod sources;
 mod systemd;
 mod value;
 
-use crate::{Config, FatalError, MemberHandle, StartOrFatalError};
+use crate::{Config, FatalError, Server, StartOrFatalError};
 use cli::signals;
 use cli::signals::Signals;
 use cli::{exit_code, logging};
@@ -22,7 +22,6 @@ use std::process::ExitCode;
 
 pub use compatibility::flag_table;
 pub use dry_run::dry_run;
-pub use folder::{FolderContents, contents, log_folder};
 
 /// What `--help` says.
 pub fn help() -> String {
@@ -68,7 +67,7 @@ fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
         outputs: given.words("log-outputs"),
     };
     let mut warnings = std::mem::take(&mut given.warnings);
-    let checked = config::config(&given, &mut warnings).and_then(|config| folder::check(&config.data_dir).map(|()| config));
+    let checked = config::config(&given, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
     let mut config = checked.inspect_err(|fault| {
         // Who keeps the log in a file looks there for the reason.
         if settings.writes_files() && logging::start(&settings).is_ok() {
@@ -113,7 +112,7 @@ fn serve(config: Config) -> ExitCode {
 async fn live(config: Config) -> Result<(), StartOrFatalError> {
     let mut signals = Signals::listen();
     let mut member = tokio::select! {
-        started = MemberHandle::start(config) => started?,
+        started = Server::start(config) => started?,
         () = signals.asked_to_end() => {
             signals::give_up_starting();
             return Ok(());
@@ -124,7 +123,7 @@ async fn live(config: Config) -> Result<(), StartOrFatalError> {
             if member.ready().await {
                 systemd::notify_ready();
             }
-            member.ended().await
+            member.stopped().await
         } => Some(served),
         () = signals.asked_to_end() => None,
     };

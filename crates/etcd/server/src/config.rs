@@ -4,7 +4,8 @@ use super::auth::TokenKind;
 use super::compactor::Retention;
 use super::unread::UNSENT_BYTES_MAX;
 use etcd_wire::bootstrap::MemberSpec;
-use etcd_wire::url::Url;
+use etcd_wire::url::{Address, Url};
+use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -173,6 +174,32 @@ impl Config {
             peer_auto_tls: None,
             lossy_disk: false,
         }
+    }
+
+    /// A single-member cluster on loopback, for tests. The system chooses free ports at each start; see
+    /// [`Server::client_addresses`](crate::Server::client_addresses). Other members cannot join, because the peer port is not fixed.
+    pub fn standalone(data_dir: impl Into<PathBuf>) -> Config {
+        let name = "default";
+        let any_port = vec![Url::parse("http://127.0.0.1:0").expect("a well-formed URL")];
+        Config {
+            listen_peer_urls: any_port.clone(),
+            listen_client_urls: any_port.clone(),
+            initial_advertise_peer_urls: any_port.clone(),
+            advertise_client_urls: any_port.clone(),
+            initial_cluster: vec![MemberSpec { name: name.to_owned(), peer_urls: any_port }],
+            ..Config::new(name, data_dir)
+        }
+    }
+
+    /// Replaces port 0 in the advertised client URLs with the port that is bound on the same IP address.
+    pub(crate) fn with_bound_ports(&self, bound: &[SocketAddr]) -> Config {
+        let resolve = |url: &Url| {
+            let Address::Tcp { host, port: 0 } = url.address() else { return None };
+            let address = bound.iter().find(|address| host.parse() == Ok(address.ip()))?;
+            Url::parse(&format!("{}://{address}", url.scheme())).ok()
+        };
+        let urls = self.advertise_client_urls.iter().map(|url| resolve(url).unwrap_or_else(|| url.clone()));
+        Config { advertise_client_urls: urls.collect(), ..self.clone() }
     }
 
     /// How long a client's request may take: 5 s for the work itself and two elections.

@@ -2,32 +2,15 @@
 
 use super::config::Config;
 use super::error::StartError;
-use super::staging::Staging;
-use super::{import, recovery_flags};
+use super::recovery_flags;
+use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
+use etcd_migrate::import;
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
-use etcd_storage::{
-    BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, is_data_file, keep_private, open_keyspace,
-};
+use etcd_storage::{BlankOrKeyspaceFolder, ConfiguredLogFolder, DataFileCacheSizes, Folders, keep_private, open_keyspace};
 use runtime::busy::busy;
 use runtime::clock::unforeseen;
-use std::path::Path;
 use storage::{Disk, LogOptions};
 use tracing::{info, warn};
-
-/// What a member would start on in `data_dir`. Changes nothing.
-pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, StartError> {
-    if Staging::export(data_dir).is_interrupted() {
-        return Err(StartError::InterruptedExport(data_dir.to_owned()));
-    }
-    if import::is_interrupted(data_dir) {
-        return Ok(Contents::Migrating);
-    }
-    let (contents, db) = (Contents::of(data_dir)?, data_dir.join("member/snap/db"));
-    if contents == Contents::Current && !is_data_file(&db) && crate::restore::go_file::GoFile::open(&db).is_ok() {
-        return Err(StartError::ReplacedDataFile(db));
-    }
-    Ok(contents)
-}
 
 /// Locks and reads the data directory, in the current format.
 pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), StartError> {
@@ -35,7 +18,9 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
     match inspect_data_dir(&data_dir)? {
-        Contents::GoEtcd => busy(format!("taking over the data in {}", data_dir.display()), || import::take_over(config))?,
+        Contents::GoEtcd => busy(format!("taking over the data in {}", data_dir.display()), || {
+            import::take_over(&config.data_dir, config.wal_dir.as_deref())
+        })?,
         Contents::Legacy | Contents::Migrating => {
             recovery_flags::record_legacy(config, &Disk::private(&data_dir))?;
             migrate(&data_dir)?;
@@ -54,7 +39,7 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
     let directories = Folders { data: disk.clone(), log };
     let opened = busy(reading, || open_keyspace(directories, LogOptions::default(), DataFileCacheSizes::default()))?;
     // The result of an unfinished conversion is outdated from now on.
-    [Staging::import(&data_dir), Staging::export(&data_dir)].iter().try_for_each(Staging::clear)?;
+    clear_staging(&data_dir)?;
     // Only now are they known to be a member's.
     for directory in [&data_dir, layout.root()].into_iter().chain(config.wal_dir.as_deref()) {
         if let Err(exposed) = keep_private(directory) {

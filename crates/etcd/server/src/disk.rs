@@ -19,8 +19,7 @@ pub(crate) mod reads;
 mod release;
 mod transfer;
 
-pub use bolt_snapshot::ExportError;
-pub(crate) use bolt_snapshot::{BoltSnapshotReader, cluster, write_moment};
+pub(crate) use bolt_snapshot::BoltSnapshotReader;
 pub(crate) use data::DataCommand;
 pub(crate) use log::LogCommand;
 pub(crate) use reads::ReadCommand;

@@ -1,18 +1,18 @@
 //! Errors that prevent a member from starting, or that stop it.
 
-use super::import::ImportError;
-use etcd_storage::layout::LayoutError;
+use etcd_migrate::data_dir::DataDirError;
+use etcd_migrate::import::ImportError;
+use etcd_migrate::initial_cluster::NotInCluster;
 use etcd_storage::{DataError, OpenError};
 use etcd_wire::version::UnsupportedVersion;
-use std::path::PathBuf;
 use storage::Fault;
 
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The initial cluster does not name this member, or names it with other URLs than those that it advertises.
-    #[error("--initial-cluster must name this member: {0}")]
-    NotInCluster(String),
+    #[error(transparent)]
+    NotInCluster(#[from] NotInCluster),
     /// The cluster to be joined does not answer, or does not know this member.
     #[error("--initial-cluster-state: {0}")]
     Joining(String),
@@ -41,19 +41,9 @@ pub enum StartError {
     /// The cluster runs a newer etcd than is supported.
     #[error(transparent)]
     Version(#[from] UnsupportedVersion),
-    /// The data directory is incomplete or ambiguous.
+    /// The contents of the data directory are unusable.
     #[error(transparent)]
-    Layout(#[from] LayoutError),
-    /// The data directory is half converted for Go etcd.
-    #[error("`quorate to-etcd` was interrupted in {}; run it again to complete the conversion for Go etcd", .0.display())]
-    InterruptedExport(PathBuf),
-    /// A snapshot was copied over the data file.
-    #[error(
-        "{} was replaced with a snapshot or a Go etcd database, which does not match this member's WAL. Make a new data directory from that \
-         file with `etcdutl snapshot restore`",
-        .0.display()
-    )]
-    ReplacedDataFile(PathBuf),
+    DataDir(#[from] DataDirError),
     /// The data folder cannot be used.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -111,9 +101,7 @@ impl StartError {
             | StartError::NoCertificate { .. }
             | StartError::Tls(_)
             | StartError::Version(_)
-            | StartError::Layout(_)
-            | StartError::InterruptedExport(_)
-            | StartError::ReplacedDataFile(_)
+            | StartError::DataDir(_)
             | StartError::AlreadyBootstrapped { .. }
             | StartError::CannotPart { .. }
             | StartError::Recover(FatalError::Log(_)) => true,

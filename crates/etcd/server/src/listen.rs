@@ -23,9 +23,9 @@ use super::acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
 use super::address::{Listener, listen};
 use super::config::Config;
 use super::connection_slots::ConnectionSlots;
-use super::data_dir::inspect_data_dir;
 use super::error::StartError;
 use super::peer::{self, PeerPortState, StartGate};
+use etcd_migrate::data_dir::inspect_data_dir;
 use etcd_storage::layout::Contents;
 use etcd_wire::url::Url;
 use limits::requests::RequestBudget;
@@ -36,11 +36,11 @@ use runtime::threads::ClientThreads;
 use services::Services;
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tls::Connector;
-use tokio::sync::mpsc;
-use tokio::sync::watch as signal;
+use tokio::sync::{mpsc, watch as signal};
 use tracing::warn;
 use transport::ClientPortApis;
 use transport::connection::{self, ConnectionServer, closed};
@@ -121,6 +121,13 @@ impl Listeners {
             reception: Mutex::new(Some(reception)),
             drained: tokio::sync::Mutex::new(drained),
         })
+    }
+
+    /// The TCP addresses bound for `listen_client_urls`. Must be called before [`Listeners::open`].
+    pub(crate) fn client_addresses(&self) -> Vec<SocketAddr> {
+        let ports = self.clients.lock().expect("the lock is not poisoned");
+        let grpc = ports.iter().filter(|port| matches!(port.offer, ClientPortApis::Everything | ClientPortApis::GrpcOnly));
+        grpc.filter_map(|port| port.listener.local_address()).collect()
     }
 
     /// The way to other members.

@@ -10,7 +10,6 @@ use super::assemble::{self, StoredMemberList};
 use super::auth::Authenticator;
 use super::birth::{duplicate_cluster, found};
 use super::codec::EtcdCodec;
-use super::compactor;
 use super::config::{ClusterState, Config};
 use super::corruption::{self, CheckSchedule};
 use super::decision_log::DecisionLogger;
@@ -37,7 +36,7 @@ use super::unread::UnreadAnswers;
 use super::views::PublishedView;
 use super::watch::{Streams, WatchCommand, WatchHandle};
 use super::workers::Workers;
-use super::{data_dir, recovery_flags, versions};
+use super::{compactor, data_dir, recovery_flags, versions};
 use consensus::{Birth, NodeId, Role, StateMachine};
 use etcd_member::{Housekeeping, Publisher, Startup};
 use etcd_storage::layout::Layout;
@@ -52,6 +51,7 @@ use runtime::panic_watch::PanicWatch;
 use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::task::spawn;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -72,13 +72,12 @@ const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// A running member. Dropping it stops it as `kill` does.
 #[derive(Debug)]
-pub struct MemberHandle {
+pub struct Server {
     orders: mpsc::UnboundedSender<MemberCommand>,
     ready: watch::Receiver<bool>,
     ended: Option<oneshot::Receiver<Result<(), FatalError>>>,
     thread: Option<JoinHandle<()>>,
-    id: u64,
-    cluster: u64,
+    info: StartInfo,
 }
 
 /// A command for a running member.
@@ -88,15 +87,17 @@ enum MemberCommand {
     Kill,
 }
 
-/// The ids that the member's thread reports once it has started.
-struct MemberIds {
+/// The ids and addresses that the member's thread reports once it has started.
+#[derive(Debug)]
+struct StartInfo {
     id: u64,
     cluster: u64,
+    client_addresses: Vec<SocketAddr>,
 }
 
-impl MemberHandle {
+impl Server {
     /// Starts a member; returns once it listens. Several may run in one process.
-    pub async fn start(config: Config) -> Result<MemberHandle, StartError> {
+    pub async fn start(config: Config) -> Result<Server, StartError> {
         let (orders, received) = mpsc::unbounded_channel();
         let (ready_tell, ready) = watch::channel(false);
         let (ended_tell, ended) = oneshot::channel();
@@ -104,9 +105,7 @@ impl MemberHandle {
         let life = MemberRunner { config: Arc::new(config), started: started_tell, ready: ready_tell, orders: received };
         let thread = life.spawn(ended_tell).map_err(StartError::Thread)?;
         match started.await {
-            Ok(Ok(MemberIds { id, cluster })) => {
-                Ok(MemberHandle { orders, ready, ended: Some(ended), thread: Some(thread), id, cluster })
-            }
+            Ok(Ok(info)) => Ok(Server { orders, ready, ended: Some(ended), thread: Some(thread), info }),
             Ok(Err(error)) => {
                 let _ = thread.join();
                 Err(error)
@@ -120,12 +119,17 @@ impl MemberHandle {
 
     /// This member's id.
     pub fn id(&self) -> u64 {
-        self.id
+        self.info.id
     }
 
     /// The cluster's id.
     pub fn cluster_id(&self) -> u64 {
-        self.cluster
+        self.info.cluster
+    }
+
+    /// The TCP addresses bound for `listen_client_urls`, with the ports that the system chose for port 0.
+    pub fn client_addresses(&self) -> &[SocketAddr] {
+        &self.info.client_addresses
     }
 
     /// Returns once the member has a leader and serves; false if it ended before.
@@ -133,8 +137,8 @@ impl MemberHandle {
         self.ready.wait_for(|ready| *ready).await.is_ok()
     }
 
-    /// Returns when the member ended.
-    pub async fn ended(&mut self) -> Result<(), FatalError> {
+    /// Waits until the member exits on its own, for example after a disk failure or its removal. Cancel safe.
+    pub async fn stopped(&mut self) -> Result<(), FatalError> {
         let ended = match &mut self.ended {
             Some(ended) => ended.await.unwrap_or(Err(FatalError::Panicked)),
             None => Ok(()),
@@ -147,14 +151,14 @@ impl MemberHandle {
     /// Hands leadership over, then stops.
     pub async fn stop(mut self) -> Result<(), FatalError> {
         let _ = self.orders.send(MemberCommand::Stop);
-        self.ended().await
+        self.stopped().await
     }
 
     /// Stops as if the process had been killed, as far as that can be done within it: sockets close without a word, what was not
     /// on its way to the disk is lost. For tests.
     pub async fn kill(mut self) {
         let _ = self.orders.send(MemberCommand::Kill);
-        let _ = self.ended().await;
+        let _ = self.stopped().await;
     }
 
     fn join(&mut self) {
@@ -164,7 +168,7 @@ impl MemberHandle {
     }
 }
 
-impl Drop for MemberHandle {
+impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.orders.send(MemberCommand::Kill);
         self.join();
@@ -174,7 +178,7 @@ impl Drop for MemberHandle {
 /// Runs a member from start to stop, on its own thread.
 struct MemberRunner {
     config: Arc<Config>,
-    started: oneshot::Sender<Result<MemberIds, StartError>>,
+    started: oneshot::Sender<Result<StartInfo, StartError>>,
     ready: watch::Sender<bool>,
     orders: mpsc::UnboundedReceiver<MemberCommand>,
 }
@@ -210,7 +214,11 @@ impl MemberRunner {
         };
         match begun {
             Ok(body) => {
-                let _ = started.send(Ok(MemberIds { id: body.me.0, cluster: body.cluster }));
+                let _ = started.send(Ok(StartInfo {
+                    id: body.me.0,
+                    cluster: body.cluster,
+                    client_addresses: body.client_addresses.clone(),
+                }));
                 body.live(config, ready, orders).await
             }
             Err(error) => {
@@ -236,6 +244,7 @@ fn note_refusal(config: &Config, why: &StartError) {
 struct RunningMemberParts {
     me: NodeId,
     cluster: u64,
+    client_addresses: Vec<SocketAddr>,
     protocol: (ProtocolLoop, ProtocolInputs),
     replica: SpawnedLoopHandle,
     /// Tells why the replica has stopped.
@@ -394,6 +403,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
         logins: logins.clone(),
     };
     let client_port = ClientServiceContext::new(config.clone(), me, cluster_id, inside);
+    let client_addresses = listeners.client_addresses();
     listeners.open(peer_port, client_port);
 
     let all_watches = {
@@ -457,6 +467,7 @@ fn connect(config: &Arc<Config>, parts: UnconnectedMemberParts, listeners: Liste
     Ok(RunningMemberParts {
         me,
         cluster: cluster_id,
+        client_addresses,
         protocol,
         replica,
         replica_stopped,
@@ -482,6 +493,7 @@ impl RunningMemberParts {
         let RunningMemberParts {
             me,
             cluster,
+            client_addresses,
             protocol: (protocol, inputs),
             replica,
             mut replica_stopped,
@@ -511,6 +523,7 @@ impl RunningMemberParts {
             patience: config.request_timeout(),
         };
         spawn(panic_watch.task(corruption::watch(handle.clone(), board.clone(), shared.clone(), pace)));
+        let config = Arc::new(config.with_bound_ports(&client_addresses));
         let announcing = spawn(panic_watch.task(announce(handle.clone(), shared.clone(), board.clone(), config.clone(), ready)));
         let stopped = tokio::select! {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),

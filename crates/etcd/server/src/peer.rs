@@ -40,7 +40,7 @@ mod stream_reader;
 mod urls;
 mod watchdog;
 
-pub(crate) use listen::{HAS_DATA, IS_EMPTY, PeerPortState, STARTING, StartGate, serve};
+pub(crate) use listen::{PeerPortState, StartGate, serve};
 
 use super::metrics::Metrics;
 use super::rejected_peers::RejectedPeers;

@@ -5,10 +5,11 @@
 
 use super::config::Config;
 use super::error::{FatalError, StartError};
-use super::last_member::{self, RecoverError, running_quorum};
 use super::peer::http::HttpClient;
+use etcd_migrate::recover::{self, RecoverError, running_quorum};
 use etcd_storage::OpenedMemberFolder;
 use etcd_storage::layout::RECOVERY_FLAG;
+use etcd_wire::url::Url;
 use journal::{Event, Journal, Reason};
 use std::io;
 use storage::{Disk, DiskOperation, Fault};
@@ -39,19 +40,21 @@ pub(crate) async fn apply(
         ignore("the previous start had it, too");
         return Ok(());
     }
-    let summary = match last_member::look(store) {
+    let summary = match recover::look(store) {
         Ok(summary) => summary,
-        Err(RecoverError::Folder(error)) => return Err(error),
+        Err(RecoverError::Disk(error)) => return Err(error.into()),
         Err(why) => return Err(FatalError::Log(why.to_string()).into()),
     };
+    let get =
+        async |url: &Url, path: &str, timeout| client.get(url, path, timeout).await.ok().map(|(head, body)| head.map(|()| body));
     if summary.is_alone() {
         info!("--force-new-cluster: this is the only member already");
-    } else if let Some(running) = running_quorum(&summary, client).await {
+    } else if let Some(running) = running_quorum(&summary, get).await {
         ignore(&format!("the cluster still has a quorum (running: {running})"));
     } else {
-        last_member::write(&summary, store, disk)?;
+        recover::write(&summary, store, disk)?;
         warn!(
-            removed = last_member::describe(&summary.others),
+            removed = recover::describe(&summary.others),
             "--force-new-cluster: this member is now the only one of its cluster, with all entries of its log. Remove the flag"
         );
     }

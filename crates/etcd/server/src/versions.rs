@@ -1,11 +1,10 @@
 //! Requests the peers' etcd versions, and keeps a member out of a cluster that is newer than supported.
 
 use super::config::Config;
-use super::data_dir::inspect_data_dir;
 use super::error::StartError;
-use super::import::{self, ImportError};
 use super::peer::http::HttpClient;
-use super::restore::go_file::{GoFile, GoFileError};
+use etcd_migrate::data_dir::inspect_data_dir;
+use etcd_migrate::import;
 use etcd_storage::layout::Contents;
 use etcd_wire::json::{self, Versions};
 use etcd_wire::peer::http::VERSION;
@@ -35,12 +34,7 @@ pub(crate) async fn check_first_start(config: &Config, client: &HttpClient) -> R
     match inspect_data_dir(&config.data_dir)? {
         Contents::Current | Contents::Legacy | Contents::Migrating => return Ok(()),
         Contents::Empty => {}
-        Contents::GoEtcd => match GoFile::open(&config.data_dir.join("member/snap/db")) {
-            Ok(file) => import::check_version(&config.data_dir, &file.contents)?,
-            Err(unknown @ GoFileError::Row { .. }) => return Err(ImportError::from(unknown).into()),
-            // Go etcd may be writing the file. The import reads it again, under its lock.
-            Err(_) => {}
-        },
+        Contents::GoEtcd => import::preflight(&config.data_dir)?,
     }
     let peers = config.initial_cluster.iter().filter(|member| member.name != config.name);
     Ok(check_peers(client, peers.flat_map(|member| &member.peer_urls)).await?)

@@ -219,7 +219,7 @@ async fn a_member_that_lost_its_disk_does_not_come_back_under_its_id() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.kill(2).await;
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
-    let error = etcd_server::MemberHandle::start(cluster.configs[2].clone()).await.expect_err("it must not start");
+    let error = etcd_server::Server::start(cluster.configs[2].clone()).await.expect_err("it must not start");
     assert!(error.to_string().contains("has already been bootstrapped"), "{error}");
 }
 
@@ -231,7 +231,7 @@ async fn a_member_that_lost_its_disk_waits_for_somebody_who_may_know_it() {
         cluster.kill(index).await;
     }
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
-    let stranger = tokio::spawn(etcd_server::MemberHandle::start(cluster.configs[2].clone()));
+    let stranger = tokio::spawn(etcd_server::Server::start(cluster.configs[2].clone()));
     // One who lived with it, but may have forgotten how that ended, is not enough; once two agree, they know.
     cluster.run(0).await;
     cluster.run(1).await;
@@ -244,7 +244,7 @@ async fn a_port_that_is_taken_is_named() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut other = Cluster::planned(1, |_| {});
     other.configs[0].listen_client_urls = cluster.configs[0].listen_client_urls.clone();
-    let error = etcd_server::MemberHandle::start(other.configs[0].clone()).await.expect_err("it must not start");
+    let error = etcd_server::Server::start(other.configs[0].clone()).await.expect_err("it must not start");
     let wanted = format!("cannot listen on http://{}: ", cluster.address(0));
     assert!(error.to_string().starts_with(&wanted), "{error}");
 }
@@ -295,6 +295,6 @@ async fn a_task_that_panics_beside_the_loop_ends_the_member() {
     let mut cluster = Cluster::planned(1, |config| config.compact_hash_check_time = Duration::MAX);
     cluster.run(0).await;
     let ended =
-        tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().ended()).await.expect("it ends");
+        tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().stopped()).await.expect("it ends");
     assert!(matches!(ended, Err(FatalError::Panicked)), "{ended:?}");
 }

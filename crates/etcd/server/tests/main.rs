@@ -3,6 +3,8 @@
 mod auth_port;
 mod client_port;
 mod cluster;
+#[path = "../examples/embedded.rs"]
+mod embedded;
 #[cfg(target_os = "linux")]
 mod free_space;
 mod guards;
@@ -17,6 +19,7 @@ mod probes;
 mod quick_client;
 mod range_stream;
 mod recovery_flags;
+mod standalone;
 mod startup;
 mod strangers;
 mod support;

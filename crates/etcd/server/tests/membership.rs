@@ -117,7 +117,7 @@ async fn a_member_that_lost_its_disk_is_replaced() {
     std::fs::remove_dir_all(&cluster.configs[lost].data_dir).unwrap();
     for state in [ClusterState::New, ClusterState::Existing] {
         cluster.configs[lost].initial_cluster_state = state;
-        let refused = etcd_server::MemberHandle::start(cluster.configs[lost].clone()).await.unwrap_err();
+        let refused = etcd_server::Server::start(cluster.configs[lost].clone()).await.unwrap_err();
         assert!(matches!(refused, StartError::AlreadyBootstrapped { .. }), "{refused}");
         assert!(refused.to_string().contains(&format!("quorate member remove {id:x}")), "{refused}");
     }
@@ -138,15 +138,15 @@ async fn who_is_removed_hears_of_it_and_stops() {
     let id = cluster.members[leader].as_ref().unwrap().id();
     // Healthy for long enough.
     until("it cannot be removed", async || remove(&client, id).await.is_ok()).await;
-    let ended = cluster.members[leader].as_mut().unwrap().ended().await;
+    let ended = cluster.members[leader].as_mut().unwrap().stopped().await;
     assert!(matches!(ended, Err(FatalError::Removed)), "{ended:?}");
     cluster.members[leader] = None;
     until("nobody leads", async || client.put("after", "1").await.is_ok()).await;
     assert_eq!(list(&client).await.len(), 2);
     assert_eq!(remove(&client, id).await.unwrap_err().message(), "etcdserver: member not found");
     // With its old folder it learns of it again.
-    let mut member = etcd_server::MemberHandle::start(cluster.configs[leader].clone()).await.unwrap();
-    assert!(matches!(member.ended().await, Err(FatalError::Removed)));
+    let mut member = etcd_server::Server::start(cluster.configs[leader].clone()).await.unwrap();
+    assert!(matches!(member.stopped().await, Err(FatalError::Removed)));
 }
 
 #[tokio::test]
@@ -262,12 +262,12 @@ async fn wrong_changes_are_refused_in_etcds_words() {
 async fn who_was_not_added_is_told_how() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     let new = joiner(&mut cluster);
-    let refused = etcd_server::MemberHandle::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
+    let refused = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("quorate member add m2 --peer-urls=http://127.0.0.1:"), "{refused}");
     // And who was added, but is started as if the cluster were new.
     add(&cluster.client(0), &url(&cluster, new), false).await.unwrap();
     cluster.configs[new].initial_cluster_state = ClusterState::New;
-    let refused = etcd_server::MemberHandle::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
+    let refused = etcd_server::Server::start(cluster.configs[new].clone()).await.unwrap_err().to_string();
     assert!(refused.contains("start it with --initial-cluster-state=existing"), "{refused}");
 }
 

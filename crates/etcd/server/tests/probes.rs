@@ -57,7 +57,7 @@ async fn a_member_that_waits_for_the_others_is_alive_and_not_ready() {
     let address = format!("127.0.0.1:{port}");
     let starting = tokio::spawn({
         let config = cluster.configs.remove(0);
-        etcd_server::MemberHandle::start(config)
+        etcd_server::Server::start(config)
     });
     while TcpStream::connect(&address).await.is_err() {
         tokio::task::yield_now().await;

@@ -2,9 +2,8 @@
 
 use crate::membership::{add_when_healthy, joiner, list, until, url};
 use crate::support::Cluster;
-use etcd_server::{
-    ClusterState, Config, FatalError, MemberHandle, RecoverError, StartError, look_at_last_member, recover_last_member,
-};
+use etcd_migrate::recover::{RecoverError, look_at_last_member, recover_last_member};
+use etcd_server::{ClusterState, Config, FatalError, Server, StartError};
 
 async fn grow(cluster: &mut Cluster) {
     let new = joiner(cluster);
@@ -51,7 +50,7 @@ async fn the_first_member_of_a_grown_cluster_does_not_bootstrap_again_after_losi
     std::fs::remove_dir_all(cluster.configs[0].data_dir.join("member")).unwrap();
     // The wait for a peer's connection is three of these.
     let heartbeat_interval = std::time::Duration::from_millis(900);
-    let started = MemberHandle::start(Config { heartbeat_interval, ..cluster.configs[0].clone() }).await;
+    let started = Server::start(Config { heartbeat_interval, ..cluster.configs[0].clone() }).await;
     assert!(matches!(started, Err(StartError::AlreadyBootstrapped { .. })), "{started:?}");
 
     // While the peers are down it cannot know. It stops when they return.
@@ -60,7 +59,7 @@ async fn the_first_member_of_a_grown_cluster_does_not_bootstrap_again_after_losi
     for index in 0..3 {
         cluster.run(index).await;
     }
-    assert!(matches!(cluster.members[0].as_mut().unwrap().ended().await, Err(FatalError::DuplicateCluster)));
+    assert!(matches!(cluster.members[0].as_mut().unwrap().stopped().await, Err(FatalError::DuplicateCluster)));
 }
 
 #[tokio::test]
@@ -69,7 +68,7 @@ async fn a_peer_that_lost_its_data_does_not_block_a_recovery() {
     cluster.kill(0).await;
     cluster.kill(1).await;
     std::fs::remove_dir_all(&cluster.configs[1].data_dir).unwrap();
-    tokio::spawn(MemberHandle::start(Config { initial_cluster_state: ClusterState::Existing, ..cluster.configs[1].clone() }));
+    tokio::spawn(Server::start(Config { initial_cluster_state: ClusterState::Existing, ..cluster.configs[1].clone() }));
     until("the peer does not start", async || cluster.configs[1].data_dir.exists()).await;
     cluster.configs[0].force_new_cluster = true;
     cluster.run(0).await;

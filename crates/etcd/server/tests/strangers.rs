@@ -1,7 +1,7 @@
 //! Two histories of one cluster, and copies of it: neither is mixed with what runs.
 
 use crate::support::{Cluster, free_port, local};
-use etcd_server::{Config, MemberHandle};
+use etcd_server::{Config, Server};
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::path::Path;
@@ -51,7 +51,7 @@ async fn assert_keeps_old_data_and_does_not_serve(cluster: &Cluster) {
 
 async fn found_by_two(cluster: &mut Cluster, found_anew: bool) {
     let [first, second] = [0, 1].map(|index| Config { found_anew, ..cluster.configs[index].clone() });
-    let (first, second) = tokio::join!(MemberHandle::start(first), MemberHandle::start(second));
+    let (first, second) = tokio::join!(Server::start(first), Server::start(second));
     for (index, member) in [first, second].into_iter().enumerate() {
         let member = cluster.members[index].insert(member.expect("it founds"));
         assert!(member.ready().await);
@@ -108,7 +108,7 @@ async fn no_cluster_is_founded_anew_beside_data_that_could_not_tell_it_from_thei
     std::fs::remove_file(cluster.configs[2].data_dir.join("member/births")).unwrap();
     cluster.run(2).await;
     let config = Config { found_anew: true, ..cluster.configs[0].clone() };
-    let refused = MemberHandle::start(config).await.expect_err("the histories would be mixed").to_string();
+    let refused = Server::start(config).await.expect_err("the histories would be mixed").to_string();
     assert!(refused.contains("m3 is back with data") && refused.contains("put its folder aside first"), "{refused}");
 }
 
@@ -128,7 +128,7 @@ async fn a_member_with_other_data_than_the_others_finds_that_out_before_it_serve
     std::fs::remove_dir_all(&folder).unwrap();
     std::fs::rename(&other, &folder).unwrap();
     let config = Config { initial_corrupt_check: true, ..cluster.configs[2].clone() };
-    let refused = MemberHandle::start(config).await.expect_err("its data differ").to_string();
+    let refused = Server::start(config).await.expect_err("its data differ").to_string();
     assert!(refused.contains("found data inconsistency with peers"), "{refused}");
 }
 
@@ -178,7 +178,7 @@ async fn a_copy_of_a_cluster_leaves_it_alone() {
 
     let mut rehearsal = Vec::new();
     for config in copies {
-        rehearsal.push(MemberHandle::start(config).await.expect("a copy starts"));
+        rehearsal.push(Server::start(config).await.expect("a copy starts"));
     }
     let began = Instant::now();
     let mut slowest = Duration::ZERO;
@@ -213,7 +213,7 @@ async fn a_copy_of_a_cluster_leaves_it_alone() {
 async fn one_wrong_port_in_one_list_of_members_is_told_by_both_sides() {
     let mut cluster = Cluster::planned(3, |_| {});
     cluster.configs[0].initial_cluster[2].peer_urls = vec![local(free_port())];
-    let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(MemberHandle::start(config.clone()))).collect();
+    let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
     for (index, member) in starting.into_iter().enumerate() {
         cluster.members[index] = Some(member.await.unwrap().expect("it founds a cluster"));
     }

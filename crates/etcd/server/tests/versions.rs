@@ -1,7 +1,9 @@
 //! A member stays out of a cluster that is newer than supported.
 
 use crate::support::Cluster;
-use etcd_server::{ClusterState, MemberHandle, StartError, check_versions};
+use etcd_migrate::bolt::Writer;
+use etcd_server::{ClusterState, Config, Server, StartError, check_versions};
+use std::fs::{self, File};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
@@ -24,10 +26,24 @@ async fn a_join_a_bootstrap_and_a_check_beside_etcd_3_7_fail_before_writing() {
         let address = cluster.configs[2].listen_peer_urls[0].as_str().trim_start_matches("http://");
         tokio::spawn(serve_version(TcpListener::bind(address).await.unwrap(), body));
         let config = cluster.configs[0].clone();
-        let started = MemberHandle::start(config.clone()).await.map(drop);
+        let started = Server::start(config.clone()).await.map(drop);
         for result in [started, tokio::task::spawn_blocking(move || check_versions(&config)).await.unwrap()] {
             assert!(matches!(result, Err(StartError::Version(_))), "{result:?}");
         }
         assert!(!cluster.configs[0].data_dir.exists());
     }
+}
+
+#[test]
+fn the_check_rejects_a_data_directory_of_etcd_3_7() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let snap = data_dir.path().join("member/snap");
+    fs::create_dir_all(&snap).unwrap();
+    let mut db = Writer::new(File::create(snap.join("db")).unwrap()).unwrap();
+    db.bucket(b"key").unwrap();
+    db.bucket(b"meta").unwrap();
+    db.put(b"storageVersion", b"3.7.0").unwrap();
+    db.finish().unwrap();
+    let error = check_versions(&Config::standalone(data_dir.path())).unwrap_err();
+    assert!(error.is_lasting() && error.to_string().contains("is at etcd version 3.7.0"), "{error}");
 }

@@ -176,6 +176,15 @@ impl fmt::Display for Url {
     }
 }
 
+/// `host:port`, as an HTTP request names it.
+pub fn authority(url: &Url) -> String {
+    match url.address() {
+        Address::Tcp { host, port } if host.contains(':') => format!("[{host}]:{port}"),
+        Address::Tcp { host, port } => format!("{host}:{port}"),
+        Address::Unix(path) => path.clone(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

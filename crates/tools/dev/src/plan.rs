@@ -13,7 +13,7 @@ use super::flavor::ClusterKind;
 use crate::args;
 use crate::certificates::CertificateFolder;
 use cli::processes::{becomes_free, holder};
-use etcd_server::command::{FolderContents, contents};
+use etcd_migrate::data_dir::{FolderContents, contents};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -2,8 +2,9 @@
 
 use crate::args::snapshot::{DataDirArgs, RecoverArgs};
 use crate::error::{Error, Result};
-use etcd_server::command::log_folder;
-use etcd_server::{StoppedMemberSummary, give_to_etcd, look_at_last_member, recover_last_member};
+use etcd_migrate::data_dir::log_folder;
+use etcd_migrate::recover::{StoppedMemberSummary, look_at_last_member, recover_last_member};
+use etcd_migrate::to_etcd::give_to_etcd;
 use etcd_wire::json::rfc3339;
 use std::fs;
 use std::path::Path;

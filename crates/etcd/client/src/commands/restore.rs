@@ -2,8 +2,8 @@
 
 use crate::args::snapshot::RestoreArgs;
 use crate::error::{Error, Result};
-use etcd_server::command::log_folder;
-use etcd_server::{Config, RestoreOptions, RestoreReport, RestoredFrom, restore};
+use etcd_migrate::data_dir::log_folder;
+use etcd_migrate::restore::{RestoreOptions, RestoreReport, RestoreTarget, RestoredFrom, restore};
 use etcd_wire::bootstrap::parse_initial_cluster;
 use etcd_wire::url::Url;
 use std::path::PathBuf;
@@ -19,12 +19,13 @@ fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, String> {
     let urls: Result<Vec<Url>, _> = args.initial_advertise_peer_urls.iter().map(|url| Url::parse(url)).collect();
     let data_dir = args.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.etcd", args.name)));
     let wal_dir = args.wal_dir.as_deref().map_or(Ok(None), |directory| log_folder(&data_dir, directory))?;
-    let member = Config {
+    let member = RestoreTarget {
         wal_dir,
         initial_cluster,
         initial_cluster_token: args.initial_cluster_token.clone(),
         initial_advertise_peer_urls: urls.map_err(|error| format!("--initial-advertise-peer-urls: {error}"))?,
-        ..Config::new(&args.name, data_dir)
+        name: args.name.clone(),
+        data_dir,
     };
     let skip_revisions = args.mark_compacted.then_some(args.bump_revision);
     Ok(RestoreOptions {

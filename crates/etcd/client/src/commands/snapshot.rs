@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::output;
 use bytes::Bytes;
 use cli::dev_endpoints::{Product, note_path, read_dev};
-use etcd_server::snapshot_status;
+use etcd_migrate::snapshot_status::snapshot_status;
 use etcd_wire::pb::etcdserverpb::SnapshotRequest;
 use ring::digest;
 use std::fs::{self, File, OpenOptions};

@@ -3,7 +3,7 @@
 use super::{Fields, Format, Printer, Response, go, json, lines};
 use crate::error::Result;
 use cli::units::size;
-use etcd_server::SnapshotStatus;
+use etcd_migrate::snapshot_status::SnapshotStatus;
 use etcd_wire::pb::etcdserverpb::{AlarmResponse, HashKvResponse, StatusResponse};
 use std::time::Duration;
 

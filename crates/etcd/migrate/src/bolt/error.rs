@@ -29,6 +29,6 @@ pub enum BoltReadError {
     },
 }
 
-pub(crate) fn damaged(page: u64, what: impl Into<String>) -> BoltReadError {
+pub(super) fn damaged(page: u64, what: impl Into<String>) -> BoltReadError {
     BoltReadError::Damaged { page, what: what.into() }
 }

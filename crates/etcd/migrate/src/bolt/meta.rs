@@ -6,9 +6,9 @@
 //!   transaction u64 │ FNV-64a of all that u64
 //! ```
 
-use crate::error::BoltReadError;
-use crate::page::{HEADER, Kind, u32_at, u64_at};
-use crate::source::ReadAt;
+use super::error::BoltReadError;
+use super::page::{HEADER, Kind, u32_at, u64_at};
+use super::source::ReadAt;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
@@ -19,18 +19,18 @@ const LENGTH: usize = CHECKED + 8;
 const PAGE_SIZES: std::ops::RangeInclusive<u32> = 10..=24;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Meta {
-    pub(crate) page_bytes: u32,
-    pub(crate) root: u64,
-    pub(crate) freelist: u64,
+pub(super) struct Meta {
+    pub(super) page_bytes: u32,
+    pub(super) root: u64,
+    pub(super) freelist: u64,
     /// The first page that was never in use.
-    pub(crate) end: u64,
-    pub(crate) transaction: u64,
+    pub(super) end: u64,
+    pub(super) transaction: u64,
 }
 
 impl Meta {
     /// The newer one of the two that is whole.
-    pub(crate) fn find(source: &impl ReadAt) -> Result<Meta, BoltReadError> {
+    pub(super) fn find(source: &impl ReadAt) -> Result<Meta, BoltReadError> {
         let length = source.length()?;
         let read = |offset: u64| -> Result<Option<[u8; HEADER + LENGTH]>, BoltReadError> {
             let mut page = [0; HEADER + LENGTH];
@@ -75,7 +75,7 @@ impl Meta {
     }
 
     /// As a page of its own.
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         // Go finds its place by the transaction's number.
         let mut page = Kind::Meta.header(self.transaction % 2, 0, 0).to_vec();
         for number in [MAGIC, VERSION, self.page_bytes, 0] {

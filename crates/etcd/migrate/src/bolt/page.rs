@@ -1,14 +1,14 @@
 //! The byte layout of pages.
 
 /// The length of a page's header, and of each element behind it.
-pub(crate) const HEADER: usize = 16;
-pub(crate) const ELEMENT: usize = 16;
+pub(super) const HEADER: usize = 16;
+pub(super) const ELEMENT: usize = 16;
 
 /// The flag of a row that is a bucket.
-pub(crate) const BUCKET: u32 = 1;
+pub(super) const BUCKET: u32 = 1;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub(super) enum Kind {
     Branch,
     Leaf,
     Meta,
@@ -25,7 +25,7 @@ impl Kind {
         }
     }
 
-    pub(crate) fn header(self, id: u64, count: u16, overflow: u32) -> [u8; HEADER] {
+    pub(super) fn header(self, id: u64, count: u16, overflow: u32) -> [u8; HEADER] {
         let mut header = [0; HEADER];
         header[..8].copy_from_slice(&id.to_le_bytes());
         header[8..10].copy_from_slice(&self.flag().to_le_bytes());
@@ -36,15 +36,15 @@ impl Kind {
 }
 
 /// The header of a page.
-pub(crate) struct Header {
-    pub(crate) id: u64,
-    pub(crate) kind: Option<Kind>,
-    pub(crate) count: usize,
-    pub(crate) overflow: u32,
+pub(super) struct Header {
+    pub(super) id: u64,
+    pub(super) kind: Option<Kind>,
+    pub(super) count: usize,
+    pub(super) overflow: u32,
 }
 
 impl Header {
-    pub(crate) fn decode(bytes: &[u8]) -> Header {
+    pub(super) fn decode(bytes: &[u8]) -> Header {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
         Header {
             id: u64_at(bytes, 0),
@@ -55,10 +55,10 @@ impl Header {
     }
 }
 
-pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
+pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
-pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
+pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }

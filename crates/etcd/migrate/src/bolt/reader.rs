@@ -1,10 +1,10 @@
 //! Reads a bbolt file that no process is writing.
 
-use crate::error::{BoltReadError, damaged};
-use crate::meta::Meta;
-use crate::page::{ELEMENT, HEADER, Header, Kind};
-use crate::rows::{Row, RowReader, Value};
-use crate::source::ReadAt;
+use super::error::{BoltReadError, damaged};
+use super::meta::Meta;
+use super::page::{ELEMENT, HEADER, Header, Kind};
+use super::rows::{Row, RowReader, Value};
+use super::source::ReadAt;
 use bytes::Bytes;
 
 /// How much is read of a page at first. Of longer ones, which hold a few large rows, the rest is read row by row.
@@ -23,11 +23,11 @@ pub struct BoltFile<S> {
 /// The location of a bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Bucket {
-    pub(crate) root: Root,
+    pub(super) root: Root,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Root {
+pub(super) enum Root {
     /// A page.
     Page(u64),
     /// A leaf within a row, which is on this page.
@@ -36,11 +36,11 @@ pub(crate) enum Root {
 
 /// A page, which may be only partly read.
 #[derive(Debug)]
-pub(crate) struct Page {
+pub(super) struct Page {
     /// Its number; of a leaf within a row, that of the page with the row.
-    pub(crate) id: u64,
-    pub(crate) kind: Kind,
-    pub(crate) count: usize,
+    pub(super) id: u64,
+    pub(super) kind: Kind,
+    pub(super) count: usize,
     /// The number of its bytes, with overflow.
     length: u64,
     /// The first of them.
@@ -100,7 +100,7 @@ impl<S: ReadAt> BoltFile<S> {
         Ok(None)
     }
 
-    pub(crate) fn page(&self, id: u64) -> Result<Page, BoltReadError> {
+    pub(super) fn page(&self, id: u64) -> Result<Page, BoltReadError> {
         if !(FIRST..self.meta.end).contains(&id) {
             return Err(damaged(id, format!("is not among the {} in use, but is referred to", self.meta.end)));
         }
@@ -125,7 +125,7 @@ impl<S: ReadAt> BoltFile<S> {
     }
 
     /// So many bytes of a page.
-    pub(crate) fn bytes(&self, page: &Page, from: u64, length: u64) -> Result<Bytes, BoltReadError> {
+    pub(super) fn bytes(&self, page: &Page, from: u64, length: u64) -> Result<Bytes, BoltReadError> {
         let Some(end) = from.checked_add(length).filter(|&end| end <= page.length) else {
             return Err(damaged(page.id, "has a row that goes beyond its end"));
         };
@@ -150,7 +150,7 @@ impl Page {
     }
 
     /// The only leaf of a small bucket, which is within a row of page `within`.
-    pub(crate) fn inline(within: u64, leaf: Bytes) -> Result<Page, BoltReadError> {
+    pub(super) fn inline(within: u64, leaf: Bytes) -> Result<Page, BoltReadError> {
         if leaf.len() < HEADER {
             return Err(damaged(within, "has a bucket without a page"));
         }

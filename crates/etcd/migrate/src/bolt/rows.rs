@@ -4,10 +4,10 @@
 //! beyond the next one. So no page can be met twice, but for a branch that refers to itself or to one above it by its first key: of
 //! those the depth tells.
 
-use crate::error::{BoltReadError, damaged};
-use crate::page::{BUCKET, ELEMENT, HEADER, Kind, u32_at, u64_at};
-use crate::reader::{BoltFile, Bucket, Page, Root};
-use crate::source::ReadAt;
+use super::error::{BoltReadError, damaged};
+use super::page::{BUCKET, ELEMENT, HEADER, Kind, u32_at, u64_at};
+use super::reader::{BoltFile, Bucket, Page, Root};
+use super::source::ReadAt;
 use bytes::Bytes;
 
 /// No tree is that high: each branch has at least two pages below it.
@@ -60,7 +60,7 @@ struct PageCursor {
 }
 
 impl<'a, S: ReadAt> RowReader<'a, S> {
-    pub(crate) fn new(file: &'a BoltFile<S>, bucket: Bucket) -> RowReader<'a, S> {
+    pub(super) fn new(file: &'a BoltFile<S>, bucket: Bucket) -> RowReader<'a, S> {
         RowReader { file, begin: Some(bucket.root), path: Vec::new(), last: None }
     }
 
@@ -84,7 +84,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     /// The last of all rows, without those before it.
-    pub(crate) fn last(mut self) -> Result<Option<Row>, BoltReadError> {
+    pub(super) fn last(mut self) -> Result<Option<Row>, BoltReadError> {
         self.begin()?;
         while let Some(level) = self.path.last() {
             let Some(last) = level.page.count.checked_sub(1) else { return Ok(None) };

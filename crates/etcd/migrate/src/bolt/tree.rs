@@ -7,8 +7,8 @@
 //! Go merges a page that has become small with one beside it, and panics if there is none below the same branch (node.go: rebalance). So
 //! each branch refers to two pages at least: the last full one is held back, to share with the one after it.
 
-use crate::page::{ELEMENT, HEADER, Kind};
-use crate::writer::{PAGE_BYTES, PageWriter};
+use super::page::{ELEMENT, HEADER, Kind};
+use super::writer::{PAGE_BYTES, PageWriter};
 use std::io::{self, Write};
 
 /// A branch has so many pages below it before it is full, however long their keys are. It can give one away.
@@ -16,7 +16,7 @@ const MIN_CHILDREN: usize = 3;
 
 /// Collects the rows of one page.
 #[derive(Default)]
-pub(crate) struct PageBuilder {
+pub(super) struct PageBuilder {
     items: Vec<PageItem>,
     data: Vec<u8>,
 }
@@ -61,7 +61,7 @@ impl PageBuilder {
     }
 
     /// The page, without what fills it up.
-    pub(crate) fn encode(&self, kind: Kind, id: u64) -> Vec<u8> {
+    pub(super) fn encode(&self, kind: Kind, id: u64) -> Vec<u8> {
         let count = u16::try_from(self.items.len()).expect("a page is full long before");
         let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1).expect("rows are not that long");
         let mut page = kind.header(id, count, overflow).to_vec();
@@ -85,7 +85,7 @@ impl PageBuilder {
 
 /// Builds the tree of one bucket.
 #[derive(Default)]
-pub(crate) struct BucketBuilder {
+pub(super) struct BucketBuilder {
     leaf: PageBuilder,
     /// Branches, the lowest first.
     levels: Vec<TreeLevel>,
@@ -101,7 +101,7 @@ struct TreeLevel {
 
 impl BucketBuilder {
     /// Adds a row.
-    pub(crate) fn add<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
+    pub(super) fn add<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
         assert!(self.last[..] < *key, "rows come in order");
         self.last.clear();
         self.last.extend_from_slice(key);
@@ -113,13 +113,13 @@ impl BucketBuilder {
     }
 
     /// The only leaf, if it is short enough to be within a row (bucket.go: inlineable).
-    pub(crate) fn inline(&self) -> Option<Vec<u8>> {
+    pub(super) fn inline(&self) -> Option<Vec<u8>> {
         let small = self.levels.is_empty() && self.leaf.bytes() <= PAGE_BYTES / 4;
         small.then(|| self.leaf.encode(Kind::Leaf, 0))
     }
 
     /// Writes what is left; returns the root.
-    pub(crate) fn end<W: Write>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
+    pub(super) fn end<W: Write>(mut self, pages: &mut PageWriter<W>) -> io::Result<u64> {
         if self.levels.is_empty() {
             return pages.write(&self.leaf, Kind::Leaf);
         }

@@ -3,9 +3,9 @@
 //! Its first pages depend on all the others. Where the output cannot seek, the same rows are written twice: into nothing, to learn the
 //! [`FileLayout`], and then [with that](Writer::with_layout).
 
-use crate::meta::Meta;
-use crate::page::{BUCKET, Kind};
-use crate::tree::{BucketBuilder, PageBuilder};
+use super::meta::Meta;
+use super::page::{BUCKET, Kind};
+use super::tree::{BucketBuilder, PageBuilder};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
 /// The size of the pages that are written. Go takes the system's for its own files, and reads any.
@@ -36,7 +36,7 @@ pub struct FileLayout {
 }
 
 /// Writes pages to the output.
-pub(crate) struct PageWriter<W: Write> {
+pub(super) struct PageWriter<W: Write> {
     out: BufWriter<W>,
     next: u64,
 }
@@ -118,7 +118,7 @@ impl FileLayout {
 
 impl<W: Write> PageWriter<W> {
     /// Writes a page; returns its number.
-    pub(crate) fn write(&mut self, node: &PageBuilder, kind: Kind) -> io::Result<u64> {
+    pub(super) fn write(&mut self, node: &PageBuilder, kind: Kind) -> io::Result<u64> {
         let id = self.next;
         let page = node.encode(kind, id);
         let pages = page.len().div_ceil(PAGE_BYTES);

@@ -3,7 +3,7 @@
 //! Up to 3.5 only the old store has all that is known of them, and that is on disk as of the newest `*.snap`. What came after it is in the log.
 
 use super::ImportError;
-use super::go_log::GoLogSummary;
+use super::wal::GoLogSummary;
 use consensus::{Position, RestoreError, SmallSet, StateMachine};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::v2_store::{Membership, membership};

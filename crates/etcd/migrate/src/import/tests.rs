@@ -1,7 +1,7 @@
 //! Import tests on Go data folders that are built here record by record.
 
 use super::*;
-use bolt::Writer;
+use crate::bolt::Writer;
 use consensus::NodeId;
 use etcd_wire::backend::EncodedBucket;
 use etcd_wire::wal::{Record, WalSegmentWriter};
@@ -129,10 +129,9 @@ fn the_data_of_etcd_3_7_is_rejected_by_the_import_and_by_the_check() {
         let mut buckets = buckets();
         buckets.iter_mut().flat_map(|bucket| &mut bucket.rows).find(|row| row.0 == key.as_bytes()).unwrap().1 = b"3.7.0".to_vec();
         write_db(root.path(), buckets);
-        let config = Config::new("m1", root.path());
-        let error = take_over(&config).unwrap_err().to_string();
+        let error = take_over(root.path(), None).unwrap_err().to_string();
         assert!(error.contains("is at etcd version 3.7.0"), "{error}");
-        assert_eq!(crate::check_versions(&config).unwrap_err().to_string(), error);
+        assert_eq!(preflight(root.path()).unwrap_err().to_string(), error);
         assert_eq!(Disk::real(root.path()).list("").unwrap(), ["member"]);
     }
 }

@@ -1,20 +1,26 @@
 //! Finds out whether a cluster that is about to be recovered still has a quorum.
 
 use super::{StoppedMemberSummary, describe};
-use crate::address::connect;
-use crate::error::StartError;
-use crate::peer::http::HttpClient;
-use crate::peer::{IS_EMPTY, STARTING, known_members};
-use consensus::NodeId;
-use etcd_wire::peer::http::{CLUSTER_ID, MEMBERS, parse_id};
-use etcd_wire::url::Url;
+use bytes::Bytes;
+use consensus::{Births, NodeId};
+use etcd_wire::peer::http::{BIRTHS, CLUSTER_ID, IS_EMPTY, MEMBERS, STARTING, parse_id};
+use etcd_wire::url::{Address, Url, authority};
 use futures_util::future::join_all;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::Response;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
 use keyspace::Member;
+use std::io;
 use std::time::Duration;
-use tls::{Connector, Settings};
+use tls::{Connector, HttpConnector, Settings, connect_unix};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 /// Timeout for a peer's response.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum size of a member list.
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum PeerState {
@@ -26,19 +32,25 @@ enum PeerState {
 }
 
 /// The running peers, if they have a quorum with or without this member.
-pub(crate) async fn running_quorum(summary: &StoppedMemberSummary, client: &HttpClient) -> Option<String> {
-    survey(summary, async |url| probe(client, url, summary.identity.cluster()).await).await
+///
+/// `get` sends a GET request, given a peer URL, a path and a timeout.
+pub async fn running_quorum(
+    summary: &StoppedMemberSummary,
+    get: impl AsyncFn(&Url, &str, Duration) -> Option<Response<Bytes>>,
+) -> Option<String> {
+    survey(summary, async |url| classify(get(url, MEMBERS, TIMEOUT).await, summary.identity.cluster())).await
 }
 
 /// Like [`running_quorum`], for a command that has no peer certificates: a TLS port that accepts connections counts as a running peer.
-pub(super) fn running_quorum_offline(summary: &StoppedMemberSummary) -> Result<Option<String>, StartError> {
-    let client = HttpClient::new(Connector::new(Settings::default(), None)?, TIMEOUT);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Thread)?;
+pub(super) fn running_quorum_offline(summary: &StoppedMemberSummary) -> io::Result<Option<String>> {
+    let connector = Connector::new(Settings::default(), None).map_err(io::Error::other)?;
+    let client = Client::builder(TokioExecutor::new()).build(HttpConnector::new(connector, TIMEOUT));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let running = runtime.block_on(survey(summary, async |url| {
         if !url.is_secure() {
-            return probe(&client, url, summary.identity.cluster()).await;
+            return classify(timeout(TIMEOUT, get_members(&client, url)).await.ok().flatten(), summary.identity.cluster());
         }
-        if matches!(tokio::time::timeout(TIMEOUT, connect(url)).await, Ok(Ok(_))) { PeerState::Running } else { PeerState::Lost }
+        if timeout(TIMEOUT, accepts_connections(url)).await == Ok(true) { PeerState::Running } else { PeerState::Lost }
     }));
     runtime.shutdown_background();
     Ok(running)
@@ -58,13 +70,29 @@ async fn survey(summary: &StoppedMemberSummary, probe: impl AsyncFn(&Url) -> Pee
     (is_majority || states.contains(&PeerState::HasQuorum)).then(|| describe(&running))
 }
 
-async fn probe(client: &HttpClient, url: &Url, cluster: u64) -> PeerState {
-    let Ok((head, body)) = client.get(url, MEMBERS, TIMEOUT).await else { return PeerState::Lost };
-    let is_same_cluster = head.headers().get(CLUSTER_ID).and_then(|id| parse_id(id.to_str().ok()?)) == Some(NodeId(cluster));
+async fn get_members(client: &Client<HttpConnector, Empty<Bytes>>, url: &Url) -> Option<Response<Bytes>> {
+    let uri = format!("{}://{}{MEMBERS}", url.scheme(), authority(url)).parse().ok()?;
+    let (head, body) = client.get(uri).await.ok()?.into_parts();
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.ok()?;
+    Some(Response::from_parts(head, body.to_bytes()))
+}
+
+async fn accepts_connections(url: &Url) -> bool {
+    match url.address() {
+        Address::Tcp { host, port } => TcpStream::connect((host.as_str(), *port)).await.is_ok(),
+        Address::Unix(path) => connect_unix(path).await.is_ok(),
+    }
+}
+
+/// Derives a peer's state from its response to `/members`.
+fn classify(response: Option<Response<Bytes>>, cluster: u64) -> PeerState {
+    let Some(response) = response else { return PeerState::Lost };
+    let header = |name: &str| response.headers().get(name)?.to_str().ok();
+    let is_same_cluster = header(CLUSTER_ID).and_then(parse_id) == Some(NodeId(cluster));
     // Go members respond from their own state. Quorate members, which send births, ask a quorum first.
-    if is_same_cluster && head.status().is_success() && known_members::said(head.headers()).is_some() {
+    if is_same_cluster && response.status().is_success() && header(BIRTHS).and_then(Births::parse).is_some() {
         PeerState::HasQuorum
-    } else if is_same_cluster || body == STARTING.as_bytes() && !head.headers().contains_key(IS_EMPTY) {
+    } else if is_same_cluster || response.body() == STARTING.as_bytes() && !response.headers().contains_key(IS_EMPTY) {
         PeerState::Running
     } else {
         PeerState::Lost

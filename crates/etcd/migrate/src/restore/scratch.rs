@@ -7,7 +7,7 @@
 //!
 //! It is within the folder that is to be, because that may be a disk of its own. When the new `member` directory is complete, one rename moves it up.
 
-use super::RestoreFault;
+use super::RestoreError;
 use crate::staging::{self, Staging};
 use etcd_storage::layout::MEMBER;
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -30,10 +30,10 @@ pub(super) struct RestoreStagingFolder {
 
 impl RestoreStagingFolder {
     /// Refuses a folder in which something is, other than what an interrupted restore left there.
-    pub(super) fn within(data_dir: &Path) -> Result<RestoreStagingFolder, RestoreFault> {
+    pub(super) fn within(data_dir: &Path) -> Result<RestoreStagingFolder, RestoreError> {
         let found = !create(data_dir)?;
         let locked = match FileLock::exclusive(File::open(data_dir).map_err(disk("look into", data_dir))?) {
-            Err(TryLockError::WouldBlock) => return Err(RestoreFault::Busy(data_dir.to_owned())),
+            Err(TryLockError::WouldBlock) => return Err(RestoreError::Busy(data_dir.to_owned())),
             // Some file systems have no locks.
             locked => locked.ok(),
         };
@@ -43,10 +43,10 @@ impl RestoreStagingFolder {
                 let harmless =
                     |name: &str| name == SCRATCH || name == "lost+found" || conversions.iter().any(|it| it.is_original(name));
                 if entries.any(|entry| entry.is_ok_and(|entry| !harmless(&entry.file_name().to_string_lossy()))) {
-                    return Err(RestoreFault::Exists(data_dir.to_owned()));
+                    return Err(RestoreError::Exists(data_dir.to_owned()));
                 }
             }
-            Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Err(RestoreFault::Exists(data_dir.to_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Err(RestoreError::Exists(data_dir.to_owned())),
             Err(error) => return Err(disk("look into", data_dir)(error)),
         }
         let scratch = RestoreStagingFolder { data_dir: data_dir.to_owned(), found, _locked: locked };
@@ -67,13 +67,13 @@ impl RestoreStagingFolder {
         self.path("new")
     }
 
-    pub(super) fn remove(&self, name: &str) -> Result<(), RestoreFault> {
+    pub(super) fn remove(&self, name: &str) -> Result<(), RestoreError> {
         let path = self.path(name);
         fs::remove_dir_all(&path).map_err(disk("remove", &path))
     }
 
     /// Puts what was made into its place, durably.
-    pub(super) fn finish(self) -> Result<(), RestoreFault> {
+    pub(super) fn finish(self) -> Result<(), RestoreError> {
         staging::rename(&self.new_folder().join(MEMBER), &self.data_dir.join(MEMBER))?;
         Ok(staging::sync(&self.data_dir.join(".."))?)
     }
@@ -90,7 +90,7 @@ impl Drop for RestoreStagingFolder {
 }
 
 /// Makes the folder, with those above it; false if it was there.
-fn create(data_dir: &Path) -> Result<bool, RestoreFault> {
+fn create(data_dir: &Path) -> Result<bool, RestoreError> {
     let mut folder = DirBuilder::new();
     folder.mode(0o700);
     match data_dir
@@ -104,9 +104,9 @@ fn create(data_dir: &Path) -> Result<bool, RestoreFault> {
     }
 }
 
-fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestoreFault {
+fn disk(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestoreError {
     let path = path.to_owned();
-    move |source| RestoreFault::Disk { what, path, source }
+    move |source| RestoreError::Disk { what, path, source }
 }
 
 #[cfg(test)]
@@ -120,9 +120,9 @@ mod tests {
         let first = RestoreStagingFolder::within(&data_dir).unwrap();
         let new = first.new_folder();
         fs::create_dir_all(new.join(MEMBER)).unwrap();
-        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreFault::Busy(_))));
+        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreError::Busy(_))));
         first.finish().unwrap();
-        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreFault::Exists(_))));
+        assert!(matches!(RestoreStagingFolder::within(&data_dir), Err(RestoreError::Exists(_))));
         let left: Vec<_> = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert_eq!(left, [MEMBER]);
     }

@@ -1,7 +1,7 @@
 //! What is wrong with a file is named.
 
 use super::written::{Buckets, write};
-use bolt::{BoltFile, BoltReadError, PAGE_BYTES, Value};
+use etcd_migrate::bolt::{BoltFile, BoltReadError, PAGE_BYTES, Value};
 
 /// Two leaves below a branch (pages 3, 4 and 5), and the root on page 6.
 fn file() -> Vec<u8> {

@@ -1,5 +1,5 @@
 //! Files that are written, read, and damaged.
 
-mod damage;
+mod corruption;
 mod originals;
 mod written;

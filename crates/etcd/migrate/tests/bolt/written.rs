@@ -1,6 +1,6 @@
 //! What is written is read back.
 
-use bolt::{BoltFile, PAGE_BYTES, Value, Writer};
+use etcd_migrate::bolt::{BoltFile, PAGE_BYTES, Value, Writer};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::io::{self, Cursor, Write};

@@ -6,10 +6,11 @@ mod tokens;
 
 use super::fault::ConfigFault;
 use super::flags::{self, FlagKind};
-use super::folder::{FolderContents, contents, log_folder};
 use super::sources::FlagValues;
 use super::value::ParsedFlagValue;
 use crate::{ClusterState, Config, Retention};
+use etcd_migrate::data_dir::{FolderContents, contents, log_folder};
+use etcd_migrate::initial_cluster::{are_same, unknown_host};
 use etcd_wire::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
 use etcd_wire::url::{Address, Url};
 use gates::FeatureGates;
@@ -270,8 +271,8 @@ fn check_founders(name: &str, advertised: &[Url], cluster: &[MemberSpec]) -> Res
         ));
     };
     let (begun, mut is_told) = (Instant::now(), false);
-    while !crate::are_same(own, advertised) {
-        let unknown = crate::unknown_host(own.iter().chain(advertised)).filter(|_| own.len() == advertised.len());
+    while !are_same(own, advertised) {
+        let unknown = unknown_host(own.iter().chain(advertised)).filter(|_| own.len() == advertised.len());
         if unknown.is_none() || begun.elapsed() > LOOKUP_PATIENCE {
             let show = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
             let differ = format!(

@@ -1,10 +1,11 @@
 //! A dry run: reports what a member would do with its configuration.
 
+use super::data_dir;
 use super::fault::ConfigFault;
-use super::folder::{self, FolderContents, contents};
 use super::sources::{self, CommandLine, FlagValues};
 use crate::{ClusterState, Config};
 use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};
+use etcd_migrate::data_dir::{FolderContents, contents};
 use etcd_storage::layout::{Contents, Layout};
 use etcd_wire::url::{Address, Url};
 use journal::Event;
@@ -27,7 +28,7 @@ pub fn dry_run(arguments: &[String], environment: Vec<(String, String)>) -> Resu
 fn of_member(mut given: FlagValues) -> Result<ConfigFactsAndWarnings, ConfigFault> {
     let mut warnings = std::mem::take(&mut given.warnings);
     let config = super::config::config(&given, &mut warnings)?;
-    folder::check(&config.data_dir)?;
+    data_dir::check(&config.data_dir)?;
     for (whose, settings, listens, is_auto) in [
         ("clients", &config.client_tls, &config.listen_client_urls, config.client_auto_tls.is_some()),
         ("members", &config.peer_tls, &config.listen_peer_urls, config.peer_auto_tls.is_some()),

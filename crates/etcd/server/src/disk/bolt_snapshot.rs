@@ -6,12 +6,11 @@
 
 use super::SnapshotTransfers;
 use crate::priority::give_way;
-use bolt::{FileLayout, Writer};
 use bytes::Bytes;
-use etcd_storage::{DataError, DataFile, DataFileExportReader};
-use etcd_wire::backend::{EncodedBucket, KEYS, before_keys, behind_keys};
+use etcd_migrate::bolt::{FileLayout, Writer};
+use etcd_migrate::export::{ExportError, cluster, write_moment};
+use etcd_storage::{DataFile, DataFileExportReader};
 use etcd_wire::v2_store::Membership;
-use keyspace::{SnapshotHead, etcd_row};
 use ring::digest::{Context, SHA256};
 use std::io::{self, Write};
 use std::sync::mpsc;
@@ -21,20 +20,6 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// A snapshot is given up if its receiver takes nothing for so long. While it is held, the data file grows with each flush.
 const PATIENCE: Duration = Duration::from_secs(300);
-
-/// The reason why a snapshot was not exported.
-#[derive(Debug, thiserror::Error)]
-pub enum ExportError {
-    /// The data file cannot be read.
-    #[error(transparent)]
-    Data(#[from] DataError),
-    /// Its file cannot be written, or its thread cannot be started.
-    #[error("the snapshot cannot be written: {0}")]
-    Disk(#[from] io::Error),
-    /// Its thread has ended.
-    #[error("it was given up; that happens if its receiver takes nothing for {} s", PATIENCE.as_secs())]
-    GivenUp,
-}
 
 /// Asks the thread for its next bytes.
 type PieceRequest = oneshot::Sender<Result<Bytes, ExportError>>;
@@ -104,40 +89,6 @@ fn send(mut moment: DataFileExportReader, layout: FileLayout, feed: &mut PieceFe
     Ok(Bytes::copy_from_slice(feed.checksum.clone().finish().as_ref()))
 }
 
-/// The cluster's membership in the form that Go members receive.
-pub(crate) fn cluster(head: &SnapshotHead) -> Membership {
-    Membership {
-        position: head.applied,
-        members: head.members.iter().map(|member| (member.id, member.clone())).collect(),
-        removed: head.removed.clone(),
-        cluster_version: head.cluster_version.clone(),
-    }
-}
-
-/// Writes everything, row by row. The caller ends the file.
-pub(crate) fn write_moment<W: Write>(moment: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
-    for bucket in before_keys(moment.head()) {
-        write_bucket(&mut writer, &bucket)?;
-    }
-    writer.bucket(KEYS.as_bytes())?;
-    let mut row = Vec::new();
-    while let Some((at, change)) = moment.next_change()? {
-        row.clear();
-        let length = etcd_row(at, &change, &mut row);
-        let (key, value) = row.split_at(length);
-        writer.put(key, value)?;
-    }
-    for bucket in behind_keys(moment.head(), &moment.leases()?) {
-        write_bucket(&mut writer, &bucket)?;
-    }
-    Ok(writer)
-}
-
-fn write_bucket<W: Write>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io::Result<()> {
-    writer.bucket(bucket.name.as_bytes())?;
-    bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
-}
-
 impl PieceFeed {
     fn give(&mut self, piece: Result<Bytes, ExportError>) -> io::Result<()> {
         let request = self.requests.as_ref().and_then(|requests| requests.recv_timeout(self.patience).ok());
@@ -197,8 +148,8 @@ impl BoltSnapshotReader {
 
     async fn ask(&mut self) -> Result<Bytes, ExportError> {
         let (request, answer) = oneshot::channel();
-        self.requests.send(request).map_err(|_| ExportError::GivenUp)?;
-        answer.await.map_err(|_| ExportError::GivenUp)?
+        self.requests.send(request).map_err(|_| ExportError::GivenUp(PATIENCE))?;
+        answer.await.map_err(|_| ExportError::GivenUp(PATIENCE))?
     }
 }
 
@@ -294,6 +245,6 @@ mod tests {
             }
         };
         timeout(Duration::from_secs(30), released).await.expect("the space is released");
-        assert!(matches!(snapshot.next_piece(1).await, Err(ExportError::GivenUp)));
+        assert!(matches!(snapshot.next_piece(1).await, Err(ExportError::GivenUp(_))));
     }
 }

@@ -8,11 +8,11 @@
 //! Who is in the cluster stands in the message before the file. Up to 3.5 that is what counts, and not what the file says.
 
 use super::super::peer::snapshot::{OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
-use super::super::restore::go_file::GoFile;
 use super::SnapshotTransfers;
 use super::transfer::{PIECE_BYTES, PIECES, configuration};
-use bolt::ReadAt;
 use consensus::{NodeId, Snapshot};
+use etcd_migrate::backend::GoFile;
+use etcd_migrate::bolt::ReadAt;
 use etcd_storage::{AnonymousTempFile, DataFolder, SealedData};
 use etcd_wire::v2_store::Membership;
 use runtime::task::spawn;

@@ -1,11 +1,11 @@
 //! Checks which process answers at a member's own address ([`consensus::AddressProbeResult`]).
 
-use super::super::address::{Endpoint, authority, resolve};
+use super::super::address::{Endpoint, resolve};
 use super::http::HttpClient;
 use super::identity::incarnation;
 use bytes::Bytes;
 use consensus::{AddressProbeResult, NodeId};
-use etcd_wire::url::{Address, Url};
+use etcd_wire::url::{Address, Url, authority};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::Empty;

@@ -1,6 +1,6 @@
 //! The streams that this member opens to a peer, to read the peer's messages.
 
-use super::super::address::{authority, connect};
+use super::super::address::connect;
 use super::super::codec;
 use super::super::rejected_peers::RejectionKind;
 use super::blocks::Blocks;
@@ -15,7 +15,7 @@ use consensus::NodeId;
 use etcd_wire::Malformed;
 use etcd_wire::peer::ReceivedMessage;
 use etcd_wire::peer::http::{RAFT_TO, Refusal, SERVER_VERSION, StreamType};
-use etcd_wire::url::Url;
+use etcd_wire::url::{Url, authority};
 use etcd_wire::version::Version;
 use hyper::{HeaderMap, Response, StatusCode};
 use replica::Undecodable;

@@ -1,9 +1,8 @@
 //! Plain HTTP/1.1 requests to other members: messages without a stream, snapshots, and questions.
 
-use super::super::address::authority;
 use super::cuttable::{PeerConnector, held};
 use bytes::Bytes;
-use etcd_wire::url::{Address, Url};
+use etcd_wire::url::{Address, Url, authority};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;

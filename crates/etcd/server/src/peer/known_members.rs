@@ -8,15 +8,13 @@ use super::super::disk::LogCommand;
 use super::super::rejected_peers::{RejectedPeers, RejectionKind};
 use consensus::{BirthMismatch, Births, NodeId, SmallMap};
 use etcd_storage::BirthsFile;
+use etcd_wire::peer::http::BIRTHS;
 use hyper::StatusCode;
-use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{HeaderMap, HeaderValue};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard};
 use tokio::sync::{oneshot, watch};
 use tracing::warn;
-
-/// Ours: the births that a member knows.
-const BIRTHS: HeaderName = HeaderName::from_static("x-quorate-births");
 
 /// The births that this member knows, in memory and on its disk.
 #[derive(Debug)]

@@ -12,20 +12,19 @@ use super::super::disk::SnapshotTransfers;
 use super::super::lessor::LeaseQueryForwarder;
 use super::super::membership::{MembershipChangeHandle, MembershipRefusal};
 use super::super::status::StatusBoard;
-use super::caller;
 use super::identity::{incarnation, urls_said};
 use super::pieces::Pieces;
 use super::stream::StreamBody;
 use super::watchdog::{WatchdogStream, WriteTimedOutFlag};
-use super::{Transport, body, hash, lease, snapshot};
+use super::{Transport, body, caller, hash, lease, snapshot};
 use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::error::KnownError;
 use etcd_wire::json::{self, Member, PeerProbeResponse, Versions};
 use etcd_wire::peer::http::{
-    CLUSTER_ID, DOWNGRADE_ENABLED, HASH_KV, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Refusal,
-    SNAPSHOT, StreamType, TAKEN, VERSION, parse_id,
+    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_INTERNAL, MEMBERS, PROBING, PROMOTE, PROTOBUF,
+    RAFT, RAFT_TO, Refusal, SNAPSHOT, STARTING, StreamType, TAKEN, VERSION, parse_id,
 };
 use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
@@ -53,13 +52,6 @@ const IDLE: Duration = Duration::from_secs(5);
 /// How long the cluster may take to agree on the member list. A Go caller waits one second. Even a distant one must learn within
 /// that time that there was no agreement.
 const AGREEING: Duration = Duration::from_millis(400);
-
-/// What a member says that does not know yet what its folder holds.
-pub(crate) const STARTING: &str = "this member is starting\n";
-/// Ours, with [`STARTING`]: the data directory is empty.
-pub(crate) const IS_EMPTY: HeaderName = HeaderName::from_static("x-quorate-is-empty");
-/// Ours, on an answer that says nothing for want of a quorum: this member has data.
-pub(crate) const HAS_DATA: HeaderName = HeaderName::from_static("x-quorate-has-data");
 
 /// A response of the peer port.
 type PeerResponse = Response<Either<Full<Pieces>, StreamBody>>;
@@ -171,7 +163,9 @@ async fn converse(socket: TcpStream, from: SocketAddr, (speech, entrance): (Sche
                 None => {
                     gate.record_caller(request.headers());
                     let mut response = text(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned());
-                    response.headers_mut().extend(gate.is_empty.then(|| (IS_EMPTY, HeaderValue::from_static("true"))));
+                    response
+                        .headers_mut()
+                        .extend(gate.is_empty.then(|| (HeaderName::from_static(IS_EMPTY), HeaderValue::from_static("true"))));
                     response
                 }
             })

@@ -5,7 +5,7 @@
 mod ports;
 pub(crate) mod transports;
 
-use etcd_server::{Config, MemberHandle};
+use etcd_server::{Config, Server};
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -59,7 +59,7 @@ pub(crate) fn local(port: u16) -> Url {
 pub(crate) struct Cluster {
     _folder: Folder,
     pub(crate) configs: Vec<Config>,
-    pub(crate) members: Vec<Option<MemberHandle>>,
+    pub(crate) members: Vec<Option<Server>>,
 }
 
 impl Cluster {
@@ -67,7 +67,7 @@ impl Cluster {
     pub(crate) async fn start(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
         let mut cluster = Cluster::planned(count, adjust);
         // Together: founding a cluster takes a quorum.
-        let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(MemberHandle::start(config.clone()))).collect();
+        let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
         for (index, member) in starting.into_iter().enumerate() {
             cluster.members[index] = Some(member.await.expect("no panic").expect("a member starts"));
         }
@@ -102,7 +102,7 @@ impl Cluster {
 
     /// Starts a member.
     pub(crate) async fn run(&mut self, index: usize) {
-        let member = MemberHandle::start(self.configs[index].clone()).await.expect("a member starts");
+        let member = Server::start(self.configs[index].clone()).await.expect("a member starts");
         self.members[index] = Some(member);
     }
 

@@ -42,6 +42,15 @@ pub const PEER_URLS: &str = "x-peerurls";
 /// On streams: whom the sender believes to have reached, in hex.
 pub const RAFT_TO: &str = "x-raft-to";
 
+/// Quorate extension: the data directory ids that the sender knows.
+pub const BIRTHS: &str = "x-quorate-births";
+/// Quorate extension, on a [`MEMBERS`] response that failed for lack of a quorum: the member has data.
+pub const HAS_DATA: &str = "x-quorate-has-data";
+/// Quorate extension, sent with [`STARTING`]: the data directory is empty.
+pub const IS_EMPTY: &str = "x-quorate-is-empty";
+/// The response body of a Quorate member that is still starting.
+pub const STARTING: &str = "this member is starting\n";
+
 /// The content type of a message.
 pub const PROTOBUF: &str = "application/protobuf";
 /// The content type of a snapshot.

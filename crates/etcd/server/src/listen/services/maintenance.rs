@@ -1,11 +1,12 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots, and the hand-over of leadership.
 
-use crate::disk::{BoltSnapshotReader, ExportError};
+use crate::disk::BoltSnapshotReader;
 use crate::handle::Operation;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
 use consensus::{NodeId, Role};
 use etcd_member::ChecksumScope;
+use etcd_migrate::export::ExportError;
 use etcd_wire::error::KnownError;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::maintenance_server::Maintenance;

@@ -1,0 +1,57 @@
+//! Writes a consistent view of the data file as an etcd database file.
+
+use crate::bolt::Writer;
+use etcd_storage::{DataError, DataFileExportReader};
+use etcd_wire::backend::{EncodedBucket, KEYS, before_keys, behind_keys};
+use etcd_wire::v2_store::Membership;
+use keyspace::{SnapshotHead, etcd_row};
+use std::io::{self, Write};
+use std::time::Duration;
+
+/// The reason why a snapshot was not exported.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    /// The data file cannot be read.
+    #[error(transparent)]
+    Data(#[from] DataError),
+    /// Its file cannot be written, or its thread cannot be started.
+    #[error("the snapshot cannot be written: {0}")]
+    Disk(#[from] io::Error),
+    /// The receiver of a streamed export read nothing within this timeout.
+    #[error("it was given up; that happens if its receiver takes nothing for {} s", .0.as_secs())]
+    GivenUp(Duration),
+}
+
+/// The cluster's membership in the form that Go members receive.
+pub fn cluster(head: &SnapshotHead) -> Membership {
+    Membership {
+        position: head.applied,
+        members: head.members.iter().map(|member| (member.id, member.clone())).collect(),
+        removed: head.removed.clone(),
+        cluster_version: head.cluster_version.clone(),
+    }
+}
+
+/// Writes everything, row by row. The caller ends the file.
+pub fn write_moment<W: Write>(moment: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
+    for bucket in before_keys(moment.head()) {
+        write_bucket(&mut writer, &bucket)?;
+    }
+    writer.bucket(KEYS.as_bytes())?;
+    let mut row = Vec::new();
+    while let Some((at, change)) = moment.next_change()? {
+        row.clear();
+        let length = etcd_row(at, &change, &mut row);
+        let (key, value) = row.split_at(length);
+        writer.put(key, value)?;
+    }
+    for bucket in behind_keys(moment.head(), &moment.leases()?) {
+        write_bucket(&mut writer, &bucket)?;
+    }
+    Ok(writer)
+}
+
+fn write_bucket<W: Write>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io::Result<()> {
+    writer.bucket(bucket.name.as_bytes())?;
+    bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
+}

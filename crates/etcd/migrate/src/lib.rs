@@ -1,0 +1,25 @@
+//! Offline operations on etcd data. The server calls them at startup; the command-line tools call them on stopped members.
+//!
+//! | task | module |
+//! |---|---|
+//! | Migrate a Go etcd data directory | [`import`] |
+//! | Roll back to Go etcd | [`to_etcd`] |
+//! | Restore a cluster from a snapshot or from copies of data directories | [`restore`] |
+//! | Recover from quorum loss | [`recover`] |
+//! | Inspect a data directory or a snapshot | [`data_dir`], [`snapshot_status`] |
+//! | Read and write etcd's database file | [`backend`] and [`export`], both on top of [`bolt`] |
+
+#![forbid(unsafe_code)]
+
+pub mod backend;
+pub mod bolt;
+pub mod data_dir;
+pub mod export;
+pub mod import;
+pub mod initial_cluster;
+pub mod offline;
+pub mod recover;
+pub mod restore;
+pub mod snapshot_status;
+mod staging;
+pub mod to_etcd;
