@@ -5,12 +5,14 @@
 //!   token ───────────▶ Logins::find ──▶ a user's name, with which requests go on
 //! ```
 
+mod error;
 mod jwt;
 mod options;
 mod passwords;
 mod tokens;
 
+pub use error::TokenOptionError;
 pub use jwt::JwtKeys;
-pub use options::{TokenKind, TokenOptionError};
+pub use options::TokenKind;
 pub(crate) use passwords::{PasswordHashingError, PasswordWorkers};
 pub(crate) use tokens::{Authenticator, TokenLookup};

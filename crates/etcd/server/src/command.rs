@@ -4,7 +4,7 @@ mod compatibility;
 mod config;
 mod data_dir;
 mod dry_run;
-mod fault;
+mod error;
 mod file;
 mod flags;
 mod help;
@@ -16,7 +16,7 @@ use crate::{Config, FatalError, Server, StartOrFatalError};
 use cli::signals;
 use cli::signals::Signals;
 use cli::{exit_code, logging};
-use fault::ConfigFault;
+use error::ConfigFault;
 use sources::{CommandLine, FlagValues};
 use std::process::ExitCode;
 

@@ -1,8 +1,6 @@
 //! The configuration of a member.
 
-use super::auth::TokenKind;
-use super::compactor::Retention;
-use super::unread::UNSENT_BYTES_MAX;
+use crate::auth::TokenKind;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use std::net::SocketAddr;
@@ -10,6 +8,10 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 use tls::Settings;
+
+/// With so many bytes of answers on their way, no more large ones are made; with twice as many, none.
+/// The answer to an applied write goes on regardless: it is too late to refuse it.
+pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
 /// One member's settings, already validated. Names and defaults are those of etcd's flags.
 #[derive(Clone, Debug)]
@@ -215,4 +217,13 @@ impl Config {
 
 fn local(port: u16) -> Url {
     Url::parse(&format!("http://localhost:{port}")).expect("a well-formed URL")
+}
+
+/// How much history is kept.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Retention {
+    /// So many revisions.
+    Revisions(u64),
+    /// All of so much time.
+    Period(Duration),
 }

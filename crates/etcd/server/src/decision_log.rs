@@ -2,9 +2,9 @@
 //!
 //! Besides the protocol's decisions it records events: leader changes, stop requests, clock jumps, and probes of a silent leader.
 
-use super::disk::DataCommand;
-use super::peer::Transport;
-use super::status::StatusBoard;
+use crate::disk::DataCommand;
+use crate::peer::Transport;
+use crate::shared::status::StatusBoard;
 use consensus::NodeId;
 use journal::{Event, Source, StatusEvent, millis};
 use raft::{CampaignReason, Decision};

@@ -17,6 +17,7 @@ mod go_snapshot;
 pub(crate) mod log;
 pub(crate) mod reads;
 mod release;
+pub(crate) mod snapshot;
 mod transfer;
 
 pub(crate) use bolt_snapshot::BoltSnapshotReader;
@@ -25,10 +26,10 @@ pub(crate) use log::LogCommand;
 pub(crate) use reads::ReadCommand;
 pub(crate) use transfer::SnapshotTransfers;
 
-use super::engine::Machine;
-use super::error::FatalError;
+use crate::error::FatalError;
 use consensus::{Entry, FetchRecipient, Snapshot, Ticket};
 use etcd_member::{DataFileId, HashJob};
+use etcd_storage::Machine;
 use keyspace::{HashKv, Page};
 use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;

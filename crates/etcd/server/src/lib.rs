@@ -1,55 +1,53 @@
-//! One member of an etcd cluster: the sockets, the threads and the clock around it.
+//! An etcd member: the sockets, threads and clock around Raft and the keyspace.
+//!
+//! To embed one, pass a [`Config`] to [`Server::start`]; see `examples/embedded.rs`. Offline operations are in `etcd-migrate`.
+//!
+//! Each module imports only from the rows below it:
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`command`] | `quorate etcd`: flags, environment, configuration file and signals |
+//! | `server` | [`Server`]: connects the parts, and shuts them down |
+//! | `startup` | opens the data directory; bootstraps, joins or recovers |
+//! | `loops` | the protocol loop and the replica loop |
+//! | `listen` | binds all ports, and serves clients |
+//! | `peer_port` | serves requests from other members |
+//! | `cluster` | membership changes, lease forwarding, auto-compaction and corruption checks |
+//! | `decision_log` | records events in the journal |
+//! | `peer` | the transport to other members |
+//! | `disk` | the WAL, data file and snapshot threads |
+//! | `shared` | handles to the replica loop, and the status and views that it publishes |
+//! | `net` | sockets, TLS and connection limits |
+//! | `config`, `metrics` | settings and Prometheus metrics |
+//! | `auth` | tokens and password hashing |
+//! | `error`, `budget`, `priority` | error types, memory budgets and thread priority |
 
 #![forbid(unsafe_code)]
 
 #[macro_use]
 extern crate cli;
 
-mod acceptor;
-mod address;
-mod announce;
-mod assemble;
 mod auth;
-mod birth;
 mod budget;
-mod codec;
+mod cluster;
 pub mod command;
-mod compactor;
 mod config;
-mod connection_slots;
-mod corruption;
-mod data_dir;
 mod decision_log;
 mod disk;
-mod engine;
 mod error;
-mod handle;
-mod join;
-mod lessor;
 mod listen;
-mod member;
-mod membership;
+mod loops;
 mod metrics;
+mod net;
 mod peer;
+mod peer_port;
 mod priority;
-mod promotion;
-mod protocol_loop;
-mod quota;
-mod recovery_flags;
-mod rejected_peers;
-mod replica_loop;
-mod status;
-mod step_budget;
-mod unread;
-mod versions;
-mod views;
-mod waiting;
-mod watch;
-mod workers;
+mod server;
+mod shared;
+mod startup;
 
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
-pub use compactor::Retention;
-pub use config::{ClusterState, Config};
+pub use config::{ClusterState, Config, Retention};
 pub use error::{FatalError, StartError, StartOrFatalError};
-pub use member::Server;
-pub use versions::check_versions;
+pub use server::Server;
+pub use startup::versions::check_versions;

@@ -19,12 +19,12 @@ mod transport;
 
 pub(crate) use context::{ClientServiceContext, ClientServiceDependencies};
 
-use super::acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
-use super::address::{Listener, listen};
-use super::config::Config;
-use super::connection_slots::ConnectionSlots;
-use super::error::StartError;
-use super::peer::{self, PeerPortState, StartGate};
+use crate::config::Config;
+use crate::error::StartError;
+use crate::net::acceptor::{PortAcceptor, Schemes, TlsAcceptorsAndConnector};
+use crate::net::address::{Listener, listen};
+use crate::net::connection_slots::ConnectionSlots;
+use crate::peer_port::{self, PeerPortState, StartGate};
 use etcd_migrate::data_dir::inspect_data_dir;
 use etcd_storage::layout::Contents;
 use etcd_wire::url::Url;
@@ -91,7 +91,7 @@ impl Listeners {
         }
         check_certificate(&config.listen_peer_urls, &peer_entrance, "--peer-cert-file, --peer-key-file")?;
         for (listener, speech) in peers {
-            spawn(panic_watch.task(peer::serve(listener, speech, peer_entrance.clone(), gate.clone())));
+            spawn(panic_watch.task(peer_port::serve(listener, speech, peer_entrance.clone(), gate.clone())));
         }
         let expiry = [entrance.expiry(), peer_entrance.expiry()];
         let (closing, told) = signal::channel(false);

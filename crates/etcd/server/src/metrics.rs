@@ -20,12 +20,11 @@ mod process;
 mod quota;
 mod rpcs;
 mod sharded;
+mod watches;
 
 pub(crate) use rpcs::{RpcCounters, RpcMethodLabels};
 pub(crate) use sharded::ShardedCounter;
 
-use super::status::Status;
-use super::watch::WatchMetrics;
 use certificates::CertificateExpiry;
 use clients::ClientRequestCounters;
 use consensus::{NodeId, Role};
@@ -43,11 +42,13 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
 use quota::QuotaBytes;
+use replica::Status;
 use rpcs::RpcMetrics;
 use std::fmt;
 use std::hash::Hash;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
+use watches::WatchMetrics;
 
 type IntegerGauge = Gauge<u64, AtomicU64>;
 type Histograms<L> = Family<L, Histogram, fn() -> Histogram>;

@@ -1,21 +1,21 @@
 //! The transport to other members: etcd's peer protocol over HTTP/1.1 (rafthttp).
 //!
 //! For each other member this one *dials* two streams, from which it only reads (`dial`), and *serves* the two that the other
-//! dials, into which it writes (`listen`, `stream`). What has no stream goes by POST (`post`); snapshots go by a POST of their
+//! dials, into which it writes (`peer_port`, `stream`). What has no stream goes by POST (`post`); snapshots go by a POST of their
 //! own (`snapshot`). What a connection's beginning and end say about the other member's process is judged in `link`.
 //!
 //! ```text
 //!   protocol ─▶ Transport::send ──▶ outbox ──▶ stream ──▶ socket that the peer opened
 //!                          └──────▶ post   ──▶ socket that we open, while there is no stream
 //!   protocol ◀─ inbox ◀── dial ◀── socket that we opened
-//!                 └────── listen ◀── POST
+//!                 └────── peer_port ◀── POST
 //! ```
 
 mod address_check;
 pub(crate) mod blocks;
-mod body;
-mod caller;
-mod cuttable;
+pub(crate) mod caller;
+pub(crate) mod chunks;
+mod connector;
 mod dial;
 mod framing;
 pub(crate) mod hash;
@@ -26,24 +26,23 @@ pub(crate) mod known_members;
 pub(crate) mod leader_probe;
 pub(crate) mod lease;
 mod link;
-mod listen;
+pub(crate) mod member_list;
 mod members;
 mod mismatch;
 mod outbox;
-mod pieces;
 mod post;
 mod probe;
+pub(crate) mod rejected;
 pub(crate) mod seen;
 pub(crate) mod snapshot;
-mod stream;
+pub(crate) mod stream;
 mod stream_reader;
 mod urls;
-mod watchdog;
+pub(crate) mod validate;
+pub(crate) mod version;
+pub(crate) mod watchdog;
 
-pub(crate) use listen::{PeerPortState, StartGate, serve};
-
-use super::metrics::Metrics;
-use super::rejected_peers::RejectedPeers;
+use crate::metrics::Metrics;
 use address_check::AddressCheck;
 use consensus::NodeId;
 use etcd_wire::peer::http::{CLUSTER_ID, StreamType};
@@ -59,6 +58,7 @@ use members::PeerTable;
 use outbox::{Outbox, PushResult};
 use post::HttpPostQueue;
 use raft::{Body, Message};
+use rejected::RejectedPeers;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
 use std::sync::atomic::AtomicBool;
@@ -122,7 +122,7 @@ impl TransportState {
     }
 
     /// Whether a message is for this member and from another.
-    fn takes(&self, envelope: &Envelope) -> bool {
+    pub(crate) fn takes(&self, envelope: &Envelope) -> bool {
         envelope.to == self.identity.me && envelope.from != self.identity.me
     }
 }

@@ -3,20 +3,22 @@
 //! What it answers, and how it refuses, is etcd's to the letter: Go members match the texts, and take 410 on a stream and 403 on
 //! a POST for "you were removed", upon which they stop. "Unknown yet" is therefore always 404.
 
-use super::super::acceptor::{PortAcceptor, Schemes};
-use super::super::address::Listener;
-use super::super::budget::ByteBudget;
-use super::super::codec;
-use super::super::connection_slots::ConnectionSlots;
-use super::super::disk::SnapshotTransfers;
-use super::super::lessor::LeaseQueryForwarder;
-use super::super::membership::{MembershipChangeHandle, MembershipRefusal};
-use super::super::status::StatusBoard;
-use super::identity::{incarnation, urls_said};
-use super::pieces::Pieces;
-use super::stream::StreamBody;
-use super::watchdog::{WatchdogStream, WriteTimedOutFlag};
-use super::{Transport, body, caller, hash, lease, snapshot};
+mod body;
+mod lease;
+
+use crate::budget::ByteBudget;
+use crate::cluster::lessor::LeaseQueryForwarder;
+use crate::cluster::membership::{MembershipChangeHandle, MembershipRefusal};
+use crate::disk::SnapshotTransfers;
+use crate::net::acceptor::{PortAcceptor, Schemes};
+use crate::net::address::Listener;
+use crate::net::connection_slots::ConnectionSlots;
+use crate::peer::chunks::Pieces;
+use crate::peer::identity::{incarnation, urls_said};
+use crate::peer::stream::StreamBody;
+use crate::peer::watchdog::{WatchdogStream, WriteTimedOutFlag};
+use crate::peer::{Transport, caller, hash, snapshot, validate};
+use crate::shared::status::StatusBoard;
 use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::bootstrap::FIRST_TERM;
@@ -258,7 +260,7 @@ async fn posted(body: &[u8], incarnation: u64, port: &PeerPortState) -> Result<(
     let peer = port.transport.peer(envelope.from).filter(|_| port.transport.shared.takes(&envelope));
     let peer = peer.ok_or(Refusal::NotProcessed)?;
     port.transport.shared.metrics.peer_received(peer.id).inc_by(body.len() as u64);
-    if let Err(why) = codec::check(&envelope.message) {
+    if let Err(why) = validate::check(&envelope.message) {
         port.transport.shared.metrics.peer_receive_failed(peer.id);
         debug!(peer = %peer.id, %why, "did not take an entry into the log that could not be applied here");
         return Err(Refusal::Undecodable);

@@ -1,6 +1,6 @@
 //! JSON Web Tokens (RFC 7519). Each names its user and is signed with a key that all members have (etcd: jwt.go, options.go).
 
-use super::options::TokenOptionError;
+use super::error::TokenOptionError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;

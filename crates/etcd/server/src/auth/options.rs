@@ -1,8 +1,7 @@
 //! Parses `--auth-token`: `simple`, or `jwt,sign-method=RS256,priv-key=app.rsa,pub-key=app.rsa.pub,ttl=10m`.
 
 use super::JwtKeys;
-use std::io;
-use std::path::PathBuf;
+use super::error::{NAMES, TokenOptionError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,51 +17,6 @@ pub enum TokenKind {
     /// The token itself says it.
     Jwt(Arc<JwtKeys>),
 }
-
-/// An error in `--auth-token`.
-#[derive(Debug, thiserror::Error)]
-pub enum TokenOptionError {
-    /// It is neither.
-    #[error("{0:?} is no kind of token; expected simple, or jwt with its options: jwt,sign-method=RS256,priv-key=FILE")]
-    Kind(String),
-    /// A part that says nothing.
-    #[error("{0:?} is no option of jwt; expected name=value, each once, of {names}", names = NAMES.join(", "))]
-    Option(String),
-    /// There is no such signature.
-    #[error(
-        "{0:?} is no sign-method that is built here; expected one of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, HS256, HS384, HS512, EdDSA"
-    )]
-    Method(String),
-    /// Nothing can be signed or compared.
-    #[error("jwt needs {0}=FILE")]
-    NoKey(&'static str),
-    /// A file that holds another kind of key, or none.
-    #[error("the file of {option} holds no key for {method} in PEM (of RSA: with 2048 bits or more)")]
-    Unfit {
-        /// Which.
-        option: &'static str,
-        /// For what.
-        method: String,
-    },
-    /// Members could not read what this one signs.
-    #[error("pub-key and priv-key do not belong together")]
-    KeyMismatch,
-    /// No span of time.
-    #[error("ttl={0} is no span of time; expected one such as 10m")]
-    Ttl(String),
-    /// It cannot be read.
-    #[error("{option}={}: {source}", .path.display())]
-    File {
-        /// Which.
-        option: &'static str,
-        /// Its file.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-}
-
-const NAMES: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
 
 impl TokenKind {
     /// Reads the option, and the files that it names. `span` reads a time as etcd's flags have it.

@@ -1,10 +1,10 @@
 //! Background tasks of a running member: it announces its name and client URLs, and the leader maintains the cluster version.
 
-use super::config::Config;
-use super::handle::{Operation, ReplicaHandle};
-use super::peer::TransportState;
-use super::status::StatusBoard;
-use super::versions::server_version;
+use crate::config::Config;
+use crate::peer::TransportState;
+use crate::peer::version::server_version;
+use crate::shared::handle::{Operation, ReplicaHandle};
+use crate::shared::status::StatusBoard;
 use consensus::Role;
 use etcd_wire::url::Url;
 use etcd_wire::version::{MIN_CLUSTER, SERVER, Version};

@@ -9,8 +9,9 @@
 //!             retention that is shorter): at the oldest revision seen, which is that of one retention and one look ago
 //! ```
 
-use super::handle::{Operation, ReplicaHandle};
-use super::status::StatusBoard;
+use crate::config::Retention;
+use crate::shared::handle::{Operation, ReplicaHandle};
+use crate::shared::status::StatusBoard;
 use consensus::Role;
 use keyspace::{Command, CompactRequest, KeyspaceError};
 use std::collections::VecDeque;
@@ -24,15 +25,6 @@ const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const PERIOD_INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
 /// So many looks at the revision come on each such interval.
 const LOOKS: u32 = 10;
-
-/// How much history is kept.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Retention {
-    /// So many revisions.
-    Revisions(u64),
-    /// All of so much time.
-    Period(Duration),
-}
 
 /// Decides when to compact, and at which revision. Time is an argument.
 #[derive(Debug)]

@@ -12,11 +12,11 @@
 //! (`/members/hashkv`), so that Go members take part. Where they differ the alarm CORRUPT is raised, for the members that a
 //! majority speaks against, and for member 0 if there is no majority (etcd 3.6's rule; 3.5 always names member 0).
 
-use super::error::StartError;
-use super::handle::{Operation, ReplicaHandle};
-use super::peer::TransportState;
-use super::peer::hash::{self, PeerHashError};
-use super::status::StatusBoard;
+use crate::error::StartError;
+use crate::peer::TransportState;
+use crate::peer::hash::{self, PeerHashError};
+use crate::shared::handle::{Operation, ReplicaHandle};
+use crate::shared::status::StatusBoard;
 use consensus::{NodeId, Role, StateMachine};
 use etcd_wire::url::Url;
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Answer, Command, HashKv, Keyspace, Member, Query, ValueStore};

@@ -3,16 +3,17 @@
 //! ```text
 //!   client ──▶ LeaseService ──▶ LeaseQueryForwarder ──▶ this member leads:    a linearizable read ──▶ the machine's clocks
 //!                                                  └──▶ another member does:  POST /leases, /leases/internal (peer/lease)
-//!   peer ────▶ peer/lease ────▶ LeaseQueryForwarder::ask_here
+//!   peer ────▶ peer_port/lease ────▶ LeaseQueryForwarder::ask_here
 //! ```
 //!
 //! Nothing of this goes through the log, but for one entry if a lease that was long silent is renewed: see [`Renewal::Renewed`].
 
-use super::handle::{NoAnswer, Operation, ReplicaHandle, RequestOutcome};
-use super::peer::{Transport, lease};
-use super::status::{Leadership, StatusBoard};
+use crate::peer::Transport;
+use crate::peer::lease::{self, LeaderReply, LeaseQuery};
+use crate::shared::handle::{NoAnswer, Operation, ReplicaHandle, RequestOutcome};
+use crate::shared::status::{Leadership, StatusBoard};
 use consensus::{NodeId, Position};
-use keyspace::{Answer, AnswerOrError, Command, KeyspaceError, LeaseCheckpoint, Query, Renewal, TimeToLiveAnswer};
+use keyspace::{Answer, AnswerOrError, Command, KeyspaceError, LeaseCheckpoint, Query, Renewal};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -34,36 +35,6 @@ pub(crate) struct LeaseQueryForwarder {
     transport: Arc<Transport>,
     patience: Duration,
     forwarding: Arc<Semaphore>,
-}
-
-/// A query about a lease.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum LeaseQuery {
-    /// A sign of life.
-    Renew {
-        /// For which lease.
-        id: i64,
-    },
-    /// How long it has left.
-    Look {
-        /// Which lease.
-        id: i64,
-        /// With its keys.
-        keys: bool,
-    },
-}
-
-/// The leader's reply to a lease query.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum LeaderReply {
-    /// There is no such lease.
-    NoLease,
-    /// It lives for so many seconds from now on.
-    Renewed(i64),
-    /// The lease has expired but is not revoked yet. A lagging leader gives the same reply. The caller should retry.
-    Expired,
-    /// It is like this; how long it has left is known.
-    Lease(TimeToLiveAnswer),
 }
 
 /// The reason why this member cannot answer a lease query.

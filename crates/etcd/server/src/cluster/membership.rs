@@ -3,10 +3,10 @@
 //! One thing differs. A member that is added as a voter starts as a learner, and is promoted automatically once it has caught up
 //! ([`super::promotion`]). So a member that never starts takes no quorum away, least of all from a cluster of one.
 
-use super::handle::{NoAnswer, Operation, ReplicaHandle};
-use super::peer::Transport;
-use super::peer::http::{empty, request, whole};
-use super::status::StatusBoard;
+use crate::peer::Transport;
+use crate::peer::http::{empty, request, whole};
+use crate::shared::handle::{NoAnswer, Operation, ReplicaHandle};
+use crate::shared::status::{LearnerProgress, StatusBoard};
 use consensus::NodeId;
 use etcd_wire::bootstrap::member_id;
 use etcd_wire::error::KnownError;
@@ -256,16 +256,6 @@ impl MembershipChangeHandle {
     fn me(&self) -> NodeId {
         self.transport.shared.identity.me
     }
-}
-
-/// A learner's progress, as the leader sees it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct LearnerProgress {
-    pub(crate) id: NodeId,
-    /// The last entry that it is known to hold.
-    pub(crate) matched: u64,
-    /// The last entry of the leader.
-    pub(crate) last: u64,
 }
 
 /// The URLs, as they are compared and hashed.

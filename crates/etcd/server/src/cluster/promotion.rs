@@ -1,7 +1,7 @@
 //! Promotes a member that was added as a voter once it has caught up, and reports an overdue promotion.
 
-use super::decision_log::DecisionLogger;
 use super::membership::MembershipChangeHandle;
+use crate::decision_log::DecisionLogger;
 use consensus::{Instant, NodeId};
 use etcd_member::CatchUp;
 use journal::Event;

@@ -4,11 +4,12 @@ mod gates;
 mod tls;
 mod tokens;
 
-use super::fault::ConfigFault;
-use super::flags::{self, FlagKind};
+use super::error::{ConfigFault, rule};
+use super::flags;
 use super::sources::FlagValues;
-use super::value::ParsedFlagValue;
-use crate::{ClusterState, Config, Retention};
+use super::value::{FlagKind, ParsedFlagValue};
+use crate::config::Retention;
+use crate::{ClusterState, Config};
 use etcd_migrate::data_dir::{FolderContents, contents, log_folder};
 use etcd_migrate::initial_cluster::{are_same, unknown_host};
 use etcd_wire::bootstrap::{InitialClusterError, MemberSpec, parse_initial_cluster};
@@ -291,10 +292,6 @@ fn check_founders(name: &str, advertised: &[Url], cluster: &[MemberSpec]) -> Res
         std::thread::sleep(LOOKUP_PAUSE);
     }
     Ok(())
-}
-
-fn rule<T>(sentence: impl Into<String>) -> Result<T, ConfigFault> {
-    Err(ConfigFault::Rule(sentence.into()))
 }
 
 #[cfg(test)]

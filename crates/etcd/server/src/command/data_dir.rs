@@ -1,6 +1,6 @@
 //! Validates `--data-dir` before a member starts.
 
-use super::fault::ConfigFault;
+use super::error::ConfigFault;
 use etcd_migrate::data_dir::{FolderContents, contents, inspect_data_dir};
 use etcd_storage::layout::Contents;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! A dry run: reports what a member would do with its configuration.
 
 use super::data_dir;
-use super::fault::ConfigFault;
+use super::error::ConfigFault;
 use super::sources::{self, CommandLine, FlagValues};
 use crate::{ClusterState, Config};
 use cli::check::{ConfigFactsAndWarnings, StartupRefusal, directories, ports};

@@ -137,3 +137,7 @@ impl std::error::Error for ConfigFault {}
 fn flag_of(name: &str) -> &'static Flag {
     super::flags::find(name).expect("faults name flags of the table")
 }
+
+pub(super) fn rule<T>(sentence: impl Into<String>) -> Result<T, ConfigFault> {
+    Err(ConfigFault::Rule(sentence.into()))
+}

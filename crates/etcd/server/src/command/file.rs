@@ -1,8 +1,8 @@
 //! The YAML file: etcd's keys, which are the flags' names but for the sections of TLS and sockets.
 
-use super::fault::{ConfigFault, Source};
-use super::flags::{self, Flag, FlagKind};
-use super::value::{ExpectedValue, ParsedFlagValue};
+use super::error::{ConfigFault, Source};
+use super::flags::{self, Flag};
+use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
 use cli::nearest::nearest;
 use cli::text;
 use saphyr::{Scalar, ScanError, Yaml, YamlLoader};

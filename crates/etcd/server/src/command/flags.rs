@@ -12,7 +12,7 @@ mod obsolete;
 mod security;
 mod tuning;
 
-use super::value::ParsedFlagValue;
+use super::value::{FlagKind, ParsedFlagValue};
 
 /// One flag.
 #[derive(Clone, Copy, Debug)]
@@ -31,27 +31,6 @@ pub(super) struct Flag {
     pub era: EtcdVersions,
     /// What it is for.
     pub help: &'static str,
-}
-
-/// The type of a flag's value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum FlagKind {
-    /// Any text.
-    Text,
-    /// True or false; alone it means true.
-    Bool,
-    /// A whole number from zero up, at most this.
-    Number(u64),
-    /// A whole number, also below zero.
-    Signed,
-    /// A span of time: `1h15m`, `100ms`. In the file: nanoseconds.
-    Span,
-    /// URLs, apart by commas.
-    Urls,
-    /// Words, apart by commas.
-    Words,
-    /// One of these words.
-    OneOf(&'static [&'static str]),
 }
 
 /// How far Quorate supports a flag.

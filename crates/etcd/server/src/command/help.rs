@@ -1,6 +1,7 @@
 //! `quorate etcd --help`, from the table.
 
-use super::flags::{Flag, FlagKind, FlagSupport, SECTIONS};
+use super::flags::{Flag, FlagSupport, SECTIONS};
+use super::value::FlagKind;
 use std::fmt::Write;
 
 const USAGE: &str = "\

@@ -5,10 +5,10 @@
 //!   otherwise                         ──▶ a flag, else its variable, else the default
 //! ```
 
-use super::fault::{ConfigFault, Source};
+use super::error::{ConfigFault, Source};
 use super::file;
-use super::flags::{self, Flag, FlagKind, FlagSupport};
-use super::value::ParsedFlagValue;
+use super::flags::{self, Flag, FlagSupport};
+use super::value::{FlagKind, ParsedFlagValue};
 use cli::nearest::nearest;
 use etcd_wire::url::Url;
 use std::collections::BTreeMap;

@@ -1,6 +1,5 @@
 //! Values of flags: parsed as Go's flag package and etcd's own types parse them.
 
-use super::flags::FlagKind;
 use etcd_wire::url::Url;
 
 /// A flag's value.
@@ -128,6 +127,27 @@ fn span(text: &str) -> Option<i64> {
 
 fn wanted(what: &str) -> ExpectedValue {
     ExpectedValue(what.to_owned())
+}
+
+/// The type of a flag's value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum FlagKind {
+    /// Any text.
+    Text,
+    /// True or false; alone it means true.
+    Bool,
+    /// A whole number from zero up, at most this.
+    Number(u64),
+    /// A whole number, also below zero.
+    Signed,
+    /// A span of time: `1h15m`, `100ms`. In the file: nanoseconds.
+    Span,
+    /// URLs, apart by commas.
+    Urls,
+    /// Words, apart by commas.
+    Words,
+    /// One of these words.
+    OneOf(&'static [&'static str]),
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@
 //! Its length and its first pages depend on all the rest, so the data is read twice: to measure it, and as the receiver takes it. A copy on
 //! the disk would hold up the log's syncs. Each snapshot has a thread of its own, which gives way to all others.
 
-use super::SnapshotTransfers;
 use crate::priority::give_way;
 use bytes::Bytes;
 use etcd_migrate::bolt::{FileLayout, Writer};
@@ -19,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// A snapshot is given up if its receiver takes nothing for so long. While it is held, the data file grows with each flush.
-const PATIENCE: Duration = Duration::from_secs(300);
+pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Asks the thread for its next bytes.
 type PieceRequest = oneshot::Sender<Result<Bytes, ExportError>>;
@@ -44,16 +43,12 @@ struct PieceFeed {
     checksum: Context,
 }
 
-impl SnapshotTransfers {
-    /// A snapshot of what the data file holds now.
-    pub(crate) async fn export(&self) -> Result<BoltSnapshotReader, ExportError> {
-        let turn = self.exporting.clone().acquire_owned().await.expect("never closed");
-        export(self.file(), turn, PATIENCE).await
-    }
-}
-
 /// `turn` is held while the snapshot is measured.
-async fn export(file: DataFile, turn: OwnedSemaphorePermit, patience: Duration) -> Result<BoltSnapshotReader, ExportError> {
+pub(super) async fn export(
+    file: DataFile,
+    turn: OwnedSemaphorePermit,
+    patience: Duration,
+) -> Result<BoltSnapshotReader, ExportError> {
     let (tell, told) = oneshot::channel();
     let work = move || {
         give_way();
@@ -156,8 +151,8 @@ impl BoltSnapshotReader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::Machine;
     use consensus::{NodeId, Position, Promise, StateMachine};
+    use etcd_storage::Machine;
     use etcd_storage::{BlankOrKeyspaceFolder, DataFileCacheSizes, open_keyspace};
     use keyspace::{Command, CompactRequest, PutRequest};
     use ring::digest::digest;

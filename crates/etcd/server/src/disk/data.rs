@@ -1,9 +1,9 @@
 //! The thread for slow writes: the data file and the journal.
 
-use super::super::error::FatalError;
-use super::super::metrics::Metrics;
 use super::release::SpaceRelease;
 use super::{DataEvent, DiskThreadsEvent, failed};
+use crate::error::FatalError;
+use crate::metrics::Metrics;
 use etcd_member::DataFileId;
 use etcd_storage::DataFile;
 use journal::Journal;

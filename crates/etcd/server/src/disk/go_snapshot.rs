@@ -7,15 +7,12 @@
 //!
 //! Who is in the cluster stands in the message before the file. Up to 3.5 that is what counts, and not what the file says.
 
-use super::super::peer::snapshot::{OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
-use super::SnapshotTransfers;
-use super::transfer::{PIECE_BYTES, PIECES, configuration};
+use super::snapshot::SnapshotChunk;
 use consensus::{NodeId, Snapshot};
 use etcd_migrate::backend::GoFile;
 use etcd_migrate::bolt::ReadAt;
 use etcd_storage::{AnonymousTempFile, DataFolder, SealedData};
 use etcd_wire::v2_store::Membership;
-use runtime::task::spawn;
 use std::io::{self, Write};
 use std::path::Path;
 use tokio::sync::mpsc;
@@ -83,27 +80,4 @@ fn convert(
     drop(pieces);
     // Without its end a snapshot is none.
     made.map_err(|why| failed.map_or_else(|| why.to_string(), |why| why.to_string()))
-}
-
-impl SnapshotTransfers {
-    /// The newest snapshot, as a Go member takes it.
-    pub(crate) async fn open_for_go(&self) -> Result<OutgoingSnapshot, String> {
-        let mut file = self.export().await.map_err(|why| why.to_string())?;
-        let cluster = file.cluster().clone();
-        if cluster.members.is_empty() {
-            return Err("there is no snapshot to send".to_owned());
-        }
-        let snapshot = Snapshot { position: cluster.position, configuration: configuration(cluster.members.values()) };
-        let (feed, pieces) = mpsc::channel(PIECES);
-        spawn(async move {
-            loop {
-                let piece = file.next_piece_for_go(PIECE_BYTES).await.map_err(|why| why.to_string());
-                let (failed, ended) = (piece.is_err(), piece.as_ref().is_ok_and(bytes::Bytes::is_empty));
-                if ended || feed.send(piece).await.is_err() || failed {
-                    return;
-                }
-            }
-        });
-        Ok(OutgoingSnapshot { snapshot, format: SnapshotFormat::Go(cluster), pieces })
-    }
 }

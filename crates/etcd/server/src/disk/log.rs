@@ -1,8 +1,8 @@
 //! The thread that writes the log.
 
-use super::super::error::FatalError;
-use super::super::metrics::Metrics;
 use super::{DataEvent, DiskThreadsEvent, failed};
+use crate::error::FatalError;
+use crate::metrics::Metrics;
 use consensus::{Births, Persist, Snapshot, Ticket};
 use etcd_storage::{BirthsFile, SealedData};
 use runtime::disk_thread::{DiskThread, LogWriter, write_log};

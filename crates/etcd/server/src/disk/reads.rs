@@ -3,8 +3,8 @@
 //!
 //! Each read has a bound in bytes, and nothing is written or synced here: no reader waits for a slow disk's writes.
 
-use super::super::error::FatalError;
 use super::{DataEvent, DiskThreadsEvent, failed};
+use crate::error::FatalError;
 use consensus::Fetch;
 use etcd_member::DataFileId;
 use etcd_storage::HistoryReader;

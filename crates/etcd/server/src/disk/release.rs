@@ -1,6 +1,6 @@
 //! When the data thread looks for free space in the data file, and how fast it gives that back to the file system.
 
-use super::super::error::FatalError;
+use crate::error::FatalError;
 use etcd_member::DataFileId;
 use etcd_storage::DataFile;
 use std::collections::VecDeque;

@@ -1,13 +1,15 @@
 //! Transfers snapshots between the data file and other members.
 
-use super::super::engine::Machine;
-use super::super::peer::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
+use super::bolt_snapshot::{self, BoltSnapshotReader};
 use super::go_snapshot;
+use super::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
 use bytes::Bytes;
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
-use etcd_storage::{DataFile, DataFolder, SealedData};
+use etcd_migrate::export::ExportError;
+use etcd_storage::{DataFile, DataFolder, Machine, SealedData};
 use etcd_wire::v2_store::Membership;
 use keyspace::Member;
+use runtime::task::spawn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
@@ -15,15 +17,15 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// How many pieces wait between the network and the disk.
-pub(super) const PIECES: usize = 4;
+const PIECES: usize = 4;
 /// About how many bytes a piece has.
-pub(super) const PIECE_BYTES: usize = 64 << 10;
+const PIECE_BYTES: usize = 64 << 10;
 /// How long a newer leader's snapshot waits for an older one's to be given up.
 const GIVING_UP: Duration = Duration::from_secs(3);
 
 /// This member's incoming and outgoing snapshot transfers.
 pub(crate) struct SnapshotTransfers {
-    pub(super) folder: DataFolder,
+    folder: DataFolder,
     /// What snapshots are made of.
     file: Mutex<DataFile>,
     /// The one that is here whole and not yet in force.
@@ -33,7 +35,7 @@ pub(crate) struct SnapshotTransfers {
     /// The term of that snapshot's sender, and a channel to signal that a newer leader is waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
     /// Of the snapshots in etcd's format, one at a time is measured.
-    pub(super) exporting: Arc<Semaphore>,
+    exporting: Arc<Semaphore>,
 }
 
 /// A completely received snapshot: its declared metadata, and the data file built from it.
@@ -63,7 +65,7 @@ impl SnapshotTransfers {
     }
 
     /// What snapshots are made of now.
-    pub(super) fn file(&self) -> DataFile {
+    fn file(&self) -> DataFile {
         self.file.lock().expect("nobody panics while holding it").clone()
     }
 
@@ -159,7 +161,7 @@ fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), String> {
     if snapshot.configuration == held { Ok(()) } else { Err("its members are not those that are said".to_owned()) }
 }
 
-pub(super) fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration {
+fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration {
     let (learners, voters): (Vec<&Member>, Vec<&Member>) = members.partition(|member| member.is_learner);
     let ids = |members: Vec<&Member>| members.into_iter().map(|member| NodeId(member.id)).collect();
     Configuration { voters: ids(voters), learners: ids(learners), hierarchy: None }
@@ -202,6 +204,35 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
     };
     spawn_blocking(|| storage::paced(read));
     Ok(leaving)
+}
+
+impl SnapshotTransfers {
+    /// The newest snapshot, as a Go member takes it.
+    pub(crate) async fn open_for_go(&self) -> Result<OutgoingSnapshot, String> {
+        let mut file = self.export().await.map_err(|why| why.to_string())?;
+        let cluster = file.cluster().clone();
+        if cluster.members.is_empty() {
+            return Err("there is no snapshot to send".to_owned());
+        }
+        let snapshot = Snapshot { position: cluster.position, configuration: configuration(cluster.members.values()) };
+        let (feed, pieces) = mpsc::channel(PIECES);
+        spawn(async move {
+            loop {
+                let piece = file.next_piece_for_go(PIECE_BYTES).await.map_err(|why| why.to_string());
+                let (failed, ended) = (piece.is_err(), piece.as_ref().is_ok_and(bytes::Bytes::is_empty));
+                if ended || feed.send(piece).await.is_err() || failed {
+                    return;
+                }
+            }
+        });
+        Ok(OutgoingSnapshot { snapshot, format: SnapshotFormat::Go(cluster), pieces })
+    }
+
+    /// A snapshot of what the data file holds now.
+    pub(crate) async fn export(&self) -> Result<BoltSnapshotReader, ExportError> {
+        let turn = self.exporting.clone().acquire_owned().await.expect("never closed");
+        bolt_snapshot::export(self.file(), turn, bolt_snapshot::PATIENCE).await
+    }
 }
 
 #[cfg(test)]

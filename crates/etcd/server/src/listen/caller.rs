@@ -10,11 +10,11 @@
 //! Rare branches are boxed: a future is as large as its largest branch, and every call moves and keeps all of it.
 
 use super::context::{ClientServiceContext, known};
-use crate::acceptor::ClientCertificateUser;
 use crate::auth::TokenLookup;
-use crate::handle::Operation;
-use crate::unread::AnswerReservation;
-use crate::views::ViewSender;
+use crate::net::acceptor::ClientCertificateUser;
+use crate::shared::handle::Operation;
+use crate::shared::unsent::AnswerReservation;
+use crate::shared::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use keyspace::{Answer, Caller, Command, PermissionQuery, Query};

@@ -11,10 +11,10 @@ pub(super) mod streamed;
 
 use super::context::{ClientServiceContext, known, no_answer, refused};
 use super::limits::too_many;
-use crate::handle::Operation;
-use crate::unread::{AnswerReservation, UnreadAnswers};
-use crate::views::{BorrowedView, ReadView};
-use crate::workers::WorkerThreadPool;
+use crate::shared::handle::Operation;
+use crate::shared::unsent::{AnswerReservation, UnreadAnswers};
+use crate::shared::views::{BorrowedView, ReadView};
+use crate::shared::workers::WorkerThreadPool;
 use consensus::StateMachine;
 use etcd_wire::error::KnownError;
 use keyspace::{Answer, AnswerOrError, Keyspace, KeyspaceError, Query};

@@ -1,13 +1,13 @@
 //! Implements the replica's codec with etcd's encoding.
 
-use super::engine::Machine;
-use super::peer::blocks::BLOCK_BYTES;
+use crate::peer::blocks::BLOCK_BYTES;
+use crate::peer::validate::applicable;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId};
+use etcd_storage::Machine;
 use etcd_wire::codec;
 use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::Command;
-use raft::{Body, Message};
 use replica::{DecodedEntry, RequestId, Undecodable};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,18 +73,4 @@ impl replica::Codec for EtcdCodec {
         }
         Ok(DecodedEntry { id: id.map(|id| RequestId(id.into())), command })
     }
-}
-
-/// Whether a message's entries could be applied here. One that could not would stop this member for good once it was committed, so it is
-/// not even taken into the log: the message counts as lost.
-pub(crate) fn check(message: &Message) -> Result<(), Undecodable> {
-    match &message.body {
-        Body::Append { entries, .. } => entries.iter().try_for_each(|entry| applicable(entry).map(drop)),
-        _ => Ok(()),
-    }
-}
-
-/// What an entry says, if it can be applied here.
-fn applicable(entry: &Entry) -> Result<codec::DecodedEntry, Undecodable> {
-    codec::decode(entry).map_err(|why| Undecodable(why.to_string()))
 }

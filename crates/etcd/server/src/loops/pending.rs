@@ -1,9 +1,9 @@
 //! Requests that are waiting for the member's answer.
 
-use super::handle::RequestOutcome;
-use super::metrics::Metrics;
-use super::unread::{AnswerReservation, UnreadAnswers};
-use super::views::{ReadView, ViewSender};
+use crate::metrics::Metrics;
+use crate::shared::handle::RequestOutcome;
+use crate::shared::unsent::{AnswerReservation, UnreadAnswers};
+use crate::shared::views::{ReadView, ViewSender};
 use keyspace::Answer;
 use replica::{Refusal, RequestToken};
 use std::collections::HashMap;

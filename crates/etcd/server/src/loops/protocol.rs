@@ -1,25 +1,23 @@
-//! The protocol's event loop: the log, the links to peers, heartbeats and votes. It never waits for the [replica](super::replica_loop).
+//! The protocol's event loop: the log, the links to peers, heartbeats and votes. It never waits for the [replica](super::replica).
 //!
 //! Everything that is ready is handled before anything is carried out, so that what goes to one peer, and what goes to the log,
 //! goes together.
 
-use super::assemble::StoredMemberList;
-use super::decision_log::DecisionLogger;
-use super::disk::{DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
-use super::engine::{ProtocolEffect, ProtocolRunner};
-use super::error::FatalError;
-use super::membership::LearnerProgress;
-use super::metrics::Metrics;
-use super::peer::Transport;
-use super::peer::inbox::PeerEvent;
-use super::peer::leader_probe::look;
-use super::peer::snapshot::{self, IncomingSnapshotPermit};
-use super::replica_loop::MessageFromProtocol;
-use super::status::StatusBoard;
+use super::messages::{MessageFromProtocol, MessageFromReplica};
+use super::types::{ProtocolEffect, ProtocolRunner};
+use crate::decision_log::DecisionLogger;
+use crate::disk::snapshot::IncomingSnapshotPermit;
+use crate::disk::{DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
+use crate::error::FatalError;
+use crate::metrics::Metrics;
+use crate::peer::inbox::PeerEvent;
+use crate::peer::leader_probe::look;
+use crate::peer::member_list::StoredMemberList;
+use crate::peer::{Transport, snapshot};
+use crate::shared::status::{LearnerProgress, StatusBoard};
 use consensus::{Input, Instant, LinkKind, LinkLoss, NodeId, Role, Snapshot};
 use journal::{Event, millis};
 use raft::{CampaignReason, Decision};
-use replica::ProtocolCommand;
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::protocol_queues::{ProtocolInputBatch, ProtocolInputQueues};
 use runtime::task::spawn;
@@ -34,18 +32,6 @@ use tracing::{error, info, warn};
 
 /// How long a peer that could not be sent a snapshot waits for the next attempt.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
-
-/// A message from the replica's loop to the protocol's.
-pub(crate) enum MessageFromReplica {
-    /// See [`ProtocolCommand`].
-    Command(ProtocolCommand),
-    /// The data file holds this. It comes before each [`ProtocolCommand::Durable`].
-    Flushed(Option<DurablePosition>),
-    /// These are the members, and those were removed, as of this index.
-    Members { cluster: StoredMemberList, removed: Vec<NodeId>, index: u64 },
-    /// Whether the data file lags so far behind that peers' messages are not read.
-    DataFileLags(bool),
-}
 
 /// The inputs of the protocol's loop.
 pub(crate) type ProtocolInputs = ProtocolInputQueues<PeerEvent, DiskThreadsEvent, MessageFromReplica>;

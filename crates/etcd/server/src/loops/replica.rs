@@ -1,28 +1,29 @@
 //! The replica's event loop: the state machine, and the clients' requests that wait for it. With more than one thread it has its own, apart
-//! from the [protocol](super::protocol_loop).
+//! from the [protocol](super::protocol).
 //!
 //! Everything that is ready is handled before anything is carried out, so that what arrives together is proposed together.
 
-use super::assemble::StoredMemberList;
-use super::auth::Authenticator;
-use super::decision_log::DecisionLogger;
-use super::disk::{DataCommand, DataEvent, DiskThreadsEvent, ReadCommand, SnapshotTransfers};
-use super::engine::{Effect, Event, Machine, Replica};
-use super::error::FatalError;
-use super::handle::{Operation, ReplicaRequest};
-use super::metrics::Metrics;
-use super::protocol_loop::MessageFromReplica;
-use super::quota::Quota;
-use super::status::StatusBoard;
+use super::messages::{MessageFromProtocol, MessageFromReplica};
+use super::pending::{PendingRequests, RequestKindForMetrics};
 use super::step_budget::BackgroundWorkBudget;
-use super::unread::UnreadAnswers;
-use super::views::PublishedView;
-use super::waiting::{PendingRequests, RequestKindForMetrics};
-use super::watch::{MessageToWatchStream, Streams};
-use super::workers::Workers;
+use super::types::{Effect, Event, Replica};
+use super::watch_streams::Streams;
+use crate::auth::Authenticator;
+use crate::decision_log::DecisionLogger;
+use crate::disk::{DataCommand, DataEvent, DiskThreadsEvent, ReadCommand, SnapshotTransfers};
+use crate::error::FatalError;
+use crate::metrics::Metrics;
+use crate::peer::member_list::StoredMemberList;
+use crate::shared::handle::{Operation, ReplicaRequest};
+use crate::shared::quota::Quota;
+use crate::shared::status::StatusBoard;
+use crate::shared::unsent::UnreadAnswers;
+use crate::shared::views::PublishedView;
+use crate::shared::watch::MessageToWatchStream;
+use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Role, StateMachine, WallTime};
 use etcd_member::{Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup};
-use etcd_storage::DataValues;
+use etcd_storage::{DataValues, Machine};
 use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};
 use replica::{ProtocolReport, Refusal, RequestToken};
 use runtime::clock::{Clock, wall};
@@ -41,16 +42,6 @@ use tracing::{error, info};
 
 /// An idle replica takes a turn so often. It notices then what other threads have found: a fault of the data file, or its new size.
 const IDLE_TURN: Duration = Duration::from_millis(200);
-
-/// A message from the protocol's loop to the replica's.
-pub(crate) enum MessageFromProtocol {
-    /// See [`ProtocolReport`].
-    Report(ProtocolReport),
-    /// See [`DataEvent`].
-    Data(DataEvent),
-    /// A link to a peer stands. See [`PeerKinds::on_connected`].
-    Connected { peer: NodeId, incarnation: u64 },
-}
 
 /// The inputs of the replica's loop.
 pub(crate) struct ReplicaInputs {

@@ -1,11 +1,10 @@
 //! Type aliases for the IO-free parts of an etcd member.
 
+use etcd_storage::Machine;
 use std::convert::Infallible;
 
 /// The protocol.
 pub(crate) type Protocol = raft::Raft;
-/// The state machine, over the member's data file.
-pub(crate) type Machine = etcd_storage::Machine;
 /// Converts between the state machine's commands and the log's bytes.
 pub(crate) type Codec = super::codec::EtcdCodec;
 /// The protocol's half of a member.

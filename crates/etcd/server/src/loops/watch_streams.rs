@@ -1,7 +1,7 @@
 //! Clients' open watch streams. Their requests go to the housekeeping, and their responses come from it.
 
-use super::super::metrics::Metrics;
-use super::{MessageToWatchStream, WatchCommand};
+use crate::metrics::Metrics;
+use crate::shared::watch::{MessageToWatchStream, WatchCommand};
 use etcd_member::{Housekeeping, WatchStreamRequest};
 use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchPayload, WatchResponse};

@@ -1,6 +1,6 @@
 //! Resolves URLs to sockets.
 
-use super::error::StartError;
+use crate::error::StartError;
 use etcd_wire::url::{Address, Url, authority};
 use runtime::cuts;
 use std::fs::{remove_file, symlink_metadata};

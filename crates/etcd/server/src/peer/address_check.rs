@@ -1,8 +1,8 @@
 //! Checks which process answers at a member's own address ([`consensus::AddressProbeResult`]).
 
-use super::super::address::{Endpoint, resolve};
 use super::http::HttpClient;
 use super::identity::incarnation;
+use crate::net::address::{Endpoint, resolve};
 use bytes::Bytes;
 use consensus::{AddressProbeResult, NodeId};
 use etcd_wire::url::{Address, Url, authority};

@@ -7,9 +7,9 @@
 //!                                       refused                        └─ another, or nobody: a copy ──▶ refused
 //! ```
 
-use super::super::rejected_peers::RejectionKind;
 use super::identity::{LISTENS, incarnation};
 use super::known_members::BirthCheckFailure;
+use super::rejected::RejectionKind;
 use super::{Peer, Transport};
 use consensus::AddressProbeResult;
 use etcd_wire::peer::http::{CLUSTER_ID, SERVER_FROM, parse_id};
@@ -19,7 +19,7 @@ use tracing::{debug, warn};
 
 /// Refuses a caller of this cluster that is not the member that it says to be. Who names none, or none that is known, is for others to judge;
 /// a Go member is taken as it comes.
-pub(super) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), BirthCheckFailure> {
+pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), BirthCheckFailure> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     if said(CLUSTER_ID) != Some(format!("{:x}", transport.shared.identity.cluster).as_str()) {
         return Ok(());

@@ -11,7 +11,7 @@ pub(crate) struct Pieces {
 }
 
 impl Pieces {
-    pub(super) fn new(mut pieces: Vec<Bytes>) -> Pieces {
+    pub(crate) fn new(mut pieces: Vec<Bytes>) -> Pieces {
         pieces.retain(|piece| !piece.is_empty());
         Pieces { remaining: pieces.iter().map(Bytes::len).sum(), pieces: pieces.into() }
     }

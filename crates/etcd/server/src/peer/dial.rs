@@ -1,15 +1,14 @@
 //! The streams that this member opens to a peer, to read the peer's messages.
 
-use super::super::address::connect;
-use super::super::codec;
-use super::super::rejected_peers::RejectionKind;
 use super::blocks::Blocks;
 use super::framing::Decoder;
 use super::identity::incarnation;
 use super::known_members::{BirthCheckFailure, COPY};
 use super::link::{OpenStream, StreamEnd};
+use super::rejected::RejectionKind;
 use super::stream_reader::{StreamReader, get};
-use super::{Peer, TransportState};
+use super::{Peer, TransportState, validate};
+use crate::net::address::connect;
 use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::Malformed;
@@ -248,7 +247,7 @@ async fn deliver(
                 if !shared.takes(&envelope) {
                     continue;
                 }
-                if let Err(why) = codec::check(&envelope.message) {
+                if let Err(why) = validate::check(&envelope.message) {
                     // The stream stays: heartbeats may come over it.
                     refused.note(shared, envelope.from, &why);
                     continue;

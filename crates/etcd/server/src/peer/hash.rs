@@ -86,18 +86,18 @@ async fn ask_at(shared: &TransportState, member: NodeId, url: &Url, revision: i6
 }
 
 /// The revision that a question asks for.
-pub(super) fn asked(body: &Bytes) -> Option<i64> {
+pub(crate) fn asked(body: &Bytes) -> Option<i64> {
     json::from_slice::<HashKvQuestion>("a question for a checksum", body).ok().map(|question| question.revision)
 }
 
 /// The answer: as Go's json.Marshal writes it.
-pub(super) fn answer(hash: &HashKv) -> String {
+pub(crate) fn answer(hash: &HashKv) -> String {
     let HashKv { revision, hash, compact_revision, .. } = *hash;
     json::to_string(&HashKvAnswer { header: HashKvHeader { revision }, hash, compact_revision })
 }
 
 /// The text of a refusal, by which Go knows it.
-pub(super) fn words(error: &KeyspaceError) -> &'static str {
+pub(crate) fn words(error: &KeyspaceError) -> &'static str {
     match error {
         KeyspaceError::Compacted => "mvcc: required revision has been compacted",
         KeyspaceError::FutureRevision => "mvcc: required revision is a future revision",

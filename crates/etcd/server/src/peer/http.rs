@@ -1,6 +1,6 @@
 //! Plain HTTP/1.1 requests to other members: messages without a stream, snapshots, and questions.
 
-use super::cuttable::{PeerConnector, held};
+use super::connector::{PeerConnector, held};
 use bytes::Bytes;
 use etcd_wire::url::{Address, Url, authority};
 use http_body_util::combinators::UnsyncBoxBody;

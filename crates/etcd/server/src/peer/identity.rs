@@ -18,8 +18,8 @@ const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
 /// The peer URLs of a member.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct PeerUrlsAtIndex {
-    pub(super) urls: Vec<Url>,
+pub(crate) struct PeerUrlsAtIndex {
+    pub(crate) urls: Vec<Url>,
     /// Up to which entry of the log that is known.
     pub(super) as_of: u64,
 }
@@ -107,7 +107,7 @@ pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
 }
 
 /// Where the sender of these headers says that it is found. Go members do not say as of when.
-pub(super) fn urls_said(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
+pub(crate) fn urls_said(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
     let said = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let urls: Vec<Url> = said(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
     Some(PeerUrlsAtIndex { urls, as_of: said(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0) })

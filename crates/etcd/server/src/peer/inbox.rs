@@ -1,6 +1,6 @@
 //! The only queue through which peers' messages reach the protocol.
 
-use super::snapshot::IncomingSnapshotPermit;
+use crate::disk::snapshot::IncomingSnapshotPermit;
 use consensus::{LinkLoss, NodeId};
 use raft::Message;
 use runtime::leader_probe::SilentLeaderDiagnosis;

@@ -4,8 +4,8 @@
 //! written to disk before any message from that peer is accepted. Go members and earlier releases send no births, and are accepted
 //! without this check.
 
-use super::super::disk::LogCommand;
-use super::super::rejected_peers::{RejectedPeers, RejectionKind};
+use super::rejected::{RejectedPeers, RejectionKind};
+use crate::disk::LogCommand;
 use consensus::{BirthMismatch, Births, NodeId, SmallMap};
 use etcd_storage::BirthsFile;
 use etcd_wire::peer::http::BIRTHS;

@@ -2,9 +2,9 @@
 //!
 //! Nothing is decided by it. It is written down for people, who may not have the leader's own journal.
 
-use super::super::address::resolve;
 use super::Transport;
 use super::inbox::PeerEvent;
+use crate::net::address::resolve;
 use consensus::NodeId;
 use etcd_wire::peer::http::PROBING;
 use etcd_wire::url::Url;

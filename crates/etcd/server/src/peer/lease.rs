@@ -3,10 +3,8 @@
 //! A POST each, the bodies protobuf. What the leader refuses says why in a line of text, as Go's http.Error writes it; 404 is the
 //! one refusal that is an answer: there is no such lease.
 
-use super::super::lessor::{LeaderReply, LeaseQuery, LeaseQueryForwarder, LocalLeaseQueryError};
 use super::TransportState;
 use super::http::{HttpError, full, request, whole_up_to};
-use bytes::Bytes;
 use consensus::NodeId;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -16,12 +14,8 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 use keyspace::TimeToLiveAnswer;
 use prost::Message;
-use std::time::Duration;
-use tokio::time::timeout;
 use tracing::debug;
 
-/// How long the asker is kept waiting while this member finds out whether it still leads.
-const PATIENCE: Duration = Duration::from_secs(5);
 /// The largest answer that is read: a lease's keys are in it, which may be a million short ones.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
@@ -82,48 +76,32 @@ async fn post<A: Message + Default>(
     }
 }
 
-/// The reply to a peer's lease query: a body, or an error status with its text.
-pub(super) type LeaseReply = Result<Bytes, (StatusCode, &'static str)>;
-
-const NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "lease not found\n");
-const NOT_PRIMARY: &str = "not a primary lessor\n";
-const UNREADABLE: (StatusCode, &str) = (StatusCode::BAD_REQUEST, "error unmarshalling request\n");
-const TIMED_OUT: (StatusCode, &str) =
-    (StatusCode::REQUEST_TIMEOUT, "waiting for node to catch up its applied index has timed out\n");
-
-/// Answers `/leases`.
-pub(super) async fn renewed(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
-    let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
-    match in_time(lessor, LeaseQuery::Renew { id }, StatusCode::BAD_REQUEST).await? {
-        LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
-        // Go's members ask again upon this; an answer that waited for the end would keep others from asking.
-        LeaderReply::Expired => Err(TIMED_OUT),
-        _ => Err(NOT_FOUND),
-    }
+/// A query about a lease.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum LeaseQuery {
+    /// A sign of life.
+    Renew {
+        /// For which lease.
+        id: i64,
+    },
+    /// How long it has left.
+    Look {
+        /// Which lease.
+        id: i64,
+        /// With its keys.
+        keys: bool,
+    },
 }
 
-/// Answers `/leases/internal`.
-pub(super) async fn looked(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
-    let asked = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
-    let pb::LeaseTimeToLiveRequest { id, keys } = asked.lease_time_to_live_request.ok_or(UNREADABLE)?;
-    let LeaderReply::Lease(lease) = in_time(lessor, LeaseQuery::Look { id, keys }, StatusCode::INTERNAL_SERVER_ERROR).await?
-    else {
-        return Err(NOT_FOUND);
-    };
-    let TimeToLiveAnswer { granted_ttl, left, keys, .. } = lease;
-    let header = Some(pb::ResponseHeader::default());
-    let answer = pb::LeaseTimeToLiveResponse { header, id, ttl: left.unwrap_or_default(), granted_ttl, keys };
-    Ok(LeaseInternalResponse { lease_time_to_live_response: Some(answer) }.encode_to_vec().into())
-}
-
-async fn in_time(
-    lessor: &LeaseQueryForwarder,
-    question: LeaseQuery,
-    not_primary: StatusCode,
-) -> Result<LeaderReply, (StatusCode, &'static str)> {
-    match timeout(PATIENCE, lessor.ask_here(question)).await {
-        Ok(Ok(word)) => Ok(word),
-        Ok(Err(LocalLeaseQueryError::NotLeader)) => Err((not_primary, NOT_PRIMARY)),
-        Ok(Err(LocalLeaseQueryError::NoAnswer(_))) | Err(_) => Err(TIMED_OUT),
-    }
+/// The leader's reply to a lease query.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum LeaderReply {
+    /// There is no such lease.
+    NoLease,
+    /// It lives for so many seconds from now on.
+    Renewed(i64),
+    /// The lease has expired but is not revoked yet. A lagging leader gives the same reply. The caller should retry.
+    Expired,
+    /// It is like this; how long it has left is known.
+    Lease(TimeToLiveAnswer),
 }

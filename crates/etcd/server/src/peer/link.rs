@@ -14,11 +14,11 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
-use super::super::address::resolve;
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::weight;
-use super::snapshot::IncomingSnapshotPermit;
 use super::urls::UrlPicker;
+use crate::disk::snapshot::IncomingSnapshotPermit;
+use crate::net::address::resolve;
 use consensus::{LinkLoss, NodeId};
 use etcd_member::{LinkState, SinglePeerLinkTracker};
 use etcd_wire::peer::Envelope;
@@ -75,7 +75,7 @@ pub(crate) enum StreamEnd {
 }
 
 impl Link {
-    pub(super) fn new(
+    pub(crate) fn new(
         peer: NodeId,
         urls: Arc<UrlPicker>,
         dial_timeout: Duration,

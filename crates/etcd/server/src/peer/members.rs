@@ -4,8 +4,8 @@
 //! - A member that lags behind the log is called by members that it does not know yet, or knows at other URLs. Each caller says its URLs
 //!   (`X-PeerURLs`, as in etcd), and up to which entry it knows them ([`Transport::find`]).
 
-use super::super::assemble::StoredMemberList;
 use super::identity::{PeerUrlsAtIndex, urls_said};
+use super::member_list::StoredMemberList;
 use super::{Peer, Transport, start_peer};
 use consensus::{NodeId, SmallMap, SmallSet};
 use etcd_wire::url::Url;
@@ -39,7 +39,7 @@ impl Transport {
     }
 
     /// All that this member speaks to.
-    pub(super) fn peers(&self) -> Vec<Arc<Peer>> {
+    pub(crate) fn peers(&self) -> Vec<Arc<Peer>> {
         self.known().peers.values().cloned().collect()
     }
 
@@ -93,7 +93,7 @@ impl Transport {
     }
 
     /// Whether that member was removed.
-    pub(super) fn is_removed(&self, id: NodeId) -> bool {
+    pub(crate) fn is_removed(&self, id: NodeId) -> bool {
         self.known().removed.contains(&id)
     }
 

@@ -1,8 +1,8 @@
 //! Explains to the operator why this member and a peer reject each other. The message gives the values of both sides, because
 //! neither can know which one is wrong.
 
-use super::super::rejected_peers::RejectionKind;
 use super::TransportState;
+use super::rejected::RejectionKind;
 use consensus::NodeId;
 use etcd_wire::peer::http::{
     CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, Refusal, SERVER_FROM, SERVER_VERSION, parse_id,
@@ -20,7 +20,7 @@ const SAID_MAX: usize = 200;
 
 impl TransportState {
     /// Looks at how a caller introduces itself, who is refused for the same reasons.
-    pub(super) fn look_at_caller(&self, headers: &HeaderMap, from: SocketAddr) {
+    pub(crate) fn look_at_caller(&self, headers: &HeaderMap, from: SocketAddr) {
         // Who does not say which member it is may be a person.
         let Some(caller) = said(headers, SERVER_FROM).and_then(parse_id) else { return };
         let to = said(headers, RAFT_TO).unwrap_or_default();

@@ -7,14 +7,15 @@
 //!
 //! Numbers are big-endian. The receiver detects the format from the first bytes after the message.
 
-use super::super::disk::SnapshotTransfers;
 use super::http::{self, refusal, whole};
 use super::{Peer, Transport};
+use crate::disk::SnapshotTransfers;
+use crate::disk::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{NodeId, Snapshot};
 use etcd_wire::peer::http::{OCTET_STREAM, SNAPSHOT};
 use etcd_wire::peer::{Envelope, ReceivedMessage, frame, message};
-use etcd_wire::v2_store::{self, Membership};
+use etcd_wire::v2_store;
 use http_body_util::BodyExt;
 use hyper::body::{Frame, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 const MAGIC: &[u8; 8] = b"QUORSNAP";
@@ -45,47 +46,6 @@ const LOOKING: Duration = Duration::from_millis(50);
 const SETTLING: Duration = Duration::from_secs(300);
 /// The progress of a sender that has handed everything over.
 const HANDED_OVER: u64 = u64::MAX;
-
-/// A snapshot that is being received and written to disk.
-pub(crate) struct IncomingSnapshot {
-    /// Where its pieces go. Dropped before [`SnapshotChunk::End`]: it is thrown away.
-    pub(crate) pieces: mpsc::Sender<SnapshotChunk>,
-    /// What became of it, after [`SnapshotChunk::End`].
-    pub(crate) sealed: oneshot::Receiver<Result<IncomingSnapshotPermit, String>>,
-    /// True once a newer leader waits to send another one.
-    pub(crate) outdated: watch::Receiver<bool>,
-}
-
-/// The permit to receive a snapshot. No other snapshot is accepted until the protocol has finished with this one.
-#[derive(Debug)]
-pub(crate) struct IncomingSnapshotPermit(
-    #[expect(dead_code, reason = "held, and given back when dropped")] pub(crate) OwnedSemaphorePermit,
-);
-
-/// A piece of a snapshot.
-#[derive(Debug)]
-pub(crate) enum SnapshotChunk {
-    Content(Bytes),
-    End,
-}
-
-/// A snapshot that is being read from disk and sent.
-pub(crate) struct OutgoingSnapshot {
-    pub(crate) snapshot: Snapshot,
-    pub(crate) format: SnapshotFormat,
-    pub(crate) pieces: mpsc::Receiver<Result<Bytes, String>>,
-}
-
-/// The format of a snapshot, which depends on the receiver.
-pub(crate) enum SnapshotFormat {
-    /// For a member of ours.
-    Quorate {
-        /// How long the content is.
-        bytes: u64,
-    },
-    /// For a Go member, which also receives the cluster's membership.
-    Go(Membership),
-}
 
 /// The reason why an incoming snapshot was refused.
 #[derive(Debug, thiserror::Error)]

@@ -1,9 +1,9 @@
 //! The body of a stream that a peer opened to us: our messages to it, in frames, for as long as the connection lives.
 
+use super::chunks::Pieces;
 use super::framing::Encoder;
 use super::link::{OpenStream, StreamEnd};
 use super::outbox::QueueReader;
-use super::pieces::Pieces;
 use super::watchdog::WriteTimedOutFlag;
 use super::{Peer, TransportState};
 use consensus::{EntrySink, GatherBuffer};

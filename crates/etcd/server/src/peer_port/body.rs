@@ -1,6 +1,6 @@
 //! Reads whole bodies of peer requests, with limits on size, time and concurrency.
 
-use super::super::budget::ByteBudget;
+use crate::budget::ByteBudget;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};

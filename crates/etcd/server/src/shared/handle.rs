@@ -3,9 +3,9 @@
 //! Clients' threads may fill the queue faster than the replica empties it. So a request counts until the replica has taken it, also if its
 //! client has left. From then on the replica's own bounds apply.
 
-use super::budget::{BudgetShare, ByteBudget};
-use super::unread::AnswerReservation;
+use super::unsent::AnswerReservation;
 use super::views::ViewSender;
+use crate::budget::{BudgetShare, ByteBudget};
 use consensus::{NodeId, StateMachine};
 use etcd_member::ChecksumScope;
 use futures_util::FutureExt;

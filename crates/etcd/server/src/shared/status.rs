@@ -1,6 +1,5 @@
 //! The status of a member, shared with the code that reports it.
 
-use super::membership::LearnerProgress;
 use arc_swap::ArcSwap;
 use consensus::{NodeId, Role, SmallMap};
 use etcd_member::StartupState;
@@ -216,4 +215,14 @@ impl StatusBoard {
     fn inner(&self) -> MutexGuard<'_, StatusState> {
         self.inner.lock().expect("nobody panics while holding it")
     }
+}
+
+/// A learner's progress, as the leader sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct LearnerProgress {
+    pub(crate) id: NodeId,
+    /// The last entry that it is known to hold.
+    pub(crate) matched: u64,
+    /// The last entry of the leader.
+    pub(crate) last: u64,
 }

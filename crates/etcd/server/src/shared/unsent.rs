@@ -1,12 +1,8 @@
 //! Accounts for answers that clients have not read yet. An answer counts from when the replica builds it until its client has it.
 //! The total limits how many more are built.
 
-use super::budget::{BudgetShare, ByteBudget};
+use crate::budget::{BudgetShare, ByteBudget};
 use std::sync::{Arc, OnceLock};
-
-/// With so many bytes of answers on their way, no more large ones are made; with twice as many, none.
-/// The answer to an applied write goes on regardless: it is too late to refuse it.
-pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 
 /// The total size of the unread answers. Clones share it.
 #[derive(Clone, Debug)]

@@ -9,13 +9,7 @@
 //! Nobody waits for a client: what it does not take stays in its stream's queue up to the stream's room, and beyond that the watcher
 //! is left behind with nothing but a cursor, to replay the history when the client reads again.
 
-mod metrics;
-mod streams;
-
-pub(crate) use metrics::WatchMetrics;
-pub(crate) use streams::Streams;
-
-use super::budget::BudgetShare;
+use crate::budget::BudgetShare;
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchResponse};

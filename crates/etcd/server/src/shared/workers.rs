@@ -1,6 +1,6 @@
 //! Worker threads for jobs that would block a serving thread too long: large reads, large answers, checksums.
 
-use super::priority::give_way;
+use crate::priority::give_way;
 use keyspace::Query;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

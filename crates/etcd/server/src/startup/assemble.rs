@@ -1,13 +1,13 @@
 //! Builds a member's protocol and replica from the state that was recovered from disk.
 
-use super::codec::EtcdCodec;
-use super::config::Config;
-use super::engine::{Machine, Protocol, ProtocolRunner, Replica};
-use super::error::FatalError;
-use consensus::{Configuration, EntryKind, NodeId, SmallMap, StateMachine};
-use etcd_storage::OpenedMemberFolder;
+use crate::config::Config;
+use crate::error::FatalError;
+use crate::loops::codec::EtcdCodec;
+use crate::loops::types::{Protocol, ProtocolRunner, Replica};
+use crate::peer::member_list::StoredMemberList;
+use consensus::{EntryKind, SmallMap, StateMachine};
+use etcd_storage::{Machine, OpenedMemberFolder};
 use etcd_wire::conf_change::ConfChange;
-use etcd_wire::url::Url;
 use keyspace::{LeaseFailoverSettings, Member, MemberChange};
 use replica::Options;
 use runtime::clock::Clock;
@@ -19,56 +19,13 @@ const READ_BYTES: usize = 1 << 20;
 /// The state machine itself reads spans of up to so many keys for a command. A span beyond that is left entirely to a worker.
 const UNDEFERRED_KEYS_MAX: usize = 16;
 
-/// The cluster's members as stored on disk.
-#[derive(Clone)]
-pub(crate) struct StoredMemberList {
-    members: SmallMap<u64, Member>,
-}
-
-impl StoredMemberList {
-    /// A cluster of these members.
-    pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> StoredMemberList {
-        StoredMemberList { members: members.into_iter().map(|member| (member.id, member)).collect() }
-    }
-
-    /// All members but `me`, and where they are found. A URL that is none is as good as a member that is down.
-    pub(crate) fn others(&self, me: NodeId) -> impl Iterator<Item = (NodeId, Vec<Url>)> + '_ {
-        self.members.values().filter(move |member| member.id != me.0).map(|member| {
-            let urls = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok());
-            (NodeId(member.id), urls.collect())
-        })
-    }
-
-    /// Where `me` is found, as the cluster knows it.
-    pub(crate) fn urls_of(&self, me: NodeId) -> Vec<Url> {
-        let urls = self.members.get(&me.0).map(|member| member.peer_urls.as_slice()).unwrap_or_default();
-        urls.iter().filter_map(|url| Url::parse(url).ok()).collect()
-    }
-
-    /// What each member is called, for people.
-    pub(crate) fn names(&self) -> SmallMap<NodeId, String> {
-        let name = |member: &Member| {
-            let (id, urls) = (NodeId(member.id), member.peer_urls.join(","));
-            if member.name.is_empty() { format!("member {id} at {urls}") } else { format!("{} ({id} at {urls})", member.name) }
-        };
-        self.members.values().map(|member| (NodeId(member.id), name(member))).collect()
-    }
-
-    fn configuration(&self) -> Configuration {
-        let ids = |learners: bool| {
-            self.members.values().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id)).collect()
-        };
-        Configuration { voters: ids(false), learners: ids(true), hierarchy: None }
-    }
-}
-
 /// Who is in the cluster.
 pub(crate) fn recover(store: &OpenedMemberFolder) -> Result<StoredMemberList, FatalError> {
     let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
     if members.is_empty() {
         members = founders(store)?;
     }
-    Ok(StoredMemberList { members })
+    Ok(StoredMemberList::of(members.into_values()))
 }
 
 /// Before anything is applied the log is whole, and begins with an entry for each founder.

@@ -1,12 +1,13 @@
 //! A member's first start: founding a cluster together with the others.
 
-use super::config::Config;
-use super::error::{FatalError, StartError};
-use super::handle::ReplicaHandle;
-use super::peer::http::HttpClient;
-use super::peer::{StartGate, known_members};
-use super::rejected_peers::RejectedPeers;
-use super::versions::check_peers;
+use crate::config::Config;
+use crate::error::{FatalError, StartError};
+use crate::peer::http::HttpClient;
+use crate::peer::known_members;
+use crate::peer::rejected::RejectedPeers;
+use crate::peer::version::check_peers;
+use crate::peer_port::StartGate;
+use crate::shared::handle::ReplicaHandle;
 use consensus::NodeId;
 use etcd_migrate::initial_cluster::check_member;
 use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};

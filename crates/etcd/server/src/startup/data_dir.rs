@@ -1,8 +1,8 @@
 //! Opens the data directory at startup, after migrating an earlier format or importing Go etcd's data.
 
-use super::config::Config;
-use super::error::StartError;
 use super::recovery_flags;
+use crate::config::Config;
+use crate::error::StartError;
 use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
 use etcd_migrate::import;
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};

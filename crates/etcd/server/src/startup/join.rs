@@ -1,14 +1,14 @@
 //! A member's first start in a cluster that runs already.
 //!
-//! It was added before ([`super::membership`]), and asks the others for its id. Its log begins empty: the leader sends all of it, or a snapshot.
+//! It was added before ([`crate::cluster::membership`]), and asks the others for its id. Its log begins empty: the leader sends all of it, or a snapshot.
 
-use super::assemble::StoredMemberList;
-use super::birth::already_bootstrapped;
-use super::config::Config;
-use super::error::{FatalError, StartError};
-use super::peer::http::HttpClient;
-use super::peer::known_members;
-use super::versions::check_peers;
+use super::bootstrap::already_bootstrapped;
+use crate::config::Config;
+use crate::error::{FatalError, StartError};
+use crate::peer::http::HttpClient;
+use crate::peer::known_members;
+use crate::peer::member_list::StoredMemberList;
+use crate::peer::version::check_peers;
 use consensus::{NodeId, Promise};
 use etcd_migrate::initial_cluster::are_same;
 use etcd_storage::{BlankFolder, DataFileCacheSizes, OpenedMemberFolder};

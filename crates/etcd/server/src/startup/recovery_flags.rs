@@ -3,9 +3,9 @@
 //! `--force-new-cluster` acts only at the first of consecutive starts that have it, and only if no quorum is running. A file in the data
 //! directory records that the previous start had it. An ignored flag does not stop the member, which may be needed for the quorum.
 
-use super::config::Config;
-use super::error::{FatalError, StartError};
-use super::peer::http::HttpClient;
+use crate::config::Config;
+use crate::error::{FatalError, StartError};
+use crate::peer::http::HttpClient;
 use etcd_migrate::recover::{self, RecoverError, running_quorum};
 use etcd_storage::OpenedMemberFolder;
 use etcd_storage::layout::RECOVERY_FLAG;

@@ -1,6 +1,7 @@
 //! `--feature-gates` of etcd 3.6.
 
-use super::{ConfigFault, rule};
+use super::ConfigFault;
+use crate::command::error::rule;
 
 /// Every gate of 3.6, and why it does nothing here; `None`: it does.
 const GATES: [(&str, Option<&str>); 9] = [

@@ -1,6 +1,7 @@
 //! TLS settings for client and peer connections: certificates, keys, and whether a certificate is required.
 
-use super::{ConfigFault, FlagValues, rule};
+use super::{ConfigFault, FlagValues};
+use crate::command::error::rule;
 use std::path::PathBuf;
 use std::time::Duration;
 use tls::{AllowedNames, CertificateAndKeyPaths, ProtocolSettings, Settings};

@@ -1,10 +1,9 @@
 //! Auth token and password settings: `--auth-token`, `--auth-token-ttl`, `--bcrypt-cost`.
 
-use super::super::fault::ConfigFault;
-use super::super::flags::FlagKind;
-use super::super::sources::FlagValues;
-use super::super::value::ParsedFlagValue;
 use crate::TokenKind;
+use crate::command::error::ConfigFault;
+use crate::command::sources::FlagValues;
+use crate::command::value::{FlagKind, ParsedFlagValue};
 use std::time::Duration;
 
 /// What etcd takes for a cost that is none.

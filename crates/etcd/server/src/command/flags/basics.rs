@@ -1,6 +1,7 @@
 //! Flags for a member's name, data folder and listen addresses.
 
-use super::{Flag, FlagKind, flag};
+use super::{Flag, flag};
+use crate::command::value::FlagKind;
 
 pub(super) const FLAGS: &[Flag] = &[
     flag("name", FlagKind::Text, "default", "What this member is called."),

@@ -1,6 +1,7 @@
 //! Flags for bootstrapping a cluster: how members first find each other.
 
-use super::{Flag, FlagKind, flag};
+use super::{Flag, flag};
+use crate::command::value::FlagKind;
 
 const DISCOVERY: &str = "discovery is not built, so each member would start its own cluster";
 const DISCOVERY_PART: &str = "discovery is not built, and alone this flag does nothing in etcd either";

@@ -1,6 +1,7 @@
 //! Flags for logging and monitoring.
 
-use super::{Flag, FlagKind, flag};
+use super::{Flag, flag};
+use crate::command::value::FlagKind;
 
 const TRACING: &str = "distributed tracing is not built";
 

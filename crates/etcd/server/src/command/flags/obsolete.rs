@@ -1,6 +1,7 @@
 //! Obsolete flags that etcd 3.5 still accepts.
 
-use super::{Flag, FlagKind, flag};
+use super::{Flag, flag};
+use crate::command::value::FlagKind;
 
 const V2: &str = "the v2 API is not served, as in etcd 3.6; v3 is served all the same";
 const PROXY: &str = "there is no v2 proxy here";

@@ -1,6 +1,7 @@
 //! TLS and access.
 
-use super::{Flag, FlagKind, flag};
+use super::{Flag, flag};
+use crate::command::value::FlagKind;
 
 const OWN_PORT: &str = "a member does not call its own client port";
 

@@ -1,6 +1,7 @@
 //! Limits, intervals and experiments.
 
-use super::{Flag, FlagKind, flag};
+use super::{Flag, flag};
+use crate::command::value::FlagKind;
 
 const NO_BBOLT: &str = "it tunes bbolt, and there is no bbolt here";
 const KEEPALIVE: &str = "the defaults of the gRPC library are used; dead connections are noticed";

@@ -5,7 +5,7 @@
 use super::requests::CALL_BYTES;
 use super::too_many;
 use crate::budget::{BudgetShare, shared};
-use crate::unread::UnreadAnswers;
+use crate::shared::unsent::UnreadAnswers;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use keyspace::{Op, RangeRequest, TxnRequest};
@@ -125,7 +125,7 @@ pub(crate) fn is_large_txn(request: &TxnRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::unread::AnswerReservation;
+    use crate::shared::unsent::AnswerReservation;
     use std::future::Future;
     use std::pin::pin;
     use std::task::{Context, Waker};

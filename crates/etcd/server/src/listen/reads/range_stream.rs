@@ -6,7 +6,7 @@
 use super::streamed;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{mixed_up, refused};
-use crate::unread::AnswerReservation;
+use crate::shared::unsent::AnswerReservation;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};

@@ -6,7 +6,7 @@ use crate::budget::BudgetShare;
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::responses::AnswerPermit;
 use crate::listen::limits::too_long;
-use crate::workers::make;
+use crate::shared::workers::make;
 use keyspace::Answer;
 use tonic::Status;
 

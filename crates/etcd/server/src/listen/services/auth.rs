@@ -3,9 +3,9 @@
 //! All of it goes through the log, questions too, as in etcd. What never does is a password: it becomes a hash here, or is compared with one.
 
 use crate::auth::PasswordHashingError;
-use crate::handle::{NoAnswer, Operation};
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
+use crate::shared::handle::{NoAnswer, Operation};
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
 use etcd_wire::pb::authpb;

@@ -12,12 +12,12 @@
 //! Go's server asks itself as a client does, and what it is refused loses its code on the way: every error here is Unknown, with the
 //! text that a client would have been told.
 
-use crate::handle::Operation;
 use crate::listen::caller::{CallerIdentity, ContextWithCredentials};
 use crate::listen::context::mixed_up;
 use crate::listen::reads::deferred::write_txn;
-use crate::quota;
-use crate::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
+use crate::shared::handle::Operation;
+use crate::shared::quota;
+use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use bytes::Bytes;
 use etcd_member::WatchStreamRequest;
 use etcd_wire::codec;

@@ -1,8 +1,8 @@
 //! etcdserverpb.Cluster: lists and changes the members.
 
+use crate::cluster::membership::MembershipRefusal;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer, refused};
-use crate::membership::MembershipRefusal;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::cluster_server::Cluster;
 use keyspace::{Answer, MembersAnswer, PermissionQuery, Query};

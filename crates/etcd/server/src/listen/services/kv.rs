@@ -2,14 +2,14 @@
 //!
 //! The dispatcher calls `Range`, `Put`, `DeleteRange` and `Txn` directly: the generated [`Kv`] trait cannot return a partial response.
 
-use crate::handle::Operation;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, refused};
 use crate::listen::limits::responses::{AnswerPermit, is_large, is_large_txn};
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{self, BegunAnswer, FIRST_BYTES};
 use crate::listen::reads::{deferred, range_stream};
-use crate::quota;
+use crate::shared::handle::Operation;
+use crate::shared::quota;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Message as _;
 use etcd_wire::kv;

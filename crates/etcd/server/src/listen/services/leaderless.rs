@@ -1,7 +1,7 @@
 //! Ends the streams that require a leader when there has been no leader for a while.
 
 use crate::listen::context::{ClientServiceContext, known};
-use crate::status::{Leadership, StatusBoard};
+use crate::shared::status::{Leadership, StatusBoard};
 use etcd_member::Options;
 use etcd_wire::error::KnownError;
 use futures_util::stream::{self, Stream, StreamExt};

@@ -1,12 +1,13 @@
 //! etcdserverpb.Lease.
 
 use super::leaderless::led;
-use crate::handle::Operation;
-use crate::lessor::{LeaderReply, LeaseQuery, LeaseQueryError};
+use crate::cluster::lessor::LeaseQueryError;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation};
-use crate::quota::LEASE_BYTES;
+use crate::peer::lease::{LeaderReply, LeaseQuery};
+use crate::shared::handle::Operation;
+use crate::shared::quota::LEASE_BYTES;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb as pb;

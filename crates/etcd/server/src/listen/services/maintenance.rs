@@ -1,9 +1,9 @@
 //! etcdserverpb.Maintenance: status, alarms, checksums, snapshots, and the hand-over of leadership.
 
 use crate::disk::BoltSnapshotReader;
-use crate::handle::Operation;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement, known, mixed_up, no_answer};
+use crate::shared::handle::Operation;
 use consensus::{NodeId, Role};
 use etcd_member::ChecksumScope;
 use etcd_migrate::export::ExportError;

@@ -10,7 +10,7 @@ use super::methods::message_bytes_max;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, known};
 use crate::listen::limits::streams::{StreamBudget, StreamReservation, WATCHER_BYTES};
-use crate::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
+use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle};
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::Streaming;

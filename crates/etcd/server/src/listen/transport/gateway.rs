@@ -18,7 +18,7 @@ use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::Format;
 use crate::listen::services::call_metrics::CallMetricsGuard;
 use crate::listen::services::{Services, methods};
-use crate::workers::make;
+use crate::shared::workers::make;
 use bytes::Bytes;
 use etcd_wire::grpc::PREFIX_BYTES;
 use etcd_wire::transcode::{self, JsonForm, MessageType, MethodDescriptor};

@@ -5,7 +5,6 @@
 
 mod framing;
 
-use crate::acceptor::ClientCertificateUser;
 use crate::listen::caller::TOKEN_KEYS;
 use crate::listen::context::{API_VERSION, ClientServiceContext, HAS_LEADER};
 use crate::listen::limits::streams::{STREAM_BYTES, StreamBudget};
@@ -16,6 +15,7 @@ use crate::listen::services::call_metrics::CallMetricsGuard;
 use crate::listen::services::methods::Method;
 use crate::listen::services::response_stream::ResponseStream;
 use crate::listen::services::{Services, missing_message};
+use crate::net::acceptor::ClientCertificateUser;
 use bytes::{Bytes, BytesMut};
 use etcd_wire::grpc::PREFIX_BYTES;
 use framing::{ENCODING, MessageReader, decompress, is_gzip, parse_prefix, truncated};

@@ -2,10 +2,10 @@
 
 use super::health::{HealthCheck, LIVE, READY, alone_because, is_well};
 use super::page;
-use crate::handle::Operation;
 use crate::listen::context::ClientServiceContext;
 use crate::metrics::Metrics;
 use crate::peer::seen::PeerLinkReport;
+use crate::shared::handle::Operation;
 use bytes::Bytes;
 use core::time::Duration;
 use etcd_storage::layout::MEMBER;

@@ -16,7 +16,7 @@ use crate::listen::reads::checked;
 use crate::listen::reads::encoding::{
     DELETION, KvResponse, RANGE, RESPONSES, TXN, encode_deletion, encode_range, encoded_kv_bytes,
 };
-use crate::views::ReadView;
+use crate::shared::views::ReadView;
 use bytes::Bytes;
 use etcd_wire::grpc::PREFIX_BYTES;
 use etcd_wire::pb::etcdserverpb as pb;

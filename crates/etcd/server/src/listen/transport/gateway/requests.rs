@@ -3,7 +3,7 @@
 use super::MUCH_BYTES;
 use crate::budget::BudgetShare;
 use crate::listen::limits::requests::{RequestBudget, RequestBuffer};
-use crate::workers::make;
+use crate::shared::workers::make;
 use bytes::Bytes;
 use etcd_wire::transcode::{MessageType, from_json};
 use futures_util::stream;

@@ -1,0 +1,8 @@
+//! Cluster-wide operations and the background tasks of a running member.
+
+pub(crate) mod announce;
+pub(crate) mod compactor;
+pub(crate) mod corruption;
+pub(crate) mod lessor;
+pub(crate) mod membership;
+pub(crate) mod promotion;

@@ -1,0 +1,10 @@
+//! The two event loops of a member: [`protocol`] drives Raft, and [`self::replica`] drives the state machine.
+
+pub(crate) mod codec;
+mod messages;
+mod pending;
+pub(crate) mod protocol;
+pub(crate) mod replica;
+mod step_budget;
+pub(crate) mod types;
+pub(crate) mod watch_streams;

@@ -1,0 +1,48 @@
+//! The member list, from which the transport learns its peers.
+
+use consensus::{Configuration, NodeId, SmallMap};
+use etcd_wire::url::Url;
+use keyspace::Member;
+
+/// The cluster's members as stored on disk.
+#[derive(Clone)]
+pub(crate) struct StoredMemberList {
+    members: SmallMap<u64, Member>,
+}
+
+impl StoredMemberList {
+    /// A cluster of these members.
+    pub(crate) fn of(members: impl IntoIterator<Item = Member>) -> StoredMemberList {
+        StoredMemberList { members: members.into_iter().map(|member| (member.id, member)).collect() }
+    }
+
+    /// All members but `me`, and where they are found. A URL that is none is as good as a member that is down.
+    pub(crate) fn others(&self, me: NodeId) -> impl Iterator<Item = (NodeId, Vec<Url>)> + '_ {
+        self.members.values().filter(move |member| member.id != me.0).map(|member| {
+            let urls = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok());
+            (NodeId(member.id), urls.collect())
+        })
+    }
+
+    /// Where `me` is found, as the cluster knows it.
+    pub(crate) fn urls_of(&self, me: NodeId) -> Vec<Url> {
+        let urls = self.members.get(&me.0).map(|member| member.peer_urls.as_slice()).unwrap_or_default();
+        urls.iter().filter_map(|url| Url::parse(url).ok()).collect()
+    }
+
+    /// What each member is called, for people.
+    pub(crate) fn names(&self) -> SmallMap<NodeId, String> {
+        let name = |member: &Member| {
+            let (id, urls) = (NodeId(member.id), member.peer_urls.join(","));
+            if member.name.is_empty() { format!("member {id} at {urls}") } else { format!("{} ({id} at {urls})", member.name) }
+        };
+        self.members.values().map(|member| (NodeId(member.id), name(member))).collect()
+    }
+
+    pub(crate) fn configuration(&self) -> Configuration {
+        let ids = |learners: bool| {
+            self.members.values().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id)).collect()
+        };
+        Configuration { voters: ids(false), learners: ids(true), hierarchy: None }
+    }
+}

@@ -1,0 +1,8 @@
+//! The steps before a member runs: check versions, open the data directory, then bootstrap, join or recover.
+
+pub(crate) mod assemble;
+pub(crate) mod bootstrap;
+pub(crate) mod data_dir;
+pub(crate) mod join;
+pub(crate) mod recovery_flags;
+pub(crate) mod versions;
