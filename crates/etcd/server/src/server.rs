@@ -136,8 +136,8 @@ impl Server {
     }
 
     /// Returns once the member has a leader and serves; false if it ended before.
-    pub async fn ready(&mut self) -> bool {
-        self.ready.wait_for(|ready| *ready).await.is_ok()
+    pub async fn ready(&self) -> bool {
+        self.ready.clone().wait_for(|ready| *ready).await.is_ok()
     }
 
     /// Waits until the member exits on its own, for example after a disk failure or its removal. Cancel safe.

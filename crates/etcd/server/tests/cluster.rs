@@ -48,7 +48,7 @@ async fn a_killed_leader_is_replaced_at_once() {
     assert_eq!(survivor.value("before").await, "1");
 
     cluster.run(leader).await;
-    assert!(cluster.members[leader].as_mut().unwrap().ready().await);
+    assert!(cluster.members[leader].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(leader).value("after").await, "2");
     // What a person reads in the morning: 2026-12-18T16:49:07Z m2 …
     for config in &cluster.configs {
@@ -109,7 +109,7 @@ async fn nothing_acknowledged_is_lost_while_leaders_die_under_load() {
         let leader = cluster.leader().await;
         cluster.kill(leader).await;
         cluster.run(leader).await;
-        assert!(cluster.members[leader].as_mut().unwrap().ready().await);
+        assert!(cluster.members[leader].as_ref().unwrap().ready().await);
     }
     stop.send_replace(true);
     for (key, counter) in counters {
@@ -141,7 +141,7 @@ async fn what_was_acknowledged_survives_the_death_of_all() {
         cluster.run(index).await;
     }
     for index in 0..3 {
-        assert!(cluster.members[index].as_mut().unwrap().ready().await);
+        assert!(cluster.members[index].as_ref().unwrap().ready().await);
         for number in 0..50 {
             assert_eq!(cluster.client(index).value(&format!("key {number}")).await, number.to_string());
         }
@@ -158,7 +158,7 @@ async fn a_power_failure_takes_nothing_that_was_acknowledged() {
         }
         cluster.kill(0).await;
         cluster.run(0).await;
-        assert!(cluster.members[0].as_mut().unwrap().ready().await);
+        assert!(cluster.members[0].as_ref().unwrap().ready().await);
         let client = cluster.client(0);
         for number in 0..20 {
             assert_eq!(client.value(&format!("{round} {number}")).await, "x");
@@ -181,7 +181,7 @@ async fn with_a_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
         client.put("counter", &number.to_string()).await.unwrap();
     }
     cluster.run(lagging).await;
-    assert!(cluster.members[lagging].as_mut().unwrap().ready().await);
+    assert!(cluster.members[lagging].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(lagging).value("counter").await, "99");
     let (_, metrics) = cluster.http(cluster.leader().await, "/metrics").await;
     assert!(metrics.contains("etcd_network_snapshot_send_success{"), "it caught up without a snapshot");
@@ -196,7 +196,7 @@ async fn who_lags_behind_the_log_gets_a_snapshot() {
     cluster.client((lagging + 1) % 3).put("counter", "100").await.unwrap();
     cluster.kill(lagging).await;
     cluster.run(lagging).await;
-    assert!(cluster.members[lagging].as_mut().unwrap().ready().await);
+    assert!(cluster.members[lagging].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(lagging).value("counter").await, "100");
 }
 

@@ -90,7 +90,7 @@ async fn one_member_becomes_three_and_never_stops_serving() {
         // The new one does not run, and takes away no quorum.
         client.put("meanwhile", &round.to_string()).await.unwrap();
         cluster.run(new).await;
-        assert!(cluster.members[new].as_mut().unwrap().ready().await);
+        assert!(cluster.members[new].as_ref().unwrap().ready().await);
         assert_eq!(cluster.members[new].as_ref().unwrap().id(), added.id);
         // It answers linearizable reads once it votes.
         until("it never votes", async || cluster.client(new).get("before").await.is_ok()).await;
@@ -172,7 +172,7 @@ async fn a_learner_is_promoted_once_it_is_in_sync() {
     let second = add(&client, "http://127.0.0.1:1", true).await.unwrap_err();
     assert_eq!(second.message(), "etcdserver: too many learner members in cluster");
     cluster.run(new).await;
-    assert!(cluster.members[new].as_mut().unwrap().ready().await);
+    assert!(cluster.members[new].as_ref().unwrap().ready().await);
     let (status, told) = cluster.http(new, "/readyz?verbose").await;
     assert!(status == 503 && told.contains("[-]non_learner failed"), "{status} {told}");
     let refused = cluster.client(new).get("0").await.unwrap_err();
@@ -282,7 +282,7 @@ async fn an_overdue_promotion_is_reported_until_the_member_votes() {
     assert!(cluster.http(0, "/quorate/status").await.1.contains(r#""overdue_promotion":"promotion overdue"#));
     assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("promotion overdue"));
     cluster.run(new).await;
-    assert!(cluster.members[new].as_mut().unwrap().ready().await);
+    assert!(cluster.members[new].as_ref().unwrap().ready().await);
     assert!(!cluster.client(new).status().await.unwrap().is_learner);
     until("it stays overdue", async || cluster.http(0, "/metrics").await.1.contains("\nquorate_member_promotion_overdue 0\n"))
         .await;

@@ -9,7 +9,7 @@ async fn grow(cluster: &mut Cluster) {
     let new = joiner(cluster);
     add_when_healthy(&cluster.client(0), &url(cluster, new)).await;
     cluster.run(new).await;
-    assert!(cluster.members[new].as_mut().unwrap().ready().await);
+    assert!(cluster.members[new].as_ref().unwrap().ready().await);
 }
 
 #[tokio::test]
@@ -23,7 +23,7 @@ async fn a_recovery_does_not_act_while_a_quorum_runs() {
     cluster.stop(1).await;
     cluster.configs[0].force_new_cluster = true;
     cluster.run(0).await;
-    assert!(cluster.members[0].as_mut().unwrap().ready().await);
+    assert!(cluster.members[0].as_ref().unwrap().ready().await);
     assert_eq!(list(&cluster.client(0)).await.len(), 3);
 }
 

@@ -9,7 +9,7 @@ use tonic::transport::Endpoint;
 async fn standalone_members_run_in_parallel_and_advertise_their_bound_ports() {
     let root = tempfile::tempdir().unwrap();
     let start = async |name| Server::start(Config::standalone(root.path().join(name))).await.unwrap();
-    for server in &mut [start("a").await, start("b").await] {
+    for server in &[start("a").await, start("b").await] {
         assert!(server.ready().await);
         let url = format!("http://{}", server.client_addresses()[0]);
         let mut client = ClusterClient::new(Endpoint::from_shared(url.clone()).unwrap().connect_lazy());

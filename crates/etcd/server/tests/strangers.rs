@@ -78,7 +78,7 @@ async fn who_kept_its_data_takes_nothing_from_a_cluster_that_was_founded_anew() 
     cluster.stop(2).await;
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
     cluster.run(2).await;
-    assert!(cluster.members[2].as_mut().unwrap().ready().await);
+    assert!(cluster.members[2].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(2).value("key").await, "newer");
     status_with_strangers(&cluster, 0, 0).await;
 }
@@ -121,7 +121,7 @@ async fn a_member_with_other_data_than_the_others_finds_that_out_before_it_serve
     found_by_two(&mut cluster, false).await;
     cluster.client(0).put("key", "new").await.unwrap();
     cluster.run(2).await;
-    assert!(cluster.members[2].as_mut().unwrap().ready().await);
+    assert!(cluster.members[2].as_ref().unwrap().ready().await);
     cluster.stop(2).await;
     // Nothing but the data tells it from the member that the others know.
     std::fs::copy(folder.join("member/births"), other.join("member/births")).unwrap();
@@ -203,7 +203,7 @@ async fn a_copy_of_a_cluster_leaves_it_alone() {
     let peers = metrics.lines().filter(|line| line.starts_with("etcd_network_active_peers{") && line.ends_with(" 1")).count();
     assert_eq!(peers, 1, "{metrics}");
     cluster.run(down).await;
-    assert!(timeout(Duration::from_secs(5), cluster.members[down].as_mut().unwrap().ready()).await.expect("it is let in"));
+    assert!(timeout(Duration::from_secs(5), cluster.members[down].as_ref().unwrap().ready()).await.expect("it is let in"));
     for copy in rehearsal {
         copy.kill().await;
     }
