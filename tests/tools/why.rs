@@ -50,6 +50,10 @@ fn told_after(dev: &mut Dev, folder: &Path, signals: &[Signal]) -> String {
     }
     wait("another leader", || ends().len() > before);
     dev.until("follower", |member| member == name);
+    // A stopping leader is briefly a follower. Wait for its restart, or the next incident would leave no quorum.
+    while signals.last() != Some(&Signal::CONT) && dev.pid_of(&name) == pid {
+        dev.until("follower", |member| member == name);
+    }
     ends().get(before).cloned().unwrap_or_default()
 }
 
