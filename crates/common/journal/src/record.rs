@@ -71,7 +71,7 @@ pub fn encode(source: &Source, event: &Event, sentence: &str) -> String {
 pub fn parse(journal: &str) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
     let (mut after_blank, mut process_is_typed) = (false, false);
-    for line in journal.lines().map(str::trim) {
+    for line in journal.lines().flat_map(|line| line.trim().split('\r')) {
         if line.is_empty() {
             // Every process first writes an empty line. The oldest journals have no other sign of a restart.
             (after_blank, process_is_typed) = (true, false);
@@ -157,6 +157,7 @@ mod tests {
         let json = r#"{"kind":"following","leader":"m2","term":12,"member":"m1"}"#;
         assert_eq!(line(&following(), "m1 text"), format!("{TIME} m1 text\t{json}\n"));
         assert_eq!(events(&format!("{TIME} m1 text    {json}\r\n")), [following()]);
+        assert_eq!(events(&format!("{TIME} m1 text\t{json}\r").repeat(2)).len(), 2);
     }
 
     #[test]

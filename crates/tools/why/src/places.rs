@@ -32,7 +32,7 @@ enum ClusterIdentity {
 /// if there is more than one cluster.
 pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec<(Option<String>, Journals)>, String> {
     let urls: Vec<&str> = places.iter().filter_map(|place| url(place)).collect();
-    let mut sources = Vec::new();
+    let mut sources: Vec<LoadedJournal> = Vec::new();
     if !urls.is_empty() {
         sources.extend(running::ask(&urls, tls)?.into_iter().map(|(url, entries)| LoadedJournal { place: url, entries }));
     }
@@ -44,6 +44,10 @@ pub(super) fn read(places: &[PathBuf], tls: &etcd_client::TlsArgs) -> Result<Vec
         for files in journals {
             sources.push(read_files(&files)?);
         }
+    }
+    if sources.iter().any(|source| !source.entries.is_empty()) {
+        // An empty journal belongs to no cluster.
+        sources.retain(|source| !source.entries.is_empty());
     }
     let mut clusters = BTreeMap::<ClusterIdentity, Vec<LoadedJournal>>::new();
     let only = only_cluster(&sources);
