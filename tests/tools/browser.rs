@@ -107,7 +107,7 @@ fn a_members_name_stays_text() {
 #[test]
 fn the_types_of_the_laboratorys_page_fit_together() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/src/lab/browser/tsconfig.json");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/lab/src/browser/tsconfig.json");
     let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("node runs");
     assert!(checked.status.success(), "{}{}", String::from_utf8_lossy(&checked.stdout), said(&checked));
 }

@@ -283,7 +283,7 @@ fn strangers_may_look_and_no_more() {
 #[test]
 fn the_types_of_the_page_fit_together() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/src/page/browser/tsconfig.json");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../common/runtime/src/page/browser/tsconfig.json");
     let checked = Command::new("node").arg(typescript).args(["--project", page]).output().expect("node runs");
     assert!(checked.status.success(), "{}{}", String::from_utf8_lossy(&checked.stdout), said(&checked));
 }

@@ -1,4 +1,4 @@
-//! `quorate lab`, as a browser and as a stranger see it. `crates/quorate/src/lab/browser` holds what runs in the browser.
+//! `quorate lab`, as a browser and as a stranger see it. `crates/tools/lab/src/browser` holds what runs in the browser.
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
