@@ -2,7 +2,7 @@
 //!
 //! Everything that a member keeps goes through a [`Disk`], which is any [`FileSystem`]: a dozen methods, synchronous, without any policy. The
 //! product runs on the operating system's files ([`Disk::real`]); tests of real processes on files for which `kill -9` is a power failure
-//! ([`Disk::lossy`]); the simulator brings its own. It is one type, so that the code above it is compiled once for all of them.
+//! (`Disk::lossy`); the simulator brings its own. It is one type, so that the code above it is compiled once for all of them.
 //!
 //! What an implementation promises, and nothing more:
 //!
@@ -21,6 +21,7 @@
 //! Paths are relative to the member's folder, with `/` between names; the folder itself is `""`.
 
 mod access;
+#[cfg(feature = "test-hooks")]
 mod lossy;
 mod overwrite;
 mod read_buffer;
@@ -32,7 +33,6 @@ pub use read_buffer::ReadBuffer;
 pub use real::FileLock;
 
 use crate::error::{DiskOperation, Fault};
-use lossy::LossyOverlay;
 use real::RealFiles;
 use std::ops::{Deref, Range};
 use std::path::Path;
@@ -70,9 +70,19 @@ impl Disk {
         Disk::new(RealFiles::copy(root, original))
     }
 
+    /// The constructor that `QUORATE_TEST_DISK` selects. Always `None` without the `test-hooks` feature.
+    pub fn test_override() -> Option<fn(&Path) -> Disk> {
+        #[cfg(feature = "test-hooks")]
+        if std::env::var_os("QUORATE_TEST_DISK").is_some_and(|disk| disk == "lossy") {
+            return Some(Disk::lossy);
+        }
+        None
+    }
+
     /// The same as [`Disk::real`], but what was not synced is lost with this process.
+    #[cfg(feature = "test-hooks")]
     pub fn lossy(root: &Path) -> Disk {
-        Disk::new(LossyOverlay::new(root))
+        Disk::new(lossy::LossyOverlay::new(root))
     }
 }
 

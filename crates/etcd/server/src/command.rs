@@ -74,7 +74,7 @@ fn start(mut given: FlagValues) -> Result<ExitCode, ConfigFault> {
             tracing::error!("cannot start: {fault}");
         }
     })?;
-    config.lossy_disk = std::env::var_os("QUORATE_TEST_DISK").is_some_and(|disk| disk == "lossy");
+    config.test_disk = storage::Disk::test_override();
     logging::start(&settings).map_err(ConfigFault::Rule)?;
     for warning in warnings {
         tracing::warn!("{warning}");

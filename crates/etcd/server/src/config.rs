@@ -108,9 +108,8 @@ pub struct Config {
     pub peer_auto_tls: Option<Duration>,
     /// How long the member must be below its quota before it clears the NOSPACE alarm automatically.
     pub alarm_patience: Duration,
-    /// Use a disk that forgets what was not synced when the process ends. For tests only; the binary sets it from
-    /// `QUORATE_TEST_DISK=lossy`.
-    pub lossy_disk: bool,
+    /// Replaces the real disk in tests.
+    pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
 /// Whether a cluster is founded or joined.
@@ -174,7 +173,7 @@ impl Config {
             peer_tls: Settings::default(),
             client_auto_tls: None,
             peer_auto_tls: None,
-            lossy_disk: false,
+            test_disk: None,
         }
     }
 

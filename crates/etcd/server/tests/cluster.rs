@@ -150,7 +150,7 @@ async fn what_was_acknowledged_survives_the_death_of_all() {
 
 #[tokio::test]
 async fn a_power_failure_takes_nothing_that_was_acknowledged() {
-    let mut cluster = Cluster::start(1, |config| config.lossy_disk = true).await;
+    let mut cluster = Cluster::start(1, |config| config.test_disk = Some(storage::Disk::lossy)).await;
     for round in 0..5 {
         let client = cluster.client(0);
         for number in 0..20 {

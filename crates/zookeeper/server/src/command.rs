@@ -97,7 +97,7 @@ fn start(mut given: ConfiguredValues) -> Result<ExitCode, ConfigError> {
     kerberos_auth::use_krb5_conf(&given)?;
     let mut warnings = std::mem::take(&mut given.warnings);
     let mut config = config::config(&mut given, &mut warnings)?;
-    config.lossy_disk = std::env::var_os("QUORATE_TEST_DISK").is_some_and(|disk| disk == "lossy");
+    config.test_disk = storage::Disk::test_override();
     logging::start(&log(&given, &config)?).map_err(ConfigError::Rule)?;
     for note in &given.notes {
         tracing::info!("{note}");

@@ -147,9 +147,8 @@ pub struct Config {
     pub notification_interval_max: Duration,
     /// The file that was read, for those who ask this server for its configuration; `None` if there was none.
     pub file: Option<PathBuf>,
-    /// Use a disk that forgets what was not synced when the process ends. For tests only; the binary sets it from
-    /// `QUORATE_TEST_DISK=lossy`.
-    pub lossy_disk: bool,
+    /// Replaces the real disk in tests.
+    pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
 impl Config {
@@ -224,7 +223,7 @@ impl Config {
             notification_interval_min: Duration::from_millis(200),
             notification_interval_max: Duration::from_secs(60),
             file: None,
-            lossy_disk: false,
+            test_disk: None,
         }
     }
 

@@ -28,10 +28,10 @@ pub(crate) fn open(config: &Config) -> Result<(BlankOrKeyspaceFolder, Disk), Sta
         }
         Contents::Empty | Contents::Current => {}
     }
-    if config.lossy_disk {
+    if config.test_disk.is_some() {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
     }
-    let new_disk = if config.lossy_disk { Disk::lossy } else { Disk::private };
+    let new_disk = config.test_disk.unwrap_or(Disk::private);
     let layout = Layout::current(&data_dir);
     let disk = layout.disk(new_disk);
     let log = config.wal_dir.as_deref().map(|directory| ConfiguredLogFolder { disk: new_disk(directory), draw: unforeseen });

@@ -67,12 +67,10 @@ pub(super) type Exit = Result<Result<(), FatalError>, StartError>;
 
 /// Runs a server until it exits. Must run on a current-thread runtime.
 pub(super) async fn run(config: Config, control: Control) -> Exit {
-    let disk = if config.lossy_disk {
+    if config.test_disk.is_some() {
         warn!("the disk forgets what was not synced when this process ends: for tests only");
-        Disk::lossy
-    } else {
-        Disk::real
-    };
+    }
+    let disk = config.test_disk.unwrap_or(Disk::real);
     let data = disk(&config.data_dir);
     // One folder is one disk: a disk may know more of its folder than what is in it.
     let log = if config.data_log_dir == config.data_dir { data.clone() } else { disk(&config.data_log_dir) };
