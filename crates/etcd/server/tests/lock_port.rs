@@ -170,3 +170,24 @@ async fn a_waiter_that_is_cancelled_during_its_first_write_leaves_no_key() {
     }
     assert_eq!(client.get("door/1").await.unwrap().kvs.len(), 1);
 }
+
+#[tokio::test]
+async fn waiter_whose_key_was_replaced_does_not_win() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0);
+    join_all((1..=3).map(|lease| grant(&client, lease))).await;
+    soon(lock(&client, 1)).await.unwrap().unwrap();
+    let mut elections = ElectionClient::new(client.channel.clone());
+    let request = CampaignRequest { name: "door".into(), lease: 2, value: "".into() };
+    let candidate = tokio::spawn(async move { elections.campaign(request).await });
+    let waiter = lock(&client, 3);
+    appears(&client, "door/2").await;
+    appears(&client, "door/3").await;
+    for key in ["door/2", "door/3"] {
+        unlock(&client, key).await;
+        client.put(key, "").await.unwrap();
+    }
+    unlock(&client, "door/1").await;
+    assert_eq!(soon(candidate).await.unwrap().unwrap_err().message(), "election: not leader");
+    assert_eq!(soon(waiter).await.unwrap().unwrap_err().message(), "mutex: session is expired");
+}

@@ -1,6 +1,6 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::campaign::{CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, range, unknown};
+use super::campaign::{CampaignKeyGuard, Candidate, LocalWatch, LockOrElectionHandle, if_created, lease, one, range, unknown};
 use super::leaderless::led;
 use crate::listen::caller::ContextWithCredentials;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
@@ -55,11 +55,20 @@ impl Election for ElectionService {
 
         let Candidate { revision, created: rev, existing_value, waiting } =
             campaign.enqueue(key.clone(), lease, value.clone()).await?;
+        let must_wait = waiting.is_some();
         let place = waiting.unwrap_or_else(|| CampaignKeyGuard::taken(port, key.clone(), rev));
         if existing_value.is_some_and(|existing| existing != value) {
             say(port, &key, rev, lease, value).await?;
         }
-        let waited = campaign.wait_for_older(rev).await;
+        let waited = async {
+            campaign.wait_for_older(rev).await?;
+            // The lease may have expired, or a cancelled call with the same lease may have deleted the key.
+            if must_wait && range(port, one(&key)).await?.kvs.first().is_none_or(|kv| kv.create_revision != rev) {
+                return Err(unknown("election: not leader"));
+            }
+            Ok(())
+        }
+        .await;
         // Only who goes away gives the key back: it may be that of a leader who campaigns again (Campaign in Go's concurrency).
         place.keep();
         waited?;

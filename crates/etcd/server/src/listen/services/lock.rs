@@ -40,7 +40,7 @@ impl Lock for LockService {
         // The lease may have ended meanwhile, and the key with it.
         let held = range(port, one(&key)).await?;
         place.keep();
-        if held.kvs.is_empty() {
+        if held.kvs.first().is_none_or(|kv| kv.create_revision != created) {
             return Err(unknown("mutex: session is expired"));
         }
         locked(held.revision, key)
