@@ -35,7 +35,7 @@ pub(super) async fn save(ctx: &Context, path: &Path) -> Result {
             Ok((session, _)) => {
                 save_atomically(&session, path)
                     .await
-                    .map_err(|error| Error::failed(format!("cannot write {}: {error}", path.display())))?;
+                    .map_err(|error| Error::failed(format!("cannot save a snapshot to {}: {error}", path.display())))?;
                 return output::write(format!("Snapshot saved at {}\n", path.display()));
             }
             Err(failure) => failures.push(failure),

@@ -25,7 +25,10 @@ pub(super) async fn run(ctx: &Context, args: &WatchArgs) -> Result {
     let mut client = ctx.client()?;
     client.policy.keep_alive = true;
     // Even with a short timeout, leave time to try every endpoint.
-    client.policy.timeout = client.policy.timeout.max(client.policy.connect_timeout * client.endpoints.len() as u32);
+    client.policy.auth_timeout = client.policy.auth_timeout.min(client.policy.timeout);
+    let per_endpoint = 2 * client.policy.connect_timeout + client.policy.auth_timeout + CREATE_TIMEOUT;
+    let other_endpoints = per_endpoint * (client.endpoints.len() as u32).saturating_sub(1);
+    client.policy.timeout = client.policy.timeout.max(other_endpoints + client.policy.connect_timeout);
     let mut watch = Watch { ctx, args, next_revision: args.rev, printed: 0 };
     let mut was_established = false;
     loop {
