@@ -275,7 +275,7 @@ mod tests {
             (&"info".into(), &"8e9e05c52164694d".into(), &2.into())
         );
         assert!(line.starts_with(r#"{"level":"info","ts":""#), "{line}");
-        assert!(parsed["caller"].as_str().is_some_and(|caller| caller.starts_with("quorate/logging.rs:")), "{line}");
+        assert!(parsed["caller"].as_str().is_some_and(|caller| caller.starts_with("cli/logging.rs:")), "{line}");
         assert!(parsed["ts"].as_str().is_some_and(|time| time.len() == 27 && time.ends_with('Z')), "{line}");
     }
 

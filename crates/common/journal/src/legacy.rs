@@ -3,7 +3,7 @@
 //! FROZEN: the phrases in this file are an on-disk format. Do not reword them or add phrases for new events.
 
 use crate::record::{is_member_id, split_at_address, without_addresses};
-use crate::{Event, Source};
+use crate::{Event, JournalLine, Source};
 use serde_json::{Value, json};
 
 /// A kind or code, optionally followed by a constant `field=value`, and the pattern that the sentence starts with.
@@ -87,7 +87,9 @@ pub(crate) fn line(line: &str) -> Option<(Source, Event, String)> {
         // An unnamed member: `member ID at URLS`.
         ("member", _) if is_member_id(second) => (Source::Member(second.to_owned()), tail.splitn(3, ' ').nth(2)?),
         // A name may contain spaces.
-        (_, Some((name, text))) if !is_member_id(first) && !name.contains(": ") => (Source::Member(name.to_owned()), text),
+        (_, Some((name, text))) if name == first || (!is_member_id(first) && !name.contains(": ")) => {
+            (Source::Member(name.to_owned()), text)
+        }
         _ => (Source::Member(first.to_owned()), rest),
     };
     let text = without_addresses(text.trim_start());
@@ -139,6 +141,13 @@ fn milliseconds(text: &str) -> Option<u64> {
     }
 }
 
+/// Whether the member was the only voter since its last start. A miss could drop members, so this does not rely on parsing member names.
+pub fn legacy_started_as_only_voter(lines: &[JournalLine]) -> bool {
+    // Each journal file repeats the start line.
+    let start = lines.iter().rfind(|line| line.text.contains(" began in cluster "));
+    lines.iter().skip_while(|line| Some(*line) != start).any(|line| line.text.ends_with("it is the only voter"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,9 +178,12 @@ mod tests {
     #[test]
     fn every_form_of_subject_is_recognized() {
         const ID: &str = "c16db3925ffeac36";
-        for (subject, name) in
-            [(format!("node a ({ID} at http://a:1)"), "node a"), (format!("member {ID} at http://a:1"), ID), (ID.into(), ID)]
-        {
+        for (subject, name) in [
+            (format!("node a ({ID} at http://a:1)"), "node a"),
+            (format!("member {ID} at http://a:1"), ID),
+            (ID.into(), ID),
+            (format!("1700000000001 ({ID} at http://a:1)"), "1700000000001"),
+        ] {
             let (source, event, _) = line(&format!("{subject} follows m2 (ac04 at http://b:1) in term 3")).unwrap();
             assert_eq!((source, event), (Source::Member(name.into()), Event::Following { leader: "m2".into(), term: 3 }));
         }

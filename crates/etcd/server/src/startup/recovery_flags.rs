@@ -10,7 +10,7 @@ use etcd_migrate::recover::{self, RecoverError, running_quorum};
 use etcd_storage::OpenedMemberFolder;
 use etcd_storage::layout::RECOVERY_FLAG;
 use etcd_wire::url::Url;
-use journal::{Event, Journal, Reason};
+use journal::Journal;
 use std::io;
 use storage::{Disk, DiskOperation, Fault};
 use tracing::{info, warn};
@@ -82,14 +82,7 @@ pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), Fault> {
     if !config.force_new_cluster {
         return Ok(());
     }
-    let text: String = Journal::tail(disk, usize::MAX)?.iter().map(ToString::to_string).collect();
-    let records = journal::parse(&text);
-    let Some(start) = records.iter().rposition(|line| matches!(line.event, Event::Started { .. })) else { return Ok(()) };
-    if records[start..].iter().any(|line| line.event.reason() == Some(&Reason::OnlyVoter)) {
-        record(config, disk)
-    } else {
-        Ok(())
-    }
+    if journal::legacy_started_as_only_voter(&Journal::tail(disk, usize::MAX)?) { record(config, disk) } else { Ok(()) }
 }
 
 fn was_seen(disk: &Disk) -> io::Result<bool> {
