@@ -1,23 +1,23 @@
-//! Tells a member's real process from a copy of it.
+//! Distinguishes a member from a process started on a copy of its data directory.
 //!
-//! A copy of a member's folder knows everything by which a member is known, its birth included, and if it is started elsewhere it calls on
-//! the very cluster that it was copied from. What tells it from the member is where it is found: others know a member's address from the
-//! log, and at that address the member answers, not its copy.
+//! The copy has the member's full identity, including its data directory id, and connects to the original cluster when started
+//! elsewhere. Only the address differs: peers know the member's address from the log, and the copy does not listen there.
 
-/// The result of a new connection to a member's own address.
+/// The result of opening a new connection to a member's advertised address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AddressProbeResult {
-    /// The process that calls itself by this number.
+    /// A process responded with this incarnation number.
     Process(u64),
-    /// Every address refuses the connection: no process of the member runs.
+    /// All addresses refused the connection: the member is not running.
     Nobody,
-    /// No answer, or none that says anything: the network, a machine that is down, a process that stands still.
+    /// No usable response, for example because of a network failure, a host that is down or a paused process.
     Unknown,
 }
 
 impl AddressProbeResult {
-    /// Whether a process that calls as the member is the member. Only who answers at its address is, because the member itself may come back
-    /// at any time: a copy that was believed while it was down would have voted in its place, and confirmed what it does not have.
+    /// Whether `caller` is the process that listens at the member's address. No other process is trusted, even while the member
+    /// is down: the member can return at any time, after a copy has voted in its name and acknowledged entries that the member
+    /// lacks.
     pub fn is(self, caller: u64) -> bool {
         self == AddressProbeResult::Process(caller)
     }
@@ -29,11 +29,11 @@ mod tests {
 
     #[test]
     fn a_member_is_whoever_answers_at_its_address() {
-        assert!(AddressProbeResult::Process(2).is(2), "it was restarted");
-        assert!(!AddressProbeResult::Process(1).is(2), "a copy, also if the member's link is down just now");
+        assert!(AddressProbeResult::Process(2).is(2), "restarted member");
+        assert!(!AddressProbeResult::Process(1).is(2), "a copy is rejected even if the member's link is down");
         assert!(
             !AddressProbeResult::Nobody.is(2) && !AddressProbeResult::Unknown.is(2),
-            "a copy, while the member is down or stands still"
+            "a copy is rejected while the member is down or paused"
         );
     }
 }

@@ -1,31 +1,31 @@
 //! Detects members that belong to different bootstraps of a cluster.
 //!
-//! A member's id follows from its address and the cluster's name, so a cluster that is founded anew on empty disks has the ids of the one
-//! before, and its terms, too. A member that kept its disk would take the new log for the continuation of its own. So each disk gets a
-//! number of its own when a member is made on it, its *birth*, and each member remembers the births of those whom it has met:
+//! Member ids are derived from the address and the cluster name, so a cluster that is re-bootstrapped on empty disks reuses the
+//! ids and terms of its predecessor. A member that kept its data would mistake the new log for a continuation of the old one. To
+//! prevent this, every data directory gets a random id when it is created, and every member records the ids of its peers:
 //!
 //! ```text
-//!   1 knows {1: a, 2: b, 3: c}      its disks are replaced: 2 and 3 found the cluster anew
-//!   3 knows {2: d, 3: e}            1 returns: it knows 2 as b, 3 knows 2 as d. They have nothing to say to each other
+//!   1 knows {1: a, 2: b, 3: c}      2 and 3 get new disks and re-bootstrap the cluster
+//!   3 knows {2: d, 3: e}            1 returns: it has id b for 2, but 3 has d, so they reject each other
 //! ```
 //!
-//! Two members may talk if no member has one birth for the one and another birth for the other. Then each remembers what both know, so
-//! that a member that was never started before the new founding sides with whom it met first, whomever the others ask.
+//! Two members may communicate only if their maps do not conflict. Both then store the union. A member that had never started
+//! before the re-bootstrap therefore stays with the side that it contacted first.
 
 use crate::NodeId;
 use crate::SmallMap;
 use core::fmt;
 use core::num::NonZeroU64;
 
-/// No cluster has had nearly so many members. More births are not read: each insertion moves the others.
+/// Maximum number of ids to parse, far above any real cluster size. It bounds the cost of the O(n) insertions.
 const MEMBERS_MAX: usize = 4096;
 
-/// The random id of the disk on which a member was created. It never changes.
+/// The random id that a data directory gets when the member is created. It never changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Birth(NonZeroU64);
 
 impl Birth {
-    /// Of a number that is not 0.
+    /// Returns `None` if `number` is 0.
     pub fn new(number: u64) -> Option<Birth> {
         NonZeroU64::new(number).map(Birth)
     }
@@ -43,58 +43,58 @@ impl fmt::Debug for Birth {
     }
 }
 
-/// The births that a member knows: its own, and those of the members that it has met or heard of.
+/// The data directory ids known to a member: its own, and those learned directly or indirectly from peers.
 ///
-/// In text: `id=birth` for each, in hexadecimal digits, in the order of ids, with commas between.
+/// The text format is a comma-separated list of hexadecimal `member=dir_id` pairs, ordered by member id.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Births(SmallMap<NodeId, Birth>);
 
-/// A member for which two members know different births. The two belong to different bootstraps of the cluster.
+/// Two peers disagree on a member's data directory id, so they belong to different bootstraps of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BirthMismatch {
-    /// Whom.
+    /// The member whose ids conflict.
     pub member: NodeId,
-    /// Its birth as it is known here.
+    /// The id recorded locally.
     pub here: Birth,
-    /// Its birth as the other side knows it.
+    /// The id recorded by the peer.
     pub there: Birth,
 }
 
 impl Births {
-    /// What a member knows that has met nobody.
+    /// Creates a map that contains only `member`.
     pub fn of(member: NodeId, birth: Birth) -> Births {
         Births(SmallMap::from([(member, birth)]))
     }
 
-    /// The birth of a member, if it is known.
+    /// Returns the data directory id of `member`, if known.
     pub fn get(&self, member: NodeId) -> Option<Birth> {
         self.0.get(&member).copied()
     }
 
-    /// All that is known, in the order of ids.
+    /// Iterates over all pairs, ordered by member id.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, Birth)> + '_ {
         self.0.iter().map(|(&member, &birth)| (member, birth))
     }
 
-    /// The same, but for `member`, which goes on with another history.
+    /// Replaces the id of `member`, which continues with a different history.
     #[must_use]
     pub fn reborn(mut self, member: NodeId, birth: Birth) -> Births {
         self.0.insert(member, birth);
         self
     }
 
-    /// Only of these members.
+    /// Retains only the members for which `keep` returns true.
     #[must_use]
     pub fn among(mut self, member: impl Fn(NodeId) -> bool) -> Births {
         self.0.retain(|&id, _| member(id));
         self
     }
 
-    /// Meets a member that knows `theirs`: what both know from now on, to be made durable before anything is taken from it.
+    /// Returns the union with a peer's map. Persist the result before accepting any message from that peer.
     ///
     /// # Errors
     ///
-    /// It belongs to another founding. Nothing may be taken from it, and nothing that it says is to be remembered.
+    /// Fails if the peer belongs to a different bootstrap. Its messages and its map must then be discarded.
     pub fn meet(&self, theirs: &Births) -> Result<Births, BirthMismatch> {
         let mut both = self.clone();
         for (member, there) in theirs.iter() {
@@ -106,10 +106,10 @@ impl Births {
         Ok(both)
     }
 
-    /// Reads what [`Births`] look like as text; `None` if it is anything else.
+    /// Parses the text format of [`DirIds`]. Returns `None` if `text` is invalid.
     pub fn parse(text: &str) -> Option<Births> {
         let hex = |digits: &str| {
-            // Rust would take a plus sign.
+            // `from_str_radix` would accept a leading `+`.
             digits.bytes().all(|digit| digit.is_ascii_hexdigit()).then(|| u64::from_str_radix(digits, 16).ok())?
         };
         let mut births = SmallMap::new();
@@ -164,12 +164,12 @@ mod tests {
     fn a_member_on_a_new_disk_is_another() {
         let old = births("1=a,2=b,3=c");
         assert_eq!(old.meet(&births("2=d")), Err(difference(2, 0xb, 0xd)));
-        assert_eq!(births("2=d").meet(&old), Err(difference(2, 0xd, 0xb)), "it is told by whom it meets");
+        assert_eq!(births("2=d").meet(&old), Err(difference(2, 0xd, 0xb)), "the new member detects the mismatch too");
     }
 
     #[test]
     fn who_was_never_started_before_sides_with_whom_it_met_first() {
-        // 1 and 2 were a cluster; 2 lost its disk and founded it anew together with 3.
+        // 1 and 2 formed a cluster. Then 2 lost its disk and re-bootstrapped the cluster with 3.
         assert_eq!(births("1=a,2=b").meet(&births("2=d,3=e")), Err(difference(2, 0xb, 0xd)));
     }
 

@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-/// A small generator of pseudo-random numbers (SplitMix64, Steele, Lea and Flood 2014).
+/// A small pseudo-random number generator (SplitMix64; Steele, Lea and Flood 2014).
 ///
-/// Good enough to spread election timeouts and to choose faults; not for secrets.
+/// Suitable for election jitter and fault injection. Not cryptographically secure.
 #[derive(Clone, Debug)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// The generator of `seed`: the same seed gives the same numbers for ever.
+    /// Creates a generator. The same seed always produces the same sequence.
     pub const fn new(seed: u64) -> Chance {
         Chance(seed)
     }
@@ -25,12 +25,12 @@ impl Chance {
 
     /// A number in `0..bound`. `bound` must not be zero.
     pub fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "nothing is below zero");
+        assert!(bound > 0, "bound must be positive");
         // The high half of a 128-bit product is uniform to within bound / 2^64 (Lemire 2019).
         ((u128::from(self.draw()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A span in `low..high`; `low` if the range is empty.
+    /// A duration in `low..high`, or `low` if the range is empty.
     pub fn between(&mut self, low: Duration, high: Duration) -> Duration {
         let width = high.saturating_sub(low).as_nanos();
         match u64::try_from(width) {
@@ -44,7 +44,7 @@ impl Chance {
         self.below(denominator) < numerator
     }
 
-    /// A generator of its own, so that one part's draws do not shift another's.
+    /// Derives an independent generator, so that one component's draws do not affect another's sequence.
     pub fn fork(&mut self) -> Chance {
         Chance(self.draw())
     }

@@ -1,10 +1,11 @@
-//! Deprecated names of public types. They are re-exports: a type alias would break `use Name::*` and tuple constructors.
+//! Deprecated names of public items. Types are re-exported, because a type alias would break `use Name::*` and tuple
+//! constructors.
 
 #[deprecated = "renamed to `AddressProbeResult`"]
 pub use crate::AddressProbeResult as Home;
 #[deprecated = "renamed to `AddressProbeResult`"]
 pub use crate::AddressProbeResult as AddressProbe;
-#[deprecated = "renamed to `BirthMismatch`"]
+#[deprecated = "renamed to `DirIdMismatch`"]
 pub use crate::BirthMismatch as Difference;
 #[deprecated = "renamed to `FetchRecipient`"]
 pub use crate::FetchRecipient as Reader;

@@ -1,20 +1,21 @@
-//! Output that refers to large entries instead of copying them. The log and the streams to peers send it with vectored writes.
+//! An output buffer that references large entries instead of copying them, for vectored writes to the WAL and to peers.
 
 use alloc::vec::Vec;
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Shorter data is copied. Sharing it saves no measurable time, and hyper writes at most 64 slices at a time.
+/// Minimum size of data to share rather than copy. Sharing less saves no measurable time, and hyper writes at most 64 slices at a
+/// time.
 const SHARED_MIN: usize = 4 << 10;
 
 /// The destination of an encoder.
 pub trait EntrySink {
-    /// Takes the bytes between entries.
+    /// The buffer for the framing between entries.
     fn buffer(&mut self) -> &mut impl BufMut;
 
     /// Appends an entry's data.
     fn put_data(&mut self, data: &Bytes);
 
-    /// How many bytes it has in all.
+    /// Total number of bytes written.
     fn written(&self) -> usize;
 }
 
@@ -32,22 +33,22 @@ impl EntrySink for BytesMut {
     }
 }
 
-/// Bytes of its own, with shared data between them.
+/// An owned buffer interleaved with references to shared data.
 #[derive(Debug, Default)]
 pub struct GatherBuffer {
     own: Vec<u8>,
-    /// Each stands before this offset of `own`. The offsets never fall.
+    /// Shared data, each with the offset in `own` that it precedes. Sorted by offset.
     shared: Vec<(usize, Bytes)>,
     shared_bytes: usize,
 }
 
 impl GatherBuffer {
-    /// Its own bytes. They may be changed and added to, but not removed.
+    /// The owned bytes. Callers may modify or append bytes, but must not remove any.
     pub fn own(&mut self) -> &mut Vec<u8> {
         &mut self.own
     }
 
-    /// Everything after the first `skipped` of its own bytes, in order. No slice is empty.
+    /// Iterates over the contents that follow the first `skipped` owned bytes. No slice is empty.
     pub fn slices(&self, skipped: usize) -> impl Iterator<Item = &[u8]> {
         let shared = &self.shared[self.shared.partition_point(|(at, _)| *at < skipped)..];
         let (mut from, last) = (skipped, shared.last().map_or(skipped, |(at, _)| *at));
@@ -55,7 +56,7 @@ impl GatherBuffer {
         before_last.chain([&self.own[last..]]).filter(|slice| !slice.is_empty())
     }
 
-    /// All of it, in order.
+    /// Converts the buffer into a sequence of chunks.
     pub fn into_pieces(self) -> Vec<Bytes> {
         let (mut own, mut from, mut pieces) = (Bytes::from(self.own), 0, Vec::with_capacity(2 * self.shared.len() + 1));
         for (at, data) in self.shared {
@@ -66,7 +67,7 @@ impl GatherBuffer {
         pieces
     }
 
-    /// Empties it, and keeps room for at most `kept` bytes.
+    /// Clears the buffer and shrinks its capacity to at most `capacity_max` bytes.
     pub fn clear(&mut self, kept: usize) {
         self.own.clear();
         self.own.shrink_to(kept);
@@ -101,7 +102,7 @@ mod tests {
     #[test]
     fn it_has_the_bytes_that_a_copy_would() {
         let lengths = [0, 1, SHARED_MIN - 1, SHARED_MIN];
-        // Three entries of each length, with and without bytes before them.
+        // All combinations of three entries of these lengths, with and without a header.
         for choice in 0..512_usize {
             let (mut gathered, mut copied, mut starts) = (GatherBuffer::default(), BytesMut::new(), vec![(0, 0)]);
             for number in 0..3 {

@@ -4,68 +4,68 @@ use crate::{Entry, EntryKind, FetchRecipient, NodeId, Position, Snapshot, Ticket
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// An input to a protocol. Each variant says when the driver sends it.
+/// An input to a protocol. Each variant documents when the driver sends it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Input<M> {
     /// The deadline has passed.
     Timeout,
 
-    /// A member sent this. Never a stranger, never oneself; never over a link that was reported lost since.
+    /// A message arrived from another member of this cluster. The driver must not deliver messages from a link that it has
+    /// reported lost.
     Receive {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: M,
     },
 
-    /// A link to a peer stands.
+    /// A link to a peer was established.
     Connected {
-        /// Whose.
+        /// The peer.
         peer: NodeId,
-        /// Which of its links.
+        /// The kind of link.
         link: LinkKind,
-        /// A number that differs whenever the peer's process is another than before; 0 if the peer does not say.
+        /// Identifies the peer's process and changes on every restart. 0 if the peer does not report it.
         incarnation: u64,
     },
 
-    /// A link to a peer is gone.
+    /// A link to a peer was lost.
     Disconnected {
-        /// Whose.
+        /// The peer.
         peer: NodeId,
-        /// Which of its links.
+        /// The kind of link.
         link: LinkKind,
-        /// What is known about why.
+        /// The cause, as far as it is known.
         how: LinkLoss,
     },
 
-    /// The replica has commands for the log. Only to a protocol whose `next()` is `Some`: they get that position and those after
-    /// it, in order.
+    /// Proposes commands. Valid only while `next()` is `Some`; the commands get consecutive positions starting there.
     Propose {
-        /// The commands, encoded.
+        /// The encoded commands.
         commands: Vec<Bytes>,
     },
 
-    /// The caller wants to read everything that was committed when this input arrived. Answered by `Output::ReadReady` or `Output::Drop`. Raft:
-    /// ReadIndex (thesis §6.4). Zab: SYNC.
+    /// Requests a read that observes everything committed before this input. Results in `Output::ReadReady` or `Output::Drop`.
+    /// Raft: ReadIndex (thesis §6.4). Zab: SYNC.
     Read {
-        /// Names the read in its answer; never used twice.
+        /// Correlates the read with its result. Must not be reused.
         id: ReadId,
     },
 
-    /// Everything that was to be persisted up to and including this ticket is synced.
+    /// All persist requests up to and including `ticket` are durable.
     Persisted {
-        /// The last of them.
+        /// The last completed request.
         ticket: Ticket,
     },
 
-    /// The state machine holds the effect of everything up to and including this position.
+    /// The state machine has applied all entries up to and including `position`.
     Applied {
         /// The last entry applied.
         position: Position,
     },
 
-    /// Entries that were asked for with `Output::Fetch`, read from the log on disk: a run without gaps, from the first index asked
-    /// for, cut short by the budget. Empty if the log no longer holds the first (Raft), or nothing at all in that range (Zab).
+    /// The result of `Output::Fetch`: contiguous entries from the first requested index, limited by the budget. Empty if the log
+    /// no longer contains the first entry (Raft) or any entry in the range (Zab).
     Fetched {
         /// The reader that the entries were fetched for.
         reader: FetchRecipient,
@@ -73,55 +73,55 @@ pub enum Input<M> {
         entries: Vec<Entry>,
     },
 
-    /// A snapshot of the state machine is durable, and the log up to and including index `cut` is about to go.
+    /// A snapshot of the state machine is durable, and the log is about to be compacted up to and including index `cut`.
     SnapshotTaken {
-        /// What it stands for.
+        /// The snapshot's metadata.
         snapshot: Snapshot,
-        /// At most the snapshot's own index, and not above [`Consensus::log_held_after`](crate::Consensus::log_held_after). Of no
-        /// meaning to Zab, whose log is kept by the file.
+        /// The compaction index. Must not exceed the snapshot's index or
+        /// [`Consensus::log_held_after`](crate::Consensus::log_held_after). Ignored by Zab, whose log is purged in whole files.
         cut: u64,
     },
 
-    /// The transfer of a snapshot has ended.
+    /// An outgoing snapshot transfer has ended.
     SnapshotSent {
         /// The receiver.
         to: NodeId,
-        /// Whether the receiver has it whole.
+        /// Whether the receiver has the complete snapshot.
         delivered: bool,
     },
 
-    /// A peer's snapshot is here whole, but not yet in force.
+    /// A peer's snapshot has been fully received, but not yet installed.
     SnapshotArrived {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// The message that came with its bytes.
+        /// The message that accompanied the snapshot data.
         message: M,
     },
 
-    /// `Output::InstallSnapshot` was carried out and is durable.
+    /// `Output::InstallSnapshot` has completed and is durable.
     Installed {
-        /// What the state machine now holds.
+        /// The installed snapshot's metadata.
         snapshot: Snapshot,
     },
 
-    /// Tell a peer something beside the log.
+    /// Sends a peer a message that is not part of log replication.
     Tell {
-        /// Whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The message.
         note: SideMessage,
     },
 
-    /// An operator wants another configuration. The bytes are the original system's own (raftpb.ConfChange). It goes into the log, or is answered by
-    /// `Output::Drop`.
+    /// Proposes a membership change in the original system's encoding (raftpb.ConfChange). It is either appended to the log or
+    /// rejected with `Output::Drop`.
     Reconfigure {
         /// The encoded change.
         change: Bytes,
     },
 
-    /// An operator wants this member to hand leadership to `to`, or to the most up-to-date member.
+    /// Requests a leadership transfer.
     TransferLeadership {
-        /// The member that is to lead.
+        /// The target, or `None` for the most up-to-date member.
         to: Option<NodeId>,
     },
 }
@@ -133,7 +133,7 @@ pub struct ReadId(pub u64);
 /// The kind of a link between two members.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LinkKind {
-    /// Raft's only one.
+    /// The peer connection, Raft's only kind of link.
     Peer,
     /// ZooKeeper's election port. Zab only.
     Election,
@@ -144,9 +144,9 @@ pub enum LinkKind {
 /// The reason why a link was lost, as far as it is known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LinkLoss {
-    /// Time-outs, resets, errors of any other kind: the peer may live on.
+    /// A timeout, a reset or any other error. The peer may still be running.
     Lost,
-    /// The stream ended by FIN or RST *and* a fresh connect to every address of the peer was refused: no process listens there.
+    /// The stream ended with FIN or RST, *and* all of the peer's addresses refused a new connection: no process is listening.
     Refused,
 }
 
@@ -155,28 +155,27 @@ pub enum LinkLoss {
 pub enum SideMessage {
     /// A client's write for the leader to prepare and propose. Raft: MsgProp, whose bytes are the command itself. Zab: REQUEST.
     Request(Vec<(EntryKind, Bytes)>),
-    /// What members tell each other about clients' sessions. ZooKeeper only.
+    /// A message about client sessions. ZooKeeper only.
     Sessions(SessionNote),
 }
 
 /// A message between ZooKeeper's members about client sessions. Only the leader expires sessions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionNote {
-    /// To the leader: these sessions were heard from, and may be silent for so many milliseconds from now on. Travels with an answer to a
-    /// ping.
+    /// To the leader: recently active sessions, each with its timeout in milliseconds from now. Piggybacked on the ping reply.
     Touched(Vec<(i64, i32)>),
-    /// To the leader: a client has come to me with this session (and its time-out in milliseconds). Does it live?
+    /// To the leader: checks whether the session of a reconnecting client is still valid.
     Revalidate {
-        /// The session.
+        /// The session id.
         session: i64,
-        /// Its time-out in milliseconds.
+        /// The session timeout in milliseconds.
         timeout: i32,
     },
-    /// The leader's answer. If the session is valid, the member that asked now serves it.
+    /// The leader's reply to `Revalidate`. If the session is valid, the requesting member now serves it.
     Revalidated {
-        /// The session.
+        /// The session id.
         session: i64,
-        /// Whether it lives.
+        /// Whether the session is still valid.
         valid: bool,
     },
 }

@@ -1,8 +1,8 @@
 //! The interfaces on both sides of a replicated log: the consensus protocol and the state machine.
 //!
-//! A *consensus protocol* decides in which order commands enter a log that a quorum of members keeps ([`Consensus`]). A *state
-//! machine* turns that log into answers ([`StateMachine`]). This crate holds what the two promise each other, in words that fit
-//! Raft and ZooKeeper's Zab alike, so that one replica, one simulator and one script runner serve both:
+//! A *consensus protocol* ([`Consensus`]) orders commands in a log that is replicated to a quorum. A *state machine*
+//! ([`StateMachine`]) applies that log and produces responses. This crate defines the contract between the two. It covers both
+//! Raft and ZooKeeper's Zab, so the protocols share one replica, one simulator and one script runner:
 //!
 //! ```text
 //!              Input                     Output
@@ -11,11 +11,11 @@
 //!   clock   ──────────▶ └───────────┘ ──────────▶ StateMachine (Apply)
 //! ```
 //!
-//! Nothing here does IO. Time and chance are arguments: [`Instant`] comes with every step and [`Chance`] is seeded, so the same
-//! inputs give the same outputs, byte for byte.
+//! The crate performs no I/O. Every step takes the current [`Instant`], and [`Rng`] is seeded, so the same inputs always produce
+//! identical outputs.
 //!
-//! The rule that keeps drivers simple: **an output may be carried out the moment it is emitted.** A core withholds whatever
-//! depends on a sync until the matching [`Input::Persisted`] arrives.
+//! **A driver may execute every output as soon as it is emitted.** The protocol withholds any output that depends on an fsync
+//! until the matching [`Input::Persisted`] arrives.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -70,8 +70,7 @@ impl fmt::Debug for NodeId {
 
 /// A protocol that orders commands. It takes inputs and emits outputs.
 ///
-/// Implementations are deterministic. They never read a clock, never block, and never fail: what they refuse they say in an
-/// [`Output`].
+/// Implementations are deterministic. They never read a clock, block or fail; a rejected request is reported as an [`Output`].
 pub trait Consensus {
     /// A message between members.
     type Message;
@@ -79,14 +78,14 @@ pub trait Consensus {
     /// A decision of the protocol with its reason. It is structured data; `Display` formats it as a sentence.
     type Decision: fmt::Display;
 
-    /// Takes one input at time `now` and appends what follows from it to `out`.
+    /// Processes one input at time `now` and appends the resulting outputs to `out`.
     ///
-    /// `now` never goes back. Every step also notices timers that have run out, so a process that was paused learns the true
-    /// time with its first step, whatever the input. Outputs to one peer are to be delivered in the order in which they appear.
+    /// `now` must be monotonic. Every step also handles expired timers, so a paused process catches up with the clock on its
+    /// first step, regardless of the input. Messages to the same peer must be delivered in output order.
     fn step(&mut self, now: Instant, input: Input<Self::Message>, out: &mut Vec<Output<Self::Message, Self::Decision>>);
 
-    /// The state machine has applied an entry of [`EntryKind::Configuration`], and the members are these now. Told before the
-    /// [`Input::Applied`] that covers the entry. Protocols whose members do not change through the log do not listen.
+    /// Reports the new membership after the state machine has applied an [`EntryKind::Configuration`] entry. Call it before the
+    /// [`Input::Applied`] that covers the entry. Protocols that do not change membership through the log ignore it.
     fn reconfigure(
         &mut self,
         _now: Instant,
@@ -95,32 +94,32 @@ pub trait Consensus {
     ) {
     }
 
-    /// When to step with [`Input::Timeout`] if nothing else comes first.
+    /// The time at which to step with [`Input::Timeout`], unless another input arrives first.
     fn deadline(&self) -> Instant;
 
     /// The position that the next proposal would get: `Some` only on a leader that may propose now.
     fn next(&self) -> Option<Position>;
 
-    /// The epoch that this member takes part in: Raft's term, Zab's acceptedEpoch.
+    /// The current epoch: Raft's term, Zab's acceptedEpoch.
     fn epoch(&self) -> u64;
 
-    /// The last position known to be committed. Never goes back within one process.
+    /// The last position known to be committed. Monotonic within one process.
     fn committed(&self) -> Position;
 
-    /// The log after this index is to stay, whatever snapshot covers it: a peer that is being sent a snapshot goes on from there. Who
-    /// cuts the log asks first, and then cuts no further, here ([`Input::SnapshotTaken`]) and on the disk.
+    /// Entries after this index must be retained even if a snapshot covers them: a peer that is receiving a snapshot resumes from
+    /// there. Log compaction must not go past it, either in the protocol ([`Input::SnapshotTaken`]) or on disk.
     fn log_held_after(&self) -> u64 {
         u64::MAX
     }
 
-    /// Whether this member knows what it is. Who stood still for long does not, before it has heard the others: nothing may run out by its
-    /// clocks until then.
+    /// Whether this member's view of its role is reliable. After a long pause it is not, until the member has been in contact
+    /// with its peers again. Nothing may be expired based on its clocks in the meantime.
     fn is_sure(&self) -> bool {
         true
     }
 
-    /// Whether clients may be served. A Raft member always may: what it does not know it asks the leader. A ZooKeeper server
-    /// serves only in Zab's broadcast phase; when that ends, everything that waits here is refused and its clients are let go.
+    /// Whether this member may serve clients. Always true for Raft, where a member consults the leader as needed. A ZooKeeper
+    /// server serves only in Zab's broadcast phase; when that ends, it rejects pending requests and disconnects its clients.
     fn serving(&self) -> bool {
         true
     }

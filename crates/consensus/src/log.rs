@@ -1,18 +1,18 @@
-//! The types of a log: positions, entries, promises, snapshots.
+//! Log types: positions, entries, hard state and snapshot metadata.
 
 use crate::{Configuration, NodeId};
 use bytes::Bytes;
 use core::fmt;
 
-/// A place in the log. Raft: (term, index). ZooKeeper: a zxid, whose high half is the epoch and whose low half is the counter.
+/// A position in the log. Raft: (term, index). ZooKeeper: a zxid, whose high half is the epoch and whose low half is the counter.
 ///
-/// The derived order *is* the rule by which both protocols call one log fresher than another: epoch first, then index
+/// The derived ordering, by epoch and then by index, is the rule that both protocols use to decide which log is more up to date
 /// (Raft §5.4.1; ZooKeeper compares zxids).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Position {
-    /// The epoch of the leader that put the entry there: Raft's term, Zab's epoch.
+    /// The epoch of the leader that created the entry: Raft's term, Zab's epoch.
     pub epoch: u64,
-    /// Raft: counts entries from 1 through all terms. Zab: counts from 1 in each epoch.
+    /// Starts at 1. Raft keeps counting across terms; Zab restarts in each epoch.
     pub index: u64,
 }
 
@@ -25,27 +25,27 @@ impl Position {
         Position { epoch, index }
     }
 
-    /// The position that a ZooKeeper transaction id stands for: the epoch in its high half, the counter in its low half.
+    /// Splits a zxid into its epoch (high 32 bits) and counter (low 32 bits).
     pub const fn from_zxid(zxid: u64) -> Position {
         Position { epoch: zxid >> 32, index: zxid & 0xffff_ffff }
     }
 
-    /// As a ZooKeeper transaction id. Only for positions that fit, which every position of Zab's does.
+    /// Converts to a zxid. Epoch and index must each fit in 32 bits, as they always do in Zab.
     pub const fn zxid(self) -> u64 {
         debug_assert!(self.epoch <= u32::MAX as u64 && self.index <= u32::MAX as u64, "too large for a zxid");
         self.epoch << 32 | self.index
     }
 
-    /// Whether `next` can be the very next of ZooKeeper's transactions after this one: each epoch counts from 1 (the leader sets its
-    /// zxid to (epoch, 0) in Leader.lead, and a learner warns of any other next in Learner.syncWithLeader and Follower.processPacket).
+    /// Whether transaction `next` can immediately follow `self`. Each epoch counts from 1: the leader sets its zxid to (epoch, 0)
+    /// in Leader.lead, and a learner warns about any other successor in Learner.syncWithLeader and Follower.processPacket.
     ///
-    /// (epoch, 0) stands for no transaction, but for two of Java's: the one after (epoch − 1, 2³² − 1) on a server that stands alone,
-    /// and an error in the place of an epoch's first request, if nobody could read that (PrepRequestProcessor.pRequestHelper).
+    /// Normally no transaction has zxid (epoch, 0). Java produces one in two cases: after (epoch − 1, 2³² − 1) on a standalone
+    /// server, and as the error transaction when an epoch's first request cannot be parsed (PrepRequestProcessor.pRequestHelper).
     pub const fn precedes_zxid(self, next: Position) -> bool {
         if next.epoch == self.epoch { next.index == self.index + 1 } else { next.epoch > self.epoch && next.index <= 1 }
     }
 
-    /// The place before this one by number, whether a ZooKeeper transaction stands there or not. There must be one.
+    /// The numerically preceding zxid, whether or not a transaction has it. `self` must not be zero.
     pub const fn before_zxid(self) -> Position {
         Position::from_zxid(self.zxid() - 1)
     }
@@ -66,42 +66,42 @@ impl fmt::Debug for Position {
 /// One entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
-    /// Where it stands.
+    /// The entry's position in the log.
     pub position: Position,
-    /// Who reads it.
+    /// Whether the entry is a command or a membership change.
     pub kind: EntryKind,
-    /// Its bytes, in the original system's own encoding. Empty: a new leader's no-op (Raft only).
+    /// The payload, in the original system's encoding. Empty for a new leader's no-op (Raft only).
     pub data: Bytes,
 }
 
 /// The kind of an entry: for the state machine or for the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EntryKind {
-    /// The state machine.
+    /// A command for the state machine.
     Command,
-    /// The protocol: a change of the configuration (raftpb.ConfChange; ZooKeeper's reconfig is a command).
+    /// A membership change (raftpb.ConfChange). ZooKeeper's reconfig is a `Command`.
     Configuration,
 }
 
 /// The state that a member must persist in addition to its log. It is synced before any message that depends on it is sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Promise {
-    /// The highest epoch that this member takes part in: Raft's term, Zab's acceptedEpoch.
+    /// The highest epoch that this member has accepted: Raft's term, Zab's acceptedEpoch.
     pub epoch: u64,
-    /// The epoch whose leader shaped this member's log: Zab's currentEpoch. Raft has no such thing and leaves it 0.
+    /// The epoch of the leader that this log was last synchronized with: Zab's currentEpoch. Always 0 in Raft.
     pub current: u64,
-    /// Whom this member voted for in `epoch`. Raft only.
+    /// The candidate that this member voted for in `epoch`. Raft only.
     pub vote: Option<NodeId>,
-    /// An index known to be committed: at least what was known when the last entry was written. Changes of Raft's members rely on that.
+    /// A commit index at least as high as the one known when the last entry was written. Raft membership changes rely on this.
     pub committed: u64,
 }
 
 /// The metadata of a snapshot. The snapshot's bytes are sent separately.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Snapshot {
-    /// The last entry whose effect it holds.
+    /// The last entry that the snapshot covers.
     pub position: Position,
-    /// The configuration in force there.
+    /// The membership as of that entry.
     pub configuration: Configuration,
 }
 

@@ -10,10 +10,10 @@ use core::time::Duration;
 
 /// A replicated state machine.
 ///
-/// `apply` is the same on every member: it may look at nothing but the machine, the position and the command. Whatever depends on
-/// one member (wall time, what is still outstanding) goes into the command in `prepare`, which only the leader calls.
+/// `apply` must be deterministic: it may depend only on the state, the position and the command. Member-specific inputs, such as
+/// wall time and outstanding requests, are resolved into the command by `prepare`, which runs only on the leader.
 pub trait StateMachine: Sized {
-    /// A client's write, as it arrives.
+    /// A client's write request.
     type Request;
     /// A command in the log. It is deterministic.
     type Command;
@@ -21,28 +21,29 @@ pub trait StateMachine: Sized {
     type Query;
     /// The response to a write or a read. Errors for the client are responses, too.
     type Response;
-    /// An event of an applied command, for watchers rather than for the client that sent it.
+    /// A watch event produced by applying a command.
     type Event;
     /// The progress of a snapshot that is being taken.
     type Cursor;
 
-    /// What the clocks say. Told before anything else that comes of an event; a machine that does not care need not listen.
+    /// Reports the current time. Called before any other method for each event. The default ignores it.
     fn tell_time(&mut self, _now: Instant, _wall: WallTime) {}
 
-    /// Turns a request into the command that would stand at `next`. etcd: the identity. ZooKeeper: the transaction, against the tree
-    /// plus what is outstanding. `from` is the member whose client asks. Leader only.
+    /// Converts a request into the command to propose at `next`. etcd uses the request unchanged; ZooKeeper builds a transaction
+    /// against the tree plus the outstanding changes. `from` is the member that received the request. Leader only.
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Self::Request) -> Self::Command;
 
-    /// Leadership is lost: what was prepared and not applied is void.
+    /// Called when leadership is lost. Discards commands that were prepared but not applied.
     fn abandon(&mut self);
 
-    /// Applies a committed command, once, in order. Infallible. What watchers want to hear of it is added to `events`.
+    /// Applies a committed command and appends its watch events to `events`. Called once per command, in log order. Infallible.
     fn apply(&mut self, position: Position, command: Self::Command, events: &mut Vec<Self::Event>) -> Self::Response;
 
-    /// The same in parts: applies a command, or begins to. `None` if there is more to do: then [`StateMachine::continue_apply`] is
-    /// called until it is done, with other work in between. So a command whose work grows with the data keeps nobody waiting.
+    /// Incremental version of [`StateMachine::apply`], so that a command whose cost grows with the data does not block other
+    /// work. If it returns `None`, the caller interleaves [`StateMachine::continue_apply`] with other work until the command
+    /// completes.
     ///
-    /// Until it is done [`StateMachine::applied`] stands before it, and reads are answered as of then.
+    /// Until then, [`StateMachine::applied`] and reads reflect the state before the command.
     fn begin_apply(
         &mut self,
         position: Position,
@@ -52,92 +53,94 @@ pub trait StateMachine: Sized {
         Some(self.apply(position, command, events))
     }
 
-    /// Does the next part of the command that was begun. `events` is the same as before.
+    /// Continues the command in progress. `events` is the vector that was passed to `begin_apply`.
     fn continue_apply(&mut self, _events: &mut Vec<Self::Event>) -> Option<Self::Response> {
-        unreachable!("a machine that leaves a command unfinished goes on with it")
+        unreachable!("continue_apply must be implemented if begin_apply returns None")
     }
 
-    /// Applies an entry without a command (a new leader's no-op), so that the machine knows how far it is.
+    /// Advances the applied position past an entry without a command (a new leader's no-op).
     fn skip(&mut self, position: Position);
 
     /// The last entry applied or skipped.
     fn applied(&self) -> Position;
 
-    /// The cluster's members, if the log changes them and the machine keeps the list. `None` also while the list is not complete yet.
+    /// The cluster membership, if the state machine tracks it from the log. Also `None` while the membership is incomplete.
     fn configuration(&self) -> Option<Configuration> {
         None
     }
 
-    /// Answers a read from what is applied.
+    /// Serves a read from the applied state.
     fn read(&self, query: Self::Query) -> Self::Response;
 
-    /// Answers a client's query, and may touch what this member alone keeps (etcd: the clock of a lease), never what is
-    /// replicated.
+    /// Like [`StateMachine::read`], but may modify member-local state, such as an etcd lease timer. Must not modify replicated
+    /// state.
     fn attend(&mut self, query: Self::Query) -> Self::Response {
         self.read(query)
     }
 
-    /// The same in parts: answers a query, or begins to. An error if there is more to do: then [`StateMachine::continue_attend`] is called
-    /// until it is done, with other work in between. The answer is that of the moment when it began.
+    /// Incremental version of [`StateMachine::attend`]. If it returns `Err`, the caller interleaves
+    /// [`StateMachine::continue_attend`] with other work until the query completes. The response reflects the state at the start
+    /// of the query.
     fn begin_attend(&mut self, query: Self::Query) -> Result<Self::Response, LongQueryId> {
         Ok(self.attend(query))
     }
 
-    /// Does the next part of the answer to a query that was begun.
+    /// Continues a query in progress. Returns the response once it is complete.
     fn continue_attend(&mut self, query: LongQueryId) -> Option<Self::Response> {
-        unreachable!("a machine that leaves {query:?} unanswered goes on with it")
+        unreachable!("continue_attend must be implemented to finish {query:?}")
     }
 
-    /// Nobody wants the answer any more.
+    /// Cancels a query in progress.
     fn end_attend(&mut self, _query: LongQueryId) {}
 
-    /// Whether a query waits behind others when many are to be answered at once. To be denied only of what is answered at once and
-    /// shortly, and loses its meaning when answered late.
+    /// Whether the query is queued behind others under load. Return false only for cheap, time-sensitive queries with small
+    /// responses.
     fn takes_turns(_query: &Self::Query) -> bool {
         true
     }
 
-    /// About how many bytes a query holds while it waits, beside a few for its own account.
+    /// Approximate memory used by a queued query, in bytes, excluding fixed overhead.
     fn query_bytes(_query: &Self::Query) -> usize {
         0
     }
 
-    /// About how much work an answer was, in bytes: those that it holds, or more if it took more to find them.
+    /// Approximate cost of a response, in bytes: its size, or more if it was expensive to compute.
     fn response_weight(_response: &Self::Response) -> usize {
         0
     }
 
-    /// This member began to lead and has applied everything of earlier epochs: timers that only a leader runs start anew.
+    /// Called once this member is leader and has applied all entries of earlier epochs. Restarts leader-only timers.
     fn lead(&mut self, now: Instant);
 
-    /// This leader has stood still for so long, and has heard no client. Its timers may give that time back.
+    /// Reports how long this leader was paused and unable to receive client requests. Timers may be extended by that time.
     fn stalled(&mut self, _time: Duration) {}
 
-    /// A member (perhaps this one) has news of its clients' sessions, or asks about one: the answer goes back to it. Leader only;
-    /// etcd has no such thing.
+    /// Handles a session update or query from a member, possibly the leader itself, and returns the reply. Leader only; unused by
+    /// etcd.
     fn hear(&mut self, _now: Instant, _from: NodeId, _note: SessionNote) -> Option<SessionNote> {
         None
     }
 
-    /// When `due` has something to say. [`Instant::NEVER`] unless leading.
+    /// The time at which to call `due`. [`Instant::NEVER`] unless this member is the leader.
     fn deadline(&self) -> Instant;
 
-    /// What time has brought about (expiries): decided by the leader, replicated like any request.
+    /// Returns the requests triggered by timers (expirations). The leader replicates them like any other request.
     fn due(&mut self, now: Instant) -> Vec<Self::Request>;
 
-    /// Begins a snapshot of this very moment. The machine goes on changing; the snapshot does not, unless whatever is changed in it
-    /// meanwhile comes out right when the commands after this moment are applied to it again (ZooKeeper's fuzzy snapshots).
+    /// Begins a point-in-time snapshot while commands continue to be applied. Later changes may appear in the snapshot only if
+    /// replaying the later commands on it still yields the correct state (ZooKeeper's fuzzy snapshots).
     fn begin_snapshot(&mut self) -> Self::Cursor;
 
-    /// The next piece, of about `budget` bytes; `None` when all was given. Must not take time in proportion to the whole.
+    /// Returns the next chunk of about `budget` bytes, or `None` at the end. The cost must not scale with the snapshot's total
+    /// size.
     fn snapshot_chunk(&self, cursor: &mut Self::Cursor, budget: usize) -> Option<Bytes>;
 
-    /// The snapshot is whole, or no longer wanted.
+    /// Releases a completed or cancelled snapshot.
     fn end_snapshot(&mut self, cursor: Self::Cursor);
 
-    /// A snapshot that another thread can write, in pieces of about `budget` bytes.
+    /// Returns a snapshot that another thread can write, in chunks of about `budget` bytes.
     ///
-    /// The default makes all pieces at once, which suits a small machine only. A large one shares its state with the snapshot instead.
+    /// The default builds all chunks eagerly. A large state machine should share its state with the snapshot instead.
     fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
         let mut cursor = self.begin_snapshot();
         let chunks: Vec<Bytes> = core::iter::from_fn(|| self.snapshot_chunk(&mut cursor, budget)).collect();
@@ -146,11 +149,11 @@ pub trait StateMachine: Sized {
     }
 }
 
-/// The pieces of a snapshot. It does not need its machine any more.
+/// An iterator over snapshot chunks that is independent of the state machine.
 pub struct DetachedSnapshot(Box<dyn Iterator<Item = Bytes> + Send>);
 
 impl DetachedSnapshot {
-    /// `chunks` may make each piece when it is asked for.
+    /// Wraps `chunks`, which may be lazy.
     pub fn new(chunks: impl Iterator<Item = Bytes> + Send + 'static) -> DetachedSnapshot {
         DetachedSnapshot(Box::new(chunks))
     }
@@ -170,14 +173,14 @@ impl fmt::Debug for DetachedSnapshot {
     }
 }
 
-/// A state machine that can be restored from its snapshot alone. (A machine that keeps its data in its own file needs that file too, so the file's
-/// owner creates it.)
+/// A state machine that can be restored from a snapshot alone. One that is backed by a data file is instead created by the file's
+/// owner.
 pub trait Restore: StateMachine {
-    /// The machine that a snapshot holds, from its pieces in order (their borders may have moved).
+    /// Restores a state machine from snapshot chunks. The chunk boundaries may differ from the original ones.
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Self, RestoreError>;
 }
 
-/// The id of a query that the machine answers in parts.
+/// The id of a query that is executed incrementally.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct LongQueryId(pub u64);
 
@@ -188,9 +191,9 @@ pub struct WallTime(pub Duration);
 /// The error for a snapshot that cannot be decoded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RestoreError {
-    /// Bytes from the snapshot's beginning.
+    /// Byte offset in the snapshot.
     pub offset: u64,
-    /// What was expected there.
+    /// A description of the expected data.
     pub expected: String,
 }
 

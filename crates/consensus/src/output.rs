@@ -8,117 +8,117 @@ use core::fmt;
 /// sync.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Output<M, D> {
-    /// Write and sync this, then say `Input::Persisted`. Several may be open at once; they take effect in order.
+    /// Write and sync the data, then report `Input::Persisted`. Several writes may be in flight; they must take effect in order.
     Persist(Persist),
 
-    /// Send a message. Messages to one peer leave in order; they may be lost, late or doubled (Raft), or are lost as a whole with
-    /// their link (Zab).
+    /// Send a message. Messages to one peer are sent in order. Raft tolerates loss, delay and duplication; Zab tolerates loss
+    /// only when the link fails.
     Send {
         /// The receiver: a member of the configuration, or a peer that has sent this member a message (a new member does not know the leader from the
         /// log yet). Never this member itself.
         to: NodeId,
-        /// What.
+        /// The message.
         message: M,
     },
 
-    /// Apply these committed entries, in order, then say `Input::Applied`.
+    /// Apply these committed entries in order, then report `Input::Applied`.
     Apply {
-        /// A run without gaps, beginning after the last entry applied.
+        /// Contiguous entries that follow the last applied entry.
         entries: Vec<Entry>,
     },
 
-    /// The read may be answered now: the state machine holds everything that was committed when it was asked.
+    /// The read can be served: the state machine has applied everything that was committed when the read was requested.
     ReadReady {
-        /// Which.
+        /// The id from `Input::Read`.
         id: ReadId,
     },
 
-    /// Something that was asked for will not happen.
+    /// A request was dropped.
     Drop {
-        /// What.
+        /// The dropped request.
         what: Dropped,
-        /// Why.
+        /// The reason for dropping it.
         reason: DropReason,
     },
 
-    /// Read entries from the log on disk, then say `Input::Fetched`. At most one is open per reader.
+    /// Read entries from the log on disk, then report `Input::Fetched`. At most one fetch is in flight per reader.
     Fetch(Fetch),
 
-    /// Open a link. Zab only; Raft's links stand by themselves.
+    /// Open a link. Zab only; Raft's driver maintains links automatically.
     Connect {
-        /// To whom.
+        /// The peer.
         peer: NodeId,
-        /// Which link.
+        /// The kind of link.
         link: LinkKind,
     },
 
     /// Close a link. Zab only.
     Disconnect {
-        /// To whom.
+        /// The peer.
         peer: NodeId,
-        /// Which link.
+        /// The kind of link.
         link: LinkKind,
-        /// Why, as the other side would see it.
+        /// The cause, as the peer would observe it.
         why: LinkLoss,
     },
 
-    /// Send the newest snapshot (Zab: the one that the message names), its bytes with this message, then say
-    /// `Input::SnapshotSent`. At most one is open per peer.
+    /// Send the latest snapshot (Zab: the one named in the message) together with `message`, then report `Input::SnapshotSent`.
+    /// At most one transfer is in flight per peer.
     SendSnapshot {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// The message that goes with the bytes.
+        /// The message that accompanies the snapshot data.
         message: M,
     },
 
-    /// Put the snapshot that arrived into force, durably, in place of log and state machine, then say `Input::Installed`.
+    /// Durably replace the log and the state machine with the received snapshot, then report `Input::Installed`.
     InstallSnapshot {
-        /// What it stands for.
+        /// The snapshot's metadata.
         snapshot: Snapshot,
-        /// Committed entries that follow it and come into force with it, as one: the member then holds a snapshot of the last of
-        /// them. Without them a crash could leave it with less than it has acknowledged before. Zab only; Raft's snapshots
-        /// are never behind what the receiver knows to be committed.
+        /// Committed entries to install atomically with the snapshot, so that the result covers the last of them. Otherwise a
+        /// crash could lose entries that the member has acknowledged. Zab only: a Raft snapshot is never behind the receiver's
+        /// commit index.
         entries: Vec<Entry>,
     },
 
-    /// A peer told us something beside the log.
+    /// A peer sent a message that is not part of log replication.
     Told {
-        /// Who.
+        /// The sender.
         from: NodeId,
-        /// What.
+        /// The message.
         note: SideMessage,
     },
 
     /// This member's role, its epoch, or the leader that it follows changed.
     ChangeRole {
-        /// The epoch it takes part in.
+        /// The current epoch.
         epoch: u64,
-        /// What it is now.
+        /// The current role.
         role: Role,
     },
 
-    /// Why the protocol did what it did.
+    /// A protocol decision and its reason, for diagnostics.
     Explain(D),
 }
 
-/// Data to write and sync as one unit. If a crash leaves only a part, that part must begin with the promise: a member that holds an entry must know
-/// what was known to be committed when the entry arrived.
+/// Data to write and sync as one unit. If a crash tears the write, the surviving part must begin with the hard state: a member
+/// that has an entry must also have the commit index that it knew when the entry arrived.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Persist {
-    /// Grows by one with each.
+    /// Increases by one with each request.
     pub ticket: Ticket,
-    /// The promise, if it changed.
+    /// The hard state, if it changed.
     pub promise: Option<Promise>,
-    /// The change of the log, if any.
+    /// The log update, if any.
     pub append: Option<Append>,
 }
 
-/// A change of the log.
+/// A log update: an optional truncation followed by new entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Append {
-    /// What the log held after this position is cut off first.
+    /// Existing entries after this position are truncated first.
     pub after: Position,
-    /// Then these follow it, without gaps.
+    /// Contiguous entries that follow `after`.
     pub entries: Vec<Entry>,
 }
 
@@ -131,21 +131,21 @@ pub struct Ticket(pub u64);
 pub struct Fetch {
     /// The reader that needs the entries.
     pub reader: FetchRecipient,
-    /// The first index wanted. Zab: a zxid. Since those have gaps, the answer begins with the last entry at or before it, or with
-    /// the log's first if that is the very next; it is empty if the log begins later.
+    /// The first index to read. For Zab this is a zxid. Zxids have gaps, so the result starts with the last entry at or before
+    /// it, or with the log's first entry if that is its immediate successor. The result is empty if the log starts later.
     pub first: u64,
-    /// The last index wanted. Zab: a zxid.
+    /// The last index to read. For Zab this is a zxid.
     pub last: u64,
-    /// Stop after this many bytes of data, but not before the first entry.
+    /// Maximum payload bytes to read. The first entry is returned regardless of its size.
     pub budget: usize,
 }
 
 /// The consumer of fetched entries: the state machine or a peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FetchRecipient {
-    /// The state machine, which lags behind the log (after a restart, say).
+    /// The state machine, when it lags behind the log, for example after a restart.
     Machine,
-    /// A peer that lags behind what is kept in memory.
+    /// A peer that needs entries that are no longer cached.
     Peer(NodeId),
 }
 
@@ -154,18 +154,18 @@ pub enum FetchRecipient {
 pub enum Role {
     /// Follows `leader`, if it knows one.
     Follower {
-        /// Whom.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// Asks whether it could win, without raising its term (Raft thesis §9.6). Raft only.
+    /// Requests pre-votes without incrementing its term (Raft thesis §9.6). Raft only.
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes.
     Candidate,
-    /// Leads.
+    /// The leader of the current epoch.
     Leader,
-    /// Receives the log but is never counted.
+    /// Receives the log but does not count toward quorums.
     Learner {
-        /// Whom it follows.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
 }
@@ -183,7 +183,7 @@ impl fmt::Display for Role {
 }
 
 impl Role {
-    /// Who leads, as far as a member in this role knows; `me` is that member.
+    /// The leader known to member `me` in this role.
     pub fn leader(self, me: NodeId) -> Option<NodeId> {
         match self {
             Role::Leader => Some(me),
@@ -198,13 +198,13 @@ impl Role {
 pub enum Dropped {
     /// All commands of the last `Input::Propose`.
     Proposal,
-    /// This read.
+    /// The read with this id.
     Read(ReadId),
     /// The last `Input::Tell`.
     Note,
-    /// The pending transfer of leadership.
+    /// The pending leadership transfer.
     Transfer,
-    /// The snapshot that arrived.
+    /// The received snapshot.
     Snapshot,
     /// The last `Input::Reconfigure`.
     Reconfiguration,
@@ -213,22 +213,22 @@ pub enum Dropped {
 /// The reason why a request was dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropReason {
-    /// Nobody leads, as far as this member knows.
+    /// No leader is known.
     NoLeader,
-    /// This member does not lead.
+    /// This member is not the leader.
     NotLeader,
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     Transferring,
-    /// Leadership changed hands before it could happen.
+    /// The leader changed before the request completed.
     LeaderChanged,
-    /// Too much is on its way already; an earlier change of the members, for example.
+    /// Too much work is pending, such as an earlier membership change.
     Busy,
     /// The target is not a voter, or is this member itself.
     BadTarget,
-    /// It took longer than an election timeout.
+    /// The request did not complete within an election timeout.
     TimedOut,
-    /// It is not newer than what this member has.
+    /// The data is not newer than this member's state.
     Stale,
-    /// The protocol cannot do this (yet).
+    /// The protocol does not support the request.
     Unsupported,
 }

@@ -6,37 +6,37 @@ use alloc::vec::Vec;
 
 /// The members of a cluster.
 ///
-/// Everything that counts members asks here, so that joint configurations and ZooKeeper's weights and groups change this file
-/// and no other.
+/// All quorum calculations go through this type, which keeps joint configurations and ZooKeeper's weights and groups out of the
+/// rest of the code.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Configuration {
-    /// Those whose votes and acknowledgements count.
+    /// Members whose votes and acknowledgements count toward quorums.
     pub voters: BTreeSet<NodeId>,
-    /// Those who receive the log but are never counted (etcd: learners, ZooKeeper: observers).
+    /// Non-voting members that receive the log (etcd: learners, ZooKeeper: observers).
     pub learners: BTreeSet<NodeId>,
-    /// How voters are weighed. `None`: all alike, and a majority decides.
+    /// Voter groups and weights. `None` means a simple majority.
     pub hierarchy: Option<Hierarchy>,
 }
 
-/// ZooKeeper's hierarchical quorums: a majority of the groups decides, and in each of them more than half of its weight
-/// (`QuorumHierarchical`).
+/// ZooKeeper's hierarchical quorums (`QuorumHierarchical`): a quorum has more than half of the weight in a majority of the
+/// groups.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Hierarchy {
-    /// The group of each voter. Who has none is never counted.
+    /// The group of each voter. Voters without a group are not counted.
     pub groups: BTreeMap<NodeId, u64>,
-    /// The weight of each voter in its group; 1 where nothing is said. Who weighs nothing is never elected, and a group that
-    /// weighs nothing is no group.
+    /// The weight of each voter in its group, 1 by default. A voter of weight 0 is never elected, and a group of weight 0 is
+    /// ignored.
     pub weights: BTreeMap<NodeId, u64>,
 }
 
 /// The current result of a vote count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VoteResult {
-    /// A quorum said yes.
+    /// A quorum granted the vote.
     Won,
-    /// So many said no that no quorum can say yes any more.
+    /// Too many voters rejected for a quorum to be possible.
     Lost,
-    /// Neither yet.
+    /// The result is still pending.
     Open,
 }
 
@@ -46,12 +46,12 @@ impl Configuration {
         Configuration { voters: voters.into_iter().collect(), ..Configuration::default() }
     }
 
-    /// How many voters make a majority, if all weigh the same. 4 voters tolerate no more failures than 3.
+    /// The size of an unweighted majority. Four voters tolerate no more failures than three.
     pub fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
-    /// Whether the members for which `holds` is true form a quorum. Without voters there is no quorum.
+    /// Whether the members that satisfy `predicate` form a quorum. Always false if there are no voters.
     pub fn is_quorum(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         match &self.hierarchy {
             None => !self.voters.is_empty() && self.voters.iter().filter(|&&id| holds(id)).count() >= self.majority(),
@@ -59,7 +59,7 @@ impl Configuration {
         }
     }
 
-    /// What a voter's word weighs. Others weigh nothing.
+    /// The voting weight of `id`; 0 for non-voters.
     pub fn weight(&self, id: NodeId) -> u64 {
         match &self.hierarchy {
             _ if !self.voters.contains(&id) => 0,
@@ -69,7 +69,8 @@ impl Configuration {
         }
     }
 
-    /// `QuorumHierarchical.containsQuorum`: in more than half of the groups that weigh anything, more than half of the weight.
+    /// `QuorumHierarchical.containsQuorum`: requires more than half of the weight in more than half of the groups of nonzero
+    /// weight.
     fn is_quorum_of_groups(&self, holds: &dyn Fn(NodeId) -> bool) -> bool {
         let groups = self.hierarchy.iter().flat_map(|hierarchy| &hierarchy.groups);
         let mut sums: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
@@ -83,7 +84,7 @@ impl Configuration {
         sums.values().filter(|(all, yes)| *yes > all / 2).count() > sums.len() / 2
     }
 
-    /// How a ballot stands. Answers of non-voters are not counted.
+    /// Counts votes, ignoring those of non-voters.
     pub fn tally(&self, answers: &BTreeMap<NodeId, bool>) -> VoteResult {
         if self.is_quorum(|id| answers.get(&id) == Some(&true)) {
             VoteResult::Won
@@ -94,10 +95,10 @@ impl Configuration {
         }
     }
 
-    /// The greatest value that a quorum has reached: the commit index from match indexes (Raft §5.3), the moment until which a
-    /// quorum was heard from moments. `None` without voters.
+    /// The greatest value that a quorum has reached, or `None` if there are no voters. Match indexes yield the commit index (Raft
+    /// §5.3); contact times yield the last contact with a quorum.
     pub fn reached<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
-        // A leader asks this at every step, so the usual few voters take no allocation.
+        // A leader calls this on every step, so avoid allocating for typical cluster sizes.
         let (mut few, mut many): ([Option<T>; 7], Vec<Option<T>>) = Default::default();
         let values = few.get_mut(..self.voters.len()).unwrap_or_else(|| {
             many.resize_with(self.voters.len(), || None);
@@ -163,7 +164,7 @@ mod tests {
         answers.insert(NodeId(3), true);
         answers.insert(NodeId(4), true);
         assert_eq!(four.tally(&answers), VoteResult::Won);
-        // A stranger's yes is not counted.
+        // Votes of non-members are ignored.
         let answers = BTreeMap::from([(NodeId(1), true), (NodeId(2), true), (NodeId(9), true)]);
         assert_eq!(four.tally(&answers), VoteResult::Open);
     }
@@ -178,8 +179,8 @@ mod tests {
     fn two_of_three_groups_decide_each_by_its_own_majority() {
         let configuration = three_groups();
         let quorum = |ids: &[u64]| configuration.is_quorum(|id| ids.contains(&id.0));
-        assert!(quorum(&[1, 2, 4, 5]), "four of nine, if they are the right ones");
-        assert!(!quorum(&[1, 2, 3, 4, 7]), "five of nine, if they are the wrong ones");
+        assert!(quorum(&[1, 2, 4, 5]), "four of nine, with a majority in two groups");
+        assert!(!quorum(&[1, 2, 3, 4, 7]), "five of nine, with a majority in only one group");
         assert!(!quorum(&[]));
         let match_index = |id: NodeId| [0, 9, 8, 0, 7, 6, 0, 1, 1, 1][id.0 as usize];
         assert_eq!(configuration.reached(match_index), Some(6));
@@ -191,7 +192,7 @@ mod tests {
         let hierarchy = configuration.hierarchy.as_mut().unwrap();
         hierarchy.weights = BTreeMap::from([(NodeId(7), 0), (NodeId(8), 0), (NodeId(9), 0), (NodeId(3), 0), (NodeId(1), 5)]);
         let quorum = |ids: &[u64]| configuration.is_quorum(|id| ids.contains(&id.0));
-        // The third group is none: both others are needed. In the first, server 1 decides alone.
+        // The third group has weight 0, so both others are needed. Server 1 alone is a majority of the first.
         assert!(quorum(&[1, 4, 5]));
         assert!(!quorum(&[2, 3, 4, 5, 6, 7, 8, 9]));
         assert!(!quorum(&[1, 2, 3, 7, 8, 9]));

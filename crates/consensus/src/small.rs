@@ -1,7 +1,7 @@
-//! A map and a set for few items, such as the members of a cluster. Each is a sorted vector.
+//! A map and a set for small collections, such as the members of a cluster, backed by sorted vectors.
 //!
-//! They are ordered and behave as `BTreeMap` and `BTreeSet` do. With a few entries they are faster, and each pair of key and value types
-//! costs a fraction of the time to compile. An insertion or removal moves all entries behind it: what clients can make large belongs in a B-tree.
+//! They behave like `BTreeMap` and `BTreeSet`, but are faster for a few entries, and each instantiation compiles much faster.
+//! Insertion and removal are O(n), so use a B-tree for any collection whose size clients control.
 
 mod map;
 mod set;

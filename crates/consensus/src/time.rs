@@ -4,9 +4,9 @@ use core::fmt;
 use core::ops::{Add, Sub};
 use core::time::Duration;
 
-/// A moment on this process's monotonic clock, in nanoseconds since an arbitrary start.
+/// A point on this process's monotonic clock, in nanoseconds since an arbitrary start.
 ///
-/// Not `std::time::Instant`, which only a real clock can make.
+/// Unlike `std::time::Instant`, it can be constructed without a real clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(u64);
 
@@ -14,10 +14,10 @@ impl Instant {
     /// The clock's start.
     pub const ZERO: Instant = Instant(0);
 
-    /// A moment that never comes: the deadline of who waits for nothing.
+    /// A deadline that never expires.
     pub const NEVER: Instant = Instant(u64::MAX);
 
-    /// The moment `nanos` nanoseconds after the clock's start.
+    /// The instant `nanos` nanoseconds after the clock's start.
     pub const fn from_nanos(nanos: u64) -> Instant {
         Instant(nanos)
     }

@@ -4,27 +4,27 @@ use alloc::vec::{self, Vec};
 use core::borrow::Borrow;
 use core::{fmt, slice};
 
-/// An ordered set of few items. An insertion or removal moves all items behind it.
+/// An ordered set for a few items. Insertion and removal are O(n).
 #[derive(Clone, PartialEq, Eq)]
 pub struct SmallSet<T>(Vec<T>);
 
 impl<T> SmallSet<T> {
-    /// No items.
+    /// Creates an empty set.
     pub const fn new() -> SmallSet<T> {
         SmallSet(Vec::new())
     }
 
-    /// How many items there are.
+    /// Returns the number of items.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Returns true if the set has no items.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The items, in order.
+    /// Iterates over the items in order.
     pub fn iter(&self) -> slice::Iter<'_, T> {
         self.0.iter()
     }
@@ -39,7 +39,7 @@ impl<T> SmallSet<T> {
         self.0.last()
     }
 
-    /// Removes the items of which `keep` says no.
+    /// Retains only the items for which `keep` returns true.
     pub fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
         self.0.retain(keep);
     }
@@ -51,7 +51,7 @@ impl<T> SmallSet<T> {
 }
 
 impl<T: Ord> SmallSet<T> {
-    /// Whether `item` is in it.
+    /// Returns true if the set contains `item`.
     pub fn contains<Q: Ord + ?Sized>(&self, item: &Q) -> bool
     where
         T: Borrow<Q>,
@@ -59,12 +59,12 @@ impl<T: Ord> SmallSet<T> {
         self.find(item).is_ok()
     }
 
-    /// Adds `item`. False if it was there.
+    /// Adds `item`. Returns false if it was already present.
     pub fn insert(&mut self, item: T) -> bool {
         self.find(&item).map_err(|at| self.0.insert(at, item)).is_err()
     }
 
-    /// Removes `item`. False if it was not there.
+    /// Removes `item`. Returns false if it was absent.
     pub fn remove<Q: Ord + ?Sized>(&mut self, item: &Q) -> bool
     where
         T: Borrow<Q>,
